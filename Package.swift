@@ -112,7 +112,7 @@ let package = Package(
             "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "Accounting", "Trust", "MeshNode",
+                "Tasks", "Accounting", "Trust", "MeshNode",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O

@@ -146,7 +146,8 @@ import Wire
         let foreign = mesh.clientData + "/foreign"
         try Data(evidence.encoded).write(to: URL(filePath: foreign))
         #expect(try audit(foreign) == "false" && directory.reputation().isShunned(keys.id, at: now))
-        #expect(try audit(directory.keep(evidence)) == "true")
+        let kept = try directory.keep(evidence: evidence.encoded, against: evidence.record.id)
+        #expect(try audit(kept) == "true")
         // A process that is still running saves the old ban again.
         try directory.keep(reputation)
         #expect(!directory.reputation().isShunned(keys.id, at: now))

@@ -56,6 +56,7 @@ struct AnswerLoop: ~Copyable {
     /// Finished responses that wait for the receipts of their stages.
     private var closing: [ClosingAnswer] = []
     private var defaults = DefaultModelQueue()
+    private var jobs = OpenJobs()
     private var observers = Observers()
     private var readers: ReaderNotices
     /// When the client next searches for bootstrap peers if it has none. Never, with `--alone`.
@@ -102,6 +103,7 @@ struct AnswerLoop: ~Copyable {
             for (id, name) in defaults.takeDecided(loop.node) { want(name, for: id) }
             for (id, outcome) in models.advance(&loop) { read(id, outcome) }
             startWaiting()
+            advanceJobs()
             closing = closing.compactMap { answer in
                 var answer = answer
                 return answer.take(events) ? nil : answer
@@ -126,6 +128,7 @@ struct AnswerLoop: ~Copyable {
         let leaving = GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
         for id in Array(requests.keys) { fail(id, .rejected(leaving)) }
         for index in closing.indices { closing[index].deliver() }
+        jobs.closeAll(&loop)
         // A check that found a wrong result may still be identifying the faulty node.
         let end = SystemClock.now() + (wasSignalled ? .zero : settings.patience)
         if loop.node.hasInquests, settings.signalled == nil, !waitsForWorkers {
@@ -210,6 +213,14 @@ struct AnswerLoop: ~Copyable {
             request.answers[index].generation.isHeld = isHeld
             if !isHeld { goOn(Place(request: id, answer: index)) }
         }
+    }
+
+    mutating func withJobs(_ body: (inout OpenJobs, inout NodeLoop) -> Void) { body(&jobs, &loop) }
+
+    private mutating func advanceJobs() {
+        let others = jobs.advance(&loop).filter { !settings.loop.node.trust.trusted.contains($0) }
+        guard !others.isEmpty else { return }
+        readers.announce(others, as: "job", loop.node.names, savingOn: models.reader)
     }
 
     mutating func look(_ tell: @escaping @Sendable (MeshView) -> Void) {

@@ -19,7 +19,8 @@ public final class AnswerService: Sendable {
     /// prompt. It runs on the client's event loop, so it must be fast and must not block.
     public typealias Watch = @Sendable (GenerationEvent) -> Void
 
-    private let messages: Mailbox<AnswerLoop.Message>
+    let settings: ServiceSettings
+    let messages: Mailbox<AnswerLoop.Message>
     private let thread: PlainThread
 
     /// Starts a mesh client: binds its node's UDP socket, and starts its event loop and worker
@@ -39,6 +40,7 @@ public final class AnswerService: Sendable {
             answers.run()
             answers.finish()
         }
+        self.settings = settings
         self.messages = messages
     }
 

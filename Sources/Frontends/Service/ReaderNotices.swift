@@ -20,14 +20,19 @@ struct ReaderNotices {
 
     /// Names those of a chain's other computers that have not computed for this user before.
     ///
-    /// - Parameter disk: the thread that saves them for later runs.
-    mutating func announce(_ nodes: [NodeID], _ labels: NodeNames, savingOn disk: WorkerThread) {
+    /// - Parameters:
+    ///   - subject: what the nodes get to see.
+    ///   - disk: the thread that saves them for later runs.
+    mutating func announce(
+        _ nodes: [NodeID], as subject: String = "prompt", _ labels: NodeNames,
+        savingOn disk: WorkerThread
+    ) {
         let new = nodes.filter { !known.contains($0) }
         guard let directory, !new.isEmpty else { return }
         known = (known + new).suffix(Limits.announcedNodeCount)
         let names = new.map(labels.label).joined(separator: ", ")
         warn(
-            "this prompt goes to \(new.count == 1 ? "a new node" : "new nodes"), which can read "
+            "this \(subject) goes to \(new.count == 1 ? "a new node" : "new nodes"), which can read "
                 + "it: \(names); use --alone or a fleet for anything confidential")
         // If they can't be saved, the next run repeats the notice.
         disk.submit { try? directory.noteAnnounced(new) }

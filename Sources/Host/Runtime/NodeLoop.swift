@@ -14,10 +14,12 @@ public import Primitives
 public import Sensors
 import Sessions
 public import Store
+import Tasks
 public import Tensors
 import Transformers
 import Trust
 public import Wire
+public import Workloads
 
 /// A node's settings, plus the machine resources that its event loop may use.
 public struct NodeLoopSettings: Sendable {
@@ -48,6 +50,8 @@ public struct NodeLoopSettings: Sendable {
     public var isBackground: Bool
     /// Whether to request a port mapping from the local router.
     public var asksRouter = false
+    /// Whose sandboxed programs the node runs.
+    public var jobs = JobPermission.nobody
 
     public init(node: NodeSettings, listen: PeerAddress) {
         self.node = node
@@ -61,8 +65,9 @@ public struct NodeLoopSettings: Sendable {
     }
 
     /// A node's settings together with those that only its driver can supply.
-    fileprivate var completedNode: NodeSettings {
+    fileprivate func completedNode(hasStore: Bool) -> NodeSettings {
         var settings = node
+        settings.taskSlotCount = hasStore ? threadCount : 0
         settings.ownerRules = ownerRules
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
@@ -91,6 +96,8 @@ public struct NodeLoop: ~Copyable {
     package let compute: WorkerThread
     let disk: WorkerThread
     public let engine: StageEngine
+    /// Runs the node's tasks. Nil for a node without a store, which runs none.
+    let tasks: TaskEngine?
     let store: ModelStore?
     let directory: DataDirectory?
     let fleet: Fleet?
@@ -174,6 +181,7 @@ public struct NodeLoop: ~Copyable {
                 answers.post(.presence(news))
             }
         }
+        tasks = TaskEngine(settings, store: store, doorbell: events.doorbell)
         self.routerPort = routerPort
         self.board = board
         self.compute = compute
@@ -188,7 +196,8 @@ public struct NodeLoop: ~Copyable {
         fleet = settings.node.sessions.door?.fleet
         node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
-            settings: settings.completedNode, entropy: Bytes32(SystemEntropy.bytes(32)),
+            settings: settings.completedNode(hasStore: store != nil),
+            entropy: Bytes32(SystemEntropy.bytes(32)),
             seed: SystemEntropy.seed(), at: SystemClock.now())
         self.socket = socket
         self.events = events
@@ -250,12 +259,14 @@ public struct NodeLoop: ~Copyable {
         if !pendingEvents.isEmpty { return takeEvents() }
         socket.send(&outbox)
         let deadline = min(
-            node.nextDeadline, interfaces?.nextLook ?? .never, weightChecks.nextDeadline)
+            node.nextDeadline, interfaces?.nextLook ?? .never, weightChecks.nextDeadline,
+            tasks?.nextDeadline ?? .never)
         let happened = try events.wait(until: min(limit, deadline, ledgerDeadline))
         if happened.contains(.signal) { isSignalled = true }
         tellCalendar()
         if happened.contains(.datagrams) { try receive() }
         takeAnswers()
+        takeTaskAnswers()
         let now = SystemClock.now()
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
         if node.nextDeadline <= now { node.fire(at: now, into: &outbox) }
@@ -362,11 +373,12 @@ public struct NodeLoop: ~Copyable {
         while SystemClock.now() < end { _ = try turn(until: end) }
     }
 
-    /// Stops the helper threads of a node's event loop: port mapping, idle detection, compute and
-    /// disk.
+    /// Stops the helper threads of a node's event loop: port mapping, idle detection, tasks,
+    /// compute and disk.
     public consuming func finish() {
         routerPort?.finish()
         watch?.finish()
+        tasks?.finish()
         flushLedger()
         compute.finish()
         disk.finish()
@@ -395,6 +407,7 @@ extension NodeLoop {
         case .unload(let model):
             compute.require { [engine] in engine.unload(model) }
         case .stage(let work): start(work)
+        case .task(let work): tasks?.start(work, disk: disk)
         case .readChunk(let token, let piece, let index):
             submit(disk, otherwise: .disk(.chunk(token, nil))) { [store] answers in
                 let bytes = (try? store?.readChunk(index, of: piece)) ?? nil
@@ -435,7 +448,8 @@ extension NodeLoop {
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep(list)
         case .policy(let effect): start(effect)
-        case .keepEvidence(let evidence): keep(evidence)
+        case .keepEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)
+        case .keepTaskEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)
         case .keepCertificate(let certificate):
             do { try directory?.keep(certificate) } catch {
                 warn("the renewed fleet certificate will be lost on restart: \(error)")
@@ -457,12 +471,12 @@ extension NodeLoop {
                 + "\(signed.publisher.short); the name now refers to this model")
     }
 
-    private func keep(_ evidence: Evidence) {
+    private func keep(_ evidence: [UInt8], against culprit: NodeID) {
         var sentence =
-            "node \(node.names.label(of: evidence.record.id)) signed a wrong result and is "
+            "node \(node.names.label(of: culprit)) signed a wrong result and is "
             + "banned for a week"
         do throws(DataError) {
-            if let file = try directory?.keep(evidence) {
+            if let file = try directory?.keep(evidence: evidence, against: culprit) {
                 sentence += "; to verify, run bored audit \(file)"
             }
         } catch {

@@ -22,4 +22,6 @@ public enum RuntimeSettings {
     static let weightCheckRestLowest = Interval.seconds(60)
     /// How long a leaving node or client waits for the last claims and vouchers of its requests.
     static let leaveSettlementTime = Interval.milliseconds(500)
+    /// How long a node keeps a model loaded after the last task that used it.
+    static let taskMemoryTime = Interval.seconds(60)
 }

@@ -1,7 +1,6 @@
 import Identity
-public import Pipelines
 public import Platform
-import Primitives
+public import Primitives
 public import Trust
 
 /// What a client has learned about peers: the files `reputation` and `acquittals`, and the
@@ -30,10 +29,11 @@ extension DataDirectory {
     /// because a dishonest node can sign correct results too.
     ///
     /// - Parameter seconds: the current Unix time.
-    public func acquit(_ evidence: Evidence, at seconds: UInt64) throws(DataError) -> Bool {
-        let node = evidence.record.id
-        let kept = try? FileBytes.read(evidenceFile(of: node), limit: 2 * Limits.checkedByteCount)
-        guard kept == evidence.encoded, reputation().isShunned(node, at: seconds) else {
+    public func acquit(_ node: NodeID, of evidence: [UInt8], at seconds: UInt64) throws(DataError)
+        -> Bool
+    {
+        let kept = try? FileBytes.read(evidenceFile(of: node), limit: evidence.count)
+        guard kept == evidence, reputation().isShunned(node, at: seconds) else {
             return false
         }
         var acquittals = reputation(in: acquittalsPath)
@@ -63,15 +63,15 @@ extension DataDirectory {
     /// Saves the proof that a node signed a wrong result, one file per node, and returns the path.
     /// The file is private, because the prompt and response can be recovered from it.
     @discardableResult
-    public func keep(_ evidence: Evidence) throws(DataError) -> String {
+    public func keep(evidence: [UInt8], against node: NodeID) throws(DataError) -> String {
         guard Files.list(evidencePath).count < Limits.evidenceCount else {
             throw DataError(
                 "\(evidencePath) already has \(Limits.evidenceCount) files. Remove some.")
         }
-        let file = evidenceFile(of: evidence.record.id)
+        let file = evidenceFile(of: node)
         do {
             try Files.makeDirectory(evidencePath, mode: 0o700)
-            try Files.write(evidence.encoded, to: file, mode: 0o600, isDurable: false)
+            try Files.write(evidence, to: file, mode: 0o600, isDurable: false)
         } catch {
             throw DataError(error)
         }

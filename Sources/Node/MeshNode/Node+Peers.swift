@@ -10,6 +10,7 @@ internal import Policies
 public import Primitives
 internal import Reachability
 internal import Sessions
+internal import Tasks
 internal import Trust
 public import Wire
 
@@ -49,6 +50,7 @@ extension Node {
         isLeaving = true
         directory.stopBootstrapping()
         pipelines.server.refuseAll(into: &outgoing)
+        dismissTasks()
         gossip.leave(at: now, into: &outgoing)
         settle(at: now, into: &outbox)
         sessions.closeAll(at: now, into: &outbox)
@@ -305,6 +307,7 @@ extension Node {
         }
         pieceCore.peerGone(peer, at: now, into: &outgoing)
         pipelines.peerLost(peer, at: now, into: &outgoing)
+        tasks.peerLost(peer, at: now)
         restartBootstrapIfAlone(at: now)
     }
 
@@ -313,6 +316,7 @@ extension Node {
         gossip.peerUnreachable(peer, at: now, into: &outgoing)
         pieceCore.peerGone(peer, at: now, into: &outgoing)
         pipelines.peerLost(peer, at: now, into: &outgoing)
+        tasks.peerLost(peer, at: now)
         directory.forgetAds(of: peer)
         restartBootstrapIfAlone(at: now)
     }
@@ -368,7 +372,7 @@ extension Node {
             }
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
-        case .tasks: counters.unknownKinds += 1
+        case .tasks: receiveTaskMessage(bytes, from: peer, at: now)
         case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
         // The sender only needs the transport's acknowledgments.
         case .reachability where kind == .uplinkProbe: break

@@ -6,6 +6,7 @@ internal import Pieces
 internal import Pipelines
 internal import Placement
 public import Primitives
+internal import Tasks
 public import Wire
 
 /// Tells layer placement which layers the nearby nodes hold, and applies its choice of layers for
@@ -123,6 +124,7 @@ extension Node {
             self.presence = servesCircle ? .idle : presence
             reasonToRefuseOutsiders = servesCircle ? presence : nil
             note(.presence(presence))
+            dismissTasks()
             if servesCircle { dismissOutsiders(at: now) }
             if wasIdle, self.presence != .idle { reclaim(at: now) }
             if !wasIdle, self.presence == .idle { resume(at: now) }
@@ -143,9 +145,9 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Whether the node is running a stage, or downloading or loading layers.
+    /// Whether the node is running a stage or a task, or downloading or loading layers.
     public var isWorkingForOthers: Bool {
-        stageCount > 0 || catalog.isBusy
+        stageCount > 0 || catalog.isBusy || tasks.isWorkingForOthers
     }
 
     /// Hands over the stages of clients outside the circle, and keeps the layers for the circle.

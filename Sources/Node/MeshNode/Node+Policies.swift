@@ -6,6 +6,7 @@ internal import Placement
 internal import Policies
 public import Primitives
 internal import Sessions
+internal import Tasks
 public import Wire
 
 /// Connects a node to its fleet's policy: spreading it, and obeying its limits and models.
@@ -80,6 +81,7 @@ extension Node {
         duties.retirement.change(from: served, to: duties.models.map(\.digest), at: now)
         duties.nextSearch = now
         note(.policy(sequence: policy.sequence, isPreviousRules: duties.followsPreviousRules))
+        tasks.limitSlots(to: duties.rules.threadLimit)
         emit(.policy(.limit(duties.rules)))
         placement.setBudget(
             memoryByteCount: offeredMemoryByteCount, layerLimit: settings.layerLimit)

@@ -162,6 +162,7 @@ extension Node {
                 computeUntil: deadline, until: deadline, at: now, into: &outgoing)
         }
         presence = .leaving
+        dismissTasks()
         stateChanged = true
         settle(at: now, into: &outbox)
     }

@@ -10,6 +10,7 @@ internal import Policies
 public import Primitives
 internal import Reachability
 internal import Sessions
+internal import Tasks
 internal import Trust
 public import Wire
 
@@ -30,6 +31,8 @@ public struct Node: ~Copyable, Core {
     var placement: PlacementCore
     var pieceCore: PieceCore
     var pipelines: PipelineCore
+    var tasks: TaskCore
+    var workerSearch = WorkerSearch()
     var accounting: NodeAccounts
     var circle: CircleCore
     var policies: PolicyCore
@@ -108,6 +111,8 @@ public struct Node: ~Copyable, Core {
             keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,
             firstNumber: settings.firstSequence, allowsPrefixCache: settings.allowsPrefixCache,
             bufferByteLimit: settings.bufferByteLimit)
+        tasks = TaskCore(
+            keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
         circle = CircleCore(
             own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
@@ -157,6 +162,8 @@ public struct Node: ~Copyable, Core {
         if pipelines.nextDeadline <= now {
             pipelines.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
         }
+        if workerSearch.nextDeadline <= now { searchWorkers(at: now) }
+        if tasks.nextDeadline <= now { tasks.fire(at: now) }
         if accounting.nextDeadline <= now { fireAccounting(at: now) }
         fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
@@ -166,6 +173,7 @@ public struct Node: ~Copyable, Core {
         var earliest = min(sessions.nextDeadline, kademlia.nextDeadline)
         earliest = min(earliest, min(gossip.nextDeadline, placement.nextDeadline))
         earliest = min(earliest, policies.nextDeadline)
+        earliest = min(earliest, min(tasks.nextDeadline, workerSearch.nextDeadline))
         earliest = min(earliest, min(pieceCore.nextDeadline, pipelines.nextDeadline))
         earliest = min(earliest, min(directory.nextDeadline, accounting.nextDeadline))
         return min(earliest, min(searchDeadline, deadlines.earliest))
@@ -209,8 +217,8 @@ public struct Node: ~Copyable, Core {
         return hadWork
     }
 
-    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines, the circle
-    /// and verification. Returns whether there were any.
+    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines, the circle,
+    /// tasks and verification. Returns whether there were any.
     private mutating func drainCores(at now: Instant, into outbox: inout Outbox) -> Bool {
         var hadEvent = false
         while let event = kademlia.nextEvent() {
@@ -245,6 +253,7 @@ public struct Node: ~Copyable, Core {
             handle(event, at: now)
             hadEvent = true
         }
+        if drainTasks(at: now, into: &outbox) { hadEvent = true }
         while advanceVerifier(at: now) { hadEvent = true }
         return hadEvent
     }

@@ -3,6 +3,7 @@ public import Identity
 public import Pieces
 public import Pipelines
 public import Primitives
+public import Tasks
 public import Trust
 public import Wire
 
@@ -27,6 +28,7 @@ public enum NodeEffect: Sendable {
     case keepReputation(Reputation)
     /// Persist proof that a node signed a wrong result.
     case keepEvidence(Evidence)
+    case keepTaskEvidence(TaskEvidence)
     /// Persist this member's renewed fleet certificate.
     case keepCertificate(Certificate)
     case keepRevocations(Revocations)
@@ -43,7 +45,7 @@ public enum NodeEffect: Sendable {
     /// Read a page of vouchers from the ledger for a collector, then call `Node.vouchersRead`.
     case readVouchers(after: VoucherPosition, for: NodeID)
 
-    // Layers.
+    // Computation.
 
     /// Load layers, replacing any loaded layers of the model, then call `Node.layersLoaded`.
     case load(model: Digest, layers: LayerRange)
@@ -52,6 +54,9 @@ public enum NodeEffect: Sendable {
     /// Do this node's work as a stage of a request, such as opening a KV cache or computing a step,
     /// then call `Node.finish`.
     case stage(StageWork)
+
+    /// Do this node's work on tasks, then call `Node.answerInquiry` or `Node.taskEnded`.
+    case task(TaskWork)
 
     // Results.
 

@@ -6,6 +6,7 @@ internal import Pipelines
 internal import Policies
 public import Primitives
 internal import Sessions
+public import Tasks
 internal import Wire
 
 /// Every counter of a node at one moment: what it did, and what it dropped and why.
@@ -18,6 +19,7 @@ public struct NodeMetrics: Sendable {
     let pieces: PieceCounters
     let pipelines: PipelineCounters
     public let accounting: AccountingCounters
+    public let tasks: TaskCounters
 
     /// A node's counters as names and values, grouped by module for display.
     public var modules: [ModuleCounters] {
@@ -26,7 +28,7 @@ public struct NodeMetrics: Sendable {
             ModuleCounters("gossip", gossip), ModuleCounters("shards", pieces),
             ModuleCounters("pipelines", pipelines), ModuleCounters("node", node),
             ModuleCounters("accounting", accounting), ModuleCounters("sent", node.sent),
-            ModuleCounters("policies", policies),
+            ModuleCounters("policies", policies), ModuleCounters("tasks", tasks),
         ]
     }
 }
@@ -38,7 +40,7 @@ extension Node {
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
             gossip: gossip.counters, policies: policies.counters,
             pieces: pieceCore.counters, pipelines: pipelines.counters,
-            accounting: accounting.journal.counters)
+            accounting: accounting.journal.counters, tasks: tasks.output.counters)
     }
 }
 

@@ -36,6 +36,8 @@ public struct NodeSettings: Sendable {
     /// Whether a client runs layers that no peer can, for its own requests only. The layers must be
     /// on its disk and fit in `memoryByteCount`.
     public var runsOwnLayers = false
+    /// The number of tasks that the node runs at once. A client runs only its own.
+    public var taskSlotCount = 0
     /// Whether the node relays packets between peers that can't reach each other. It does so only
     /// while it is publicly reachable and its connection is not metered.
     public var isRelay = true
@@ -66,6 +68,7 @@ public struct NodeSettings: Sendable {
     var recordFlags: RecordFlags {
         flags.union([.linkAware, .keepsAccounts, .separatesCaches])
             .union(sessions.door == nil ? [] : .followsPolicies)
+            .union(taskSlotCount == 0 || flags.contains(.transient) ? [] : .runsTasks)
     }
 
     /// The maximum number of peers whose gossiped state is kept. A client that surveys a whole

@@ -40,7 +40,7 @@ extension World {
         case .keepCertificate: break
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
             .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .checkDeposit,
-            .discardDeposit, .policy:
+            .discardDeposit, .policy, .keepTaskEvidence, .task:
             break
         }
     }

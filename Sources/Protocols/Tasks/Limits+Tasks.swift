@@ -12,4 +12,18 @@ extension Limits {
     public static let taskLogByteCount = 8 * 1_024
     /// The number of tasks that one node runs at once.
     public static let taskSlotCount = 64
+    /// The number of a job's tasks that may be submitted and not yet collected.
+    public static let openTaskCount = 4_096
+    /// The number of nodes that one job asks for work. Each needs a session.
+    public static let jobWorkerCount = 1_000
+    /// The number of jobs that one client runs at once.
+    public static let jobCount = 64
+    /// The size of the parts in which a blob travels.
+    static let blobPartByteCount = 256 * 1_024
+    /// The memory that a worker spends on its clients' blobs, and a job on results in transit.
+    static let heldBlobByteCount = 256 * 1_024 * 1_024
+    /// The number of clients and programs for which a worker remembers that it runs their tasks.
+    static let taskGrantCount = 256
+    /// The size of the text in which a worker says why it gave up on a task.
+    static let taskReasonByteCount = 400
 }

@@ -86,3 +86,11 @@ public struct TaskBundle: Sendable {
         self.inputs = inputs
     }
 }
+
+extension TaskBundle {
+    /// Joins a task's description with blobs that are known to match it.
+    init(_ description: TaskDescription, inputs: [Blob]) {
+        self.description = description
+        self.inputs = inputs
+    }
+}

@@ -62,7 +62,7 @@ enum NodeCommand: Command {
                 "how long to keep a request's KV cache for the same client's next request",
                 standard: "600"),
             .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
-            .threads, .kernel,
+            .jobs, .threads, .kernel,
         ] + OptionSpecification.policy + OptionSpecification.watching + [.config, .json],
         notes: [
             "example: bored node --peer 192.0.2.7:7777 --model boredling",
@@ -192,6 +192,7 @@ enum NodeCommand: Command {
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
+        loop.jobs = try settings.jobPermission()
         loop.cacheByteLimit =
             try settings.byteCount("cache")
             ?? min(Limits.cacheByteCountDefault, Int(clamping: whole / 4))

@@ -12,7 +12,7 @@ package struct TrustPolicy: Sendable {
     var calendarSeconds: UInt64 = 0
     private let own: NodeID
     private let settings: TrustSettings
-    private var reputation: Reputation
+    private(set) var reputation: Reputation
     /// The randomness for choosing which requests are spot-checked and which nodes are preferred.
     /// It is secret, so that peers can't predict either.
     private var checkEntropy: EntropyStream
@@ -33,6 +33,10 @@ package struct TrustPolicy: Sendable {
     private var checksLocalPeers: Bool { settings.check == .spot || settings.check == .twice }
 
     func isTrusted(_ peer: NodeID) -> Bool { peer == own || settings.trusted.contains(peer) }
+
+    func isBanned(_ peer: NodeID) -> Bool {
+        !isTrusted(peer) && reputation.isShunned(peer, at: calendarSeconds)
+    }
 
     /// Whether a peer's results are subject to checks, and its reputation affects chain selection.
     /// By default, peers on this computer or its local network are exempt.
@@ -91,7 +95,7 @@ package struct TrustPolicy: Sendable {
             guard request.outcome != .trusted || !requiresCheck else { return nil }
             // One owner may control a whole network, and return the same wrong result twice.
             let network = rivals.isEmpty ? nil : party(peer).network
-            guard !reputation.isShunned(peer, at: calendarSeconds),
+            guard !isBanned(peer),
                 !rivals.contains(where: { $0.peer == peer || $0.network == network })
             else { return nil }
             var candidate = candidate

@@ -1,6 +1,7 @@
 internal import Identity
 package import Pipelines
 package import Primitives
+internal import Tasks
 package import Trust
 
 /// Verifies this node's own requests by running replicas on disjoint chains, and attributes a wrong
@@ -77,6 +78,16 @@ package struct Verifier: Sendable {
     /// Decides at random whether to verify a request on a second chain, given the untrusted peers
     /// that run it.
     mutating func drawsCheck(of strangers: [NodeID]) -> Bool { policy.drawsCheck(of: strangers) }
+
+    /// Decides at random whether an untrusted worker's result for a task has to be confirmed.
+    mutating func drawTaskCheck(of worker: NodeID) -> TaskCheck {
+        policy.requiresCheck ? .required : policy.drawsCheck(of: [worker]) ? .ifPossible : .none
+    }
+
+    /// Updates the reputation of workers after a task. The caller saves it.
+    mutating func record(_ conduct: Reputation.Conduct, of workers: [NodeID]) {
+        _ = policy.record(conduct, of: workers)
+    }
 
     // MARK: starting and ending checks
 

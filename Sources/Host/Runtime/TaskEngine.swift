@@ -1,0 +1,99 @@
+import Mailboxes
+import Platform
+import Primitives
+import Store
+import Synchronization
+import Tasks
+import Workloads
+
+/// Runs a node's tasks, each on a thread of its own. The node decides how many run at once.
+final class TaskEngine: Sendable {
+    /// A result that a task's thread or the disk thread posts to the node's event loop.
+    enum Answer: Sendable {
+        case decided(TaskProgram, client: NodeID, TaskRefusal?)
+        case ended(TaskToken, TaskEnding)
+    }
+
+    private struct State {
+        var running: [TaskToken: (control: TaskControl, thread: PlainThread)] = [:]
+        /// When to free the models that tasks have loaded.
+        var releaseAt = Instant.never
+    }
+
+    private let answers: Mailbox<Answer>
+    private let workloads: Workloads
+    private let isBackground: Bool
+    private let state = Mutex(State())
+
+    init?(_ settings: NodeLoopSettings, store: ModelStore?, doorbell: Doorbell) {
+        guard let store else { return nil }
+        workloads = Workloads(
+            WorkloadContext(store: store, kernels: settings.kernels, jobs: settings.jobs))
+        isBackground = settings.isBackground
+        answers = Mailbox(capacity: 4 * Limits.taskSlotCount, doorbell: doorbell)
+    }
+
+    /// Starts what a node asks for as a worker. Decisions read the store, so they run on `disk`.
+    func start(_ work: TaskWork, disk: WorkerThread) {
+        switch work {
+        // If a queue is full, the client asks again.
+        case .inquire(let inquiry, let client):
+            disk.submit { [self] in
+                let refusal = workloads.refusal(of: inquiry)
+                answers.post(
+                    .decided(inquiry.program, client: client, refusal),
+                    leaving: Limits.taskSlotCount)
+            }
+        case .run(let token, let task): run(task, token)
+        case .pause(let token): give(.pause, to: token)
+        case .resume(let token): give(.run, to: token)
+        case .stop(let token): give(.stop, to: token)
+        }
+    }
+
+    private func run(_ task: TaskBundle, _ token: TaskToken) {
+        let control = TaskControl()
+        do {
+            let thread = try PlainThread(name: "bored-task", isBackground: isBackground) { [self] in
+                answers.require(.ended(token, TaskEnding(workloads.run(task, control: control))))
+            }
+            state.withLock { ($0.running[token], $0.releaseAt) = ((control, thread), .never) }
+        } catch {
+            answers.require(.ended(token, .gaveUp("\(error)")))
+        }
+    }
+
+    private func give(_ order: TaskControl.Order, to token: TaskToken) {
+        state.withLock { $0.running[token]?.control.give(order) }
+    }
+
+    /// The next decision or ended task that the node has to hear of.
+    func nextAnswer(at now: Instant) -> Answer? {
+        let answer = answers.next()
+        guard case .ended(let token, let ending) = answer else { return answer }
+        state.withLock { state in
+            state.running.removeValue(forKey: token)?.thread.join()
+            guard state.running.isEmpty else { return }
+            // An owner who has returned gets the memory back at once.
+            let isStopped = if case .stopped = ending { true } else { false }
+            state.releaseAt = now + (isStopped ? .seconds(1) : RuntimeSettings.taskMemoryTime)
+        }
+        return answer
+    }
+
+    var nextDeadline: Instant { state.withLock { $0.releaseAt } }
+
+    /// Frees the models that tasks have loaded, once no task has run for a while.
+    func releaseMemory(at now: Instant) {
+        guard nextDeadline <= now else { return }
+        state.withLock { $0.releaseAt = .never }
+        workloads.releaseMemory()
+    }
+
+    /// Stops all tasks and waits for their threads.
+    func finish() {
+        let running = state.withLock { exchange(&$0.running, with: [:]) }.values
+        for task in running { task.control.give(.stop) }
+        for task in running { task.thread.join() }
+    }
+}

@@ -1,0 +1,66 @@
+public import Primitives
+internal import Tasks
+
+/// The nodes that may run a job's tasks.
+public struct WorkerScope: Sendable {
+    /// Whether the client's own node runs some of a job's tasks.
+    public var includesSelf: Bool
+    /// The only peers that may see a job's tasks, or nil for any peer.
+    public var peers: [NodeID]?
+
+    public init(includesSelf: Bool, peers: [NodeID]? = nil) {
+        self.includesSelf = includesSelf
+        self.peers = peers
+    }
+}
+
+/// Paces the chores of a client that has open jobs: looking for workers, asking peers which nodes
+/// they know, and saving the workers' reputation.
+struct WorkerSearch: Sendable {
+    /// The number of nodes that one job contacts at a time. Each may need a handshake.
+    static let askCount = 12
+    private static let interval = Interval.milliseconds(100)
+    private static let informantInterval = Interval.milliseconds(500)
+    private static let savingInterval = Interval.seconds(10)
+
+    private var scopes = OrderedTable<JobID, WorkerScope>()
+    private var informantCount = 0
+    private var nextInformantAt = Instant.origin
+    private var nextSavingAt = Instant.origin
+    private var hasReputationChanged = false
+    private(set) var nextDeadline = Instant.never
+
+    mutating func add(_ job: JobID, scope: WorkerScope, at now: Instant) {
+        scopes[job] = scope
+        nextDeadline = now
+    }
+
+    mutating func remove(_ job: JobID) { scopes[job] = nil }
+
+    /// Returns the open jobs, and schedules the next search for their workers.
+    mutating func takeTurn(at now: Instant) -> [(JobID, WorkerScope)] {
+        nextDeadline = scopes.isEmpty ? .never : now + Self.interval
+        return Array(zip(scopes.keys, scopes.values))
+    }
+
+    /// The next peer to ask for the nodes that it knows, if that is due. The intervals grow,
+    /// because a small mesh has no more nodes to find.
+    mutating func takeInformant(among peers: [NodeID], at now: Instant) -> NodeID? {
+        guard nextInformantAt <= now, !peers.isEmpty else { return nil }
+        informantCount += 1
+        nextInformantAt = now + Self.informantInterval * min(1 + informantCount / peers.count, 20)
+        return peers[informantCount % peers.count]
+    }
+
+    mutating func noteReputationChange() { hasReputationChanged = true }
+
+    /// Whether workers' reputations have changed since the last call.
+    mutating func takeReputationChange() -> Bool { exchange(&hasReputationChanged, with: false) }
+
+    /// Whether workers' reputations have changed and it is time to save them.
+    mutating func isSavingDue(at now: Instant) -> Bool {
+        guard nextSavingAt <= now, takeReputationChange() else { return false }
+        nextSavingAt = now + Self.savingInterval
+        return true
+    }
+}

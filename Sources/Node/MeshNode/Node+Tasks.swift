@@ -1,0 +1,175 @@
+internal import Accounting
+internal import Circle
+internal import Gossip
+public import Identity
+internal import Pipelines
+public import Primitives
+internal import Sessions
+public import Tasks
+internal import Trust
+internal import Wire
+
+/// Connects a node's task protocol to its peers, its reputation records and its driver.
+extension Node {
+    // MARK: driver interface, as a worker
+
+    /// Passes on the driver's decision whether this computer runs a program's tasks for a client.
+    public mutating func answerInquiry(
+        about program: TaskProgram, of client: NodeID, refusal: TaskRefusal?, at now: Instant,
+        into outbox: inout Outbox
+    ) {
+        tasks.answer(program, of: client, refusal: refusal)
+        settle(at: now, into: &outbox)
+    }
+
+    public mutating func taskEnded(
+        _ token: TaskToken, _ ending: TaskEnding, at now: Instant, into outbox: inout Outbox
+    ) {
+        tasks.end(token, ending, at: now)
+        settle(at: now, into: &outbox)
+    }
+
+    // MARK: driver interface, as a client
+
+    /// Starts a job, to which tasks can be submitted. Returns nil if too many jobs are open.
+    ///
+    /// - Parameters:
+    ///   - publisher: The keys that vouch for the program to workers that trust them.
+    ///   - patience: How long a task waits for a suitable worker before it fails.
+    public mutating func openJob(
+        _ program: TaskProgram, scope: WorkerScope, publisher: NodeKeys? = nil, patience: Interval,
+        at now: Instant
+    ) -> JobID? {
+        let job = tasks.openJob(program, publisher: publisher, patience: patience, at: now)
+        if let job { workerSearch.add(job, scope: scope, at: now) }
+        return job
+    }
+
+    /// Queues a task under a number that no other open task of its job has. The caller keeps the
+    /// tasks whose reports it has not taken within `Limits.openTaskCount`.
+    public mutating func submit(
+        _ task: TaskBundle, number: Int, to job: JobID, at now: Instant, into outbox: inout Outbox
+    ) {
+        tasks.submit(task, number: number, to: job, at: now)
+        settle(at: now, into: &outbox)
+    }
+
+    /// Removes and returns the reports on a job's tasks that have ended.
+    public mutating func takeReports(of job: JobID) -> [TaskReport] { tasks.takeReports(of: job) }
+
+    /// How many unfinished tasks keep a job's workers busy.
+    public func demand(of job: JobID) -> Int { tasks.demand(of: job) }
+
+    /// Cancels a job's unfinished tasks and forgets it.
+    public mutating func closeJob(_ job: JobID, at now: Instant, into outbox: inout Outbox) {
+        tasks.closeJob(job)
+        workerSearch.remove(job)
+        if workerSearch.takeReputationChange() { emit(.keepReputation(verifier.policy.reputation)) }
+        settle(at: now, into: &outbox)
+    }
+
+    // MARK: finding workers
+
+    /// Asks more nodes to run the tasks of the jobs that could use them.
+    mutating func searchWorkers(at now: Instant) {
+        var isShort = false
+        for (job, scope) in workerSearch.takeTurn(at: now) {
+            var wanted = min(tasks.wantedWorkerCount(of: job), WorkerSearch.askCount)
+            guard wanted > 0 else { continue }
+            if scope.includesSelf { tasks.ask(workerProfile(record), for: job, at: now) }
+            for candidate in workerCandidates(in: scope, at: now)
+            where wanted > 0 && tasks.mayAsk(candidate.id, for: job, at: now) {
+                guard isInRegion(candidate.id) else {
+                    // Only the certificate that comes with a session proves a node's region.
+                    if !sessions.isKnown(candidate.id), candidate.region == settings.trust.region {
+                        gossip.askOwnState(of: candidate.id, into: &outgoing)
+                        wanted -= 1
+                    }
+                    continue
+                }
+                tasks.ask(workerProfile(candidate), for: job, at: now)
+                wanted -= 1
+            }
+            isShort = isShort || wanted > 0 && scope.peers?.isEmpty != true
+        }
+        // Each peer knows different nodes, so asking them in turn reaches further and further.
+        if isShort, let peer = workerSearch.takeInformant(among: sessions.establishedPeers, at: now)
+        {
+            gossip.askStates(of: peer, at: now, into: &outgoing)
+        }
+        if workerSearch.isSavingDue(at: now) { emit(.keepReputation(verifier.policy.reputation)) }
+    }
+
+    /// The idle peers that may run a job's tasks, those with a session first.
+    private func workerCandidates(in scope: WorkerScope, at now: Instant) -> [NodeRecord] {
+        let records = gossip.known.values.map(\.signed).filter { signed in
+            let peer = signed.record.id
+            return signed.record.flags.contains(.runsTasks)
+                && (signed.state.presence == .idle || isServingCircle(signed.state))
+                && scope.peers?.contains(peer) != false && !verifier.policy.isBanned(peer)
+        }.map(\.record)
+        return records.filter { sessions.isEstablished($0.id) }
+            + records.filter { !sessions.isEstablished($0.id) && !isSuspected($0, at: now) }
+    }
+
+    private func workerProfile(_ record: NodeRecord) -> WorkerProfile {
+        WorkerProfile(
+            record, party: party(of: record.id, record),
+            isTrusted: verifier.policy.isTrusted(record.id))
+    }
+
+    // MARK: messages and events
+
+    mutating func receiveTaskMessage(_ bytes: [UInt8], from id: NodeID, at now: Instant) {
+        guard let record = id == self.id ? record : sessions.record(of: id) else { return }
+        var peer = TaskPeer(workerProfile(record))
+        peer.isInCircle = circle.contains(id)
+        if id != self.id {
+            peer.refusal =
+                isTransient || unpaidRefusal(of: id) == .unpaid
+                ? .forbidden : isDismissing(id) ? .busy : nil
+        }
+        let isChecked = isStranger(id)
+        tasks.receive(
+            bytes, from: peer, check: { isChecked ? verifier.drawTaskCheck(of: id) : .none },
+            at: now)
+    }
+
+    /// Whether this node does no work for a peer now, because it is in use or leaving.
+    private func isDismissing(_ peer: NodeID) -> Bool {
+        isLeaving || presence != .idle || reasonToRefuseOutsiders != nil && !circle.contains(peer)
+    }
+
+    /// Stops the tasks of the peers that this node no longer works for.
+    mutating func dismissTasks() {
+        let unwanted = Set(tasks.clients.filter { isDismissing($0) })
+        tasks.dismiss(where: unwanted.contains)
+    }
+
+    /// Acts on the task protocol's events. Returns whether there were any.
+    mutating func drainTasks(at now: Instant, into outbox: inout Outbox) -> Bool {
+        tasks.setPaused(stageCount > 0, at: now)
+        guard !tasks.output.isEmpty else { return false }
+        for event in tasks.output.takeEvents() {
+            switch event {
+            case .send(let message): deliver(message, at: now, into: &outbox)
+            case .work(let work): emit(.task(work))
+            case .worked(let work): accounting.journal.addTask(multiplyAddCount: work)
+            case .confirmed(let peers): note(.right, of: peers)
+            case .timedOut(let peer): note(.late, of: [peer])
+            case .misbehaved(let peer): note(.doubted, of: [peer])
+            case .refuted(let evidence):
+                verifier.record(.lied, of: [evidence.record.id])
+                emit(.keepReputation(verifier.policy.reputation))
+                emit(.keepTaskEvidence(evidence))
+            }
+        }
+        return true
+    }
+
+    private mutating func note(_ conduct: Reputation.Conduct, of peers: [NodeID]) {
+        let strangers = peers.filter { isStranger($0) }
+        verifier.record(conduct, of: strangers)
+        if !strangers.isEmpty { workerSearch.noteReputationChange() }
+    }
+}

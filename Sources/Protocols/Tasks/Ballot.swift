@@ -1,0 +1,56 @@
+internal import Primitives
+
+/// Whether a worker's result for a task has to be confirmed by a second worker.
+public enum TaskCheck: Sendable {
+    case none
+    /// A task's result is confirmed if an independent worker is available.
+    case ifPossible
+    case required
+}
+
+/// The results that workers have signed for one task, and the rule that picks the right one.
+struct Ballot: Sendable {
+    struct Vote: Sendable {
+        let worker: WorkerProfile
+        let receipt: TaskReceipt
+    }
+
+    private(set) var votes: [Vote] = []
+    /// The strictest check that any of a task's results has called for.
+    private(set) var check = TaskCheck.none
+
+    mutating func add(_ vote: Vote, check: TaskCheck) {
+        votes.removeAll { $0.worker.id == vote.worker.id }
+        votes.append(vote)
+        if self.check != .required, check != .none { self.check = check }
+    }
+
+    mutating func removeVote(of worker: NodeID) { votes.removeAll { $0.worker.id == worker } }
+
+    /// Gives up on an optional check of a task's result, because nobody can do it.
+    mutating func waiveCheck() { if check == .ifPossible { check = .none } }
+
+    var isDisputed: Bool { votes.contains { $0.receipt.result != votes[0].receipt.result } }
+
+    /// Whether a worker's result would add to what is known. One owner may control a whole network,
+    /// and return the same wrong result from all of it.
+    func isIndependent(_ worker: WorkerProfile) -> Bool {
+        worker.isTrusted || !votes.contains { $0.worker.party.network == worker.party.network }
+    }
+
+    /// The result that a trusted worker or two independent ones have signed.
+    var confirmed: BlobReference? {
+        if let vote = votes.first(where: \.worker.isTrusted) { return vote.receipt.result }
+        return votes.first { vote in
+            votes.contains {
+                $0.receipt.result == vote.receipt.result
+                    && $0.worker.party.network != vote.worker.party.network
+            }
+        }?.receipt.result
+    }
+
+    /// The result to accept for a task, or nil if it needs another vote.
+    var winner: BlobReference? {
+        confirmed ?? (check == .none && !isDisputed ? votes.first?.receipt.result : nil)
+    }
+}

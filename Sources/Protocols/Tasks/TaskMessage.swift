@@ -1,0 +1,165 @@
+public import Identity
+public import Primitives
+internal import Wire
+
+/// A message of the task protocol (see "Tasks" in Protocol.md). A ticket is the client's number for
+/// one attempt to have one worker run one task.
+public enum TaskMessage: Hashable, Sendable {
+    /// A worker's report on a task that has no result.
+    public enum Status: Hashable, Sendable {
+        /// The task is queued or running, or its result waits to be fetched.
+        case held
+        case refused(TaskRefusal)
+        case gaveUp(String)
+    }
+
+    case askWorker(TaskProgram, ProgramSignature?)
+    case workerStatus(TaskProgram, refusal: TaskRefusal?, slotCount: Int)
+    case offerTask(ticket: UInt64, TaskDescription)
+    case askTask(ticket: UInt64)
+    case taskStatus(ticket: UInt64, Status)
+    case taskDone(ticket: UInt64, TaskReceipt)
+    case closeTask(ticket: UInt64)
+    case askBlob(ticket: UInt64, Digest, offset: Int)
+    case blobPart(ticket: UInt64, Digest, offset: Int, [UInt8])
+
+    private static let gaveUpCode: UInt8 = 255
+
+    private var kind: MessageKind {
+        switch self {
+        case .askWorker: .askWorker
+        case .workerStatus: .workerStatus
+        case .offerTask: .offerTask
+        case .askTask: .askTask
+        case .taskStatus: .taskStatus
+        case .taskDone: .taskDone
+        case .closeTask: .closeTask
+        case .askBlob: .askBlob
+        case .blobPart: .blobPart
+        }
+    }
+
+    public var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(kind.rawValue)
+        switch self {
+        case .askWorker(let program, let signature):
+            program.write(into: &writer)
+            signature?.write(into: &writer)
+        case .workerStatus(let program, let refusal, let slotCount):
+            program.write(into: &writer)
+            writer.write(refusal?.rawValue ?? 0)
+            writer.writeVarint(slotCount)
+        case .offerTask(let ticket, let description):
+            writer.write(ticket)
+            writer.write(description.encoded)
+        case .askTask(let ticket), .closeTask(let ticket): writer.write(ticket)
+        case .taskStatus(let ticket, let status):
+            writer.write(ticket)
+            switch status {
+            case .held: writer.write(UInt8(0))
+            case .refused(let refusal): writer.write(refusal.rawValue)
+            case .gaveUp(let reason):
+                writer.write(Self.gaveUpCode)
+                writer.writeBlob(Array(reason.utf8.prefix(Limits.taskReasonByteCount)))
+            }
+        case .taskDone(let ticket, let receipt):
+            writer.write(ticket)
+            receipt.write(into: &writer)
+        case .askBlob(let ticket, let digest, let offset),
+            .blobPart(let ticket, let digest, let offset, _):
+            writer.write(ticket)
+            writer.write(digest)
+            writer.writeVarint(offset)
+            if case .blobPart(_, _, _, let bytes) = self { writer.writeBlob(bytes) }
+        }
+        return writer.bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        switch MessageKind(rawValue: try reader.readUInt8()) {
+        case .askWorker:
+            let program = try TaskProgram(from: &reader)
+            self = .askWorker(program, reader.isAtEnd ? nil : try ProgramSignature(from: &reader))
+        case .workerStatus:
+            self = .workerStatus(
+                try TaskProgram(from: &reader), refusal: Self.refusal(try reader.readUInt8()),
+                slotCount: try reader.readCount(limit: Limits.taskSlotCount))
+        case .offerTask:
+            self = .offerTask(ticket: try reader.readUInt64(), try TaskDescription(from: &reader))
+        case .askTask: self = .askTask(ticket: try reader.readUInt64())
+        case .taskStatus:
+            self = .taskStatus(ticket: try reader.readUInt64(), try Self.readStatus(&reader))
+        case .taskDone:
+            self = .taskDone(ticket: try reader.readUInt64(), try TaskReceipt(from: &reader))
+        case .closeTask: self = .closeTask(ticket: try reader.readUInt64())
+        case .askBlob:
+            self = .askBlob(
+                ticket: try reader.readUInt64(), try reader.read32(Digest.self),
+                offset: try reader.readCount(limit: TaskResult.byteCountMaximum))
+        case .blobPart:
+            self = .blobPart(
+                ticket: try reader.readUInt64(), try reader.read32(Digest.self),
+                offset: try reader.readCount(limit: TaskResult.byteCountMaximum),
+                try reader.readBlob(limit: Limits.blobPartByteCount))
+        default: throw .invalid
+        }
+        try reader.finish()
+    }
+
+    /// Decodes the reason for refusing a task. A code from a newer node counts as `unsupported`.
+    private static func refusal(_ code: UInt8) -> TaskRefusal? {
+        code == 0 ? nil : TaskRefusal(rawValue: code) ?? .unsupported
+    }
+
+    private static func readStatus(_ reader: inout ByteReader) throws(WireError) -> Status {
+        let code = try reader.readUInt8()
+        guard code == gaveUpCode else { return refusal(code).map(Status.refused) ?? .held }
+        // The text ends up on a terminal, so only printable ASCII is kept.
+        let text = try reader.readBlob(limit: Limits.taskReasonByteCount)
+        return .gaveUp(String(decoding: text.map { 32...126 ~= $0 ? $0 : 63 }, as: UTF8.self))
+    }
+
+    /// Addresses a task message to a peer. Inputs and results yield to all other traffic.
+    func addressed(to peer: NodeID) -> OutgoingMessage {
+        // A close must not overtake its offer.
+        let isBulk = kind == .offerTask || kind == .closeTask || kind == .blobPart
+        return OutgoingMessage(to: peer, priority: isBulk ? .bulk : .control, bytes: encoded)
+    }
+}
+
+/// A publisher's signature that lets one client run a program on the nodes that trust its key.
+public struct ProgramSignature: Hashable, Sendable {
+    private let publisher: PublicKey
+    private let signature: Signature
+
+    public init(of program: TaskProgram, for client: NodeID, by keys: NodeKeys) {
+        publisher = keys.signingKey
+        signature = keys.sign(Self.statement(program, client))
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+        publisher = try reader.read32(PublicKey.self)
+        signature = Signature(try reader.readBytes(64))
+    }
+
+    fileprivate func write(into writer: inout ByteWriter) {
+        writer.write(publisher)
+        writer.write(signature.bytes)
+    }
+
+    /// The key that signed a program for a client, or nil if the signature is invalid.
+    func signer(of program: TaskProgram, for client: NodeID, suite: CryptoSuite) -> PublicKey? {
+        suite.verify(signature, of: Self.statement(program, client), by: publisher)
+            ? publisher : nil
+    }
+
+    private static func statement(_ program: TaskProgram, _ client: NodeID) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write("bored program".utf8)
+        writer.write(client)
+        program.write(into: &writer)
+        return writer.bytes
+    }
+}

@@ -1,0 +1,336 @@
+internal import Identity
+internal import Primitives
+
+/// A node's side of the task protocol as a worker: admits tasks, fetches their inputs, shares its
+/// cores between clients, and keeps results until they are collected.
+struct TaskWorker: Sendable {
+    private enum Phase: Sendable {
+        /// A task waits for its inputs or for a free core.
+        case queued
+        case running
+        case finished(TaskReceipt, BlobUpload)
+    }
+
+    private struct HeldTask: Sendable {
+        let party: Party
+        let description: TaskDescription
+        /// The position of a task in the order of arrival.
+        let sequence: Int
+        var phase = Phase.queued
+        var download: BlobDownload?
+        var expiresAt: Instant
+
+        var isQueued: Bool { if case .queued = phase { true } else { false } }
+        var isRunning: Bool { if case .running = phase { true } else { false } }
+        var resultByteCount: Int {
+            if case .finished(let receipt, _) = phase { receipt.result.byteCount } else { 0 }
+        }
+    }
+
+    /// An input that a client has sent. Other clients can't use it, or find out that it is here.
+    private struct Input: Sendable {
+        let client: NodeID
+        let blob: Blob
+        var usedAt: Instant
+    }
+
+    private let keys: NodeKeys
+    private let coreCount: Int
+    /// The number of tasks that a fleet's policy lets this node run at once, if it has a limit.
+    var slotLimit: Int?
+    /// The clients and programs whose tasks the driver has agreed to run, oldest first.
+    private var grants: [(client: NodeID, program: TaskProgram)] = []
+    private var tasks = OrderedTable<TaskToken, HeldTask>()
+    private var inputs: [Input] = []
+    /// The tasks that occupy a core, including dropped ones whose end has yet to be reported.
+    private var running: [(token: TaskToken, party: Party)] = []
+    private var offerCount = 0
+    /// The clients with tasks, in the order in which they last had one started.
+    private var turns: [NodeID] = []
+    /// Since when interactive requests have needed this computer's cores, if they do.
+    private var pausedSince: Instant?
+    private(set) var nextDeadline = Instant.never
+
+    init(keys: NodeKeys, slotCount: Int) {
+        self.keys = keys
+        coreCount = min(slotCount, Limits.taskSlotCount)
+    }
+
+    private var slotCount: Int { min(coreCount, slotLimit ?? .max) }
+    var clients: [NodeID] { tasks.keys.map(\.client) }
+    var isWorkingForOthers: Bool { running.contains { $0.token.client != keys.id } }
+    var isPaused: Bool { pausedSince != nil }
+
+    // MARK: admission
+
+    mutating func ask(
+        _ inquiry: TaskInquiry, from client: NodeID, refusal: TaskRefusal?, _ out: inout TaskOutput
+    ) {
+        guard let refusal = slotCount == 0 ? .unsupported : refusal else {
+            return out.emit(.work(.inquire(inquiry, client: client)))
+        }
+        answer(inquiry.program, of: client, refusal: refusal, &out)
+    }
+
+    mutating func answer(
+        _ program: TaskProgram, of client: NodeID, refusal: TaskRefusal?, _ out: inout TaskOutput
+    ) {
+        grants.removeAll { $0 == (client, program) }
+        if refusal == nil {
+            grants = grants.suffix(Limits.taskGrantCount - 1) + [(client, program)]
+        }
+        let slots = refusal == nil ? slotCount : 0
+        out.send(.workerStatus(program, refusal: refusal, slotCount: slots), to: client)
+    }
+
+    mutating func offer(
+        _ description: TaskDescription, ticket: UInt64, from party: Party, refusal: TaskRefusal?,
+        at now: Instant, _ out: inout TaskOutput
+    ) {
+        let token = TaskToken(client: party.peer, ticket: ticket)
+        guard !tasks.contains(token), !running.contains(where: { $0.token == token }) else {
+            return
+        }
+        let isGranted = grants.contains { $0 == (party.peer, description.program) }
+        let isYielding = isPaused && party.peer != keys.id
+        var refusal = refusal ?? (!isGranted ? .notAsked : isYielding ? .busy : nil)
+        if refusal == nil, !makeRoom(for: description, of: party, &out) { refusal = .busy }
+        if let refusal {
+            out.counters.refused += 1
+            return out.send(.taskStatus(ticket: ticket, .refused(refusal)), to: party.peer)
+        }
+        offerCount += 1
+        tasks[token] = HeldTask(
+            party: party, description: description, sequence: offerCount,
+            expiresAt: now + TaskSettings.leaseTime)
+        nextDeadline = min(nextDeadline, now + TaskSettings.renewalInterval)
+        out.send(.taskStatus(ticket: ticket, .held), to: party.peer)
+        advance(at: now, &out)
+    }
+
+    /// Whether a worker has room for another task. If it has too little, a client that holds more
+    /// than its share loses a task that is not running.
+    private mutating func makeRoom(
+        for description: TaskDescription, of party: Party, _ out: inout TaskOutput
+    ) -> Bool {
+        inputs = Array(inputs.filter(isNeeded) + inputs.filter { !isNeeded($0) }.suffix(8))
+        func hasRoom() -> Bool {
+            tasks.count < 8 * slotCount + 8
+                && heldByteCount(adding: description, of: party.peer) <= Limits.heldBlobByteCount
+        }
+        if !hasRoom() { inputs = inputs.filter(isNeeded) }
+        while !hasRoom() {
+            // One task weighs as much as a mebibyte of blobs.
+            let shares = tasks.values.map { task in
+                let byteCount = task.description.inputs.reduce(0) { $0 + $1.byteCount }
+                return (party: task.party, amount: 1 + (byteCount + task.resultByteCount) >> 20)
+            }
+            let wanted = 1 + description.inputs.reduce(0) { $0 + $1.byteCount } >> 20
+            guard let greedy = party.greedier(among: shares, wanting: wanted),
+                let index = tasks.values.lastIndex(where: { $0.party == greedy && !$0.isRunning })
+            else { return false }
+            drop(tasks.keys[index], status: .refused(.busy), &out)
+            inputs = inputs.filter(isNeeded)
+        }
+        return true
+    }
+
+    private func isNeeded(_ input: Input) -> Bool {
+        tasks.values.contains {
+            $0.party.peer == input.client && $0.description.inputs.contains(input.blob.reference)
+        }
+    }
+
+    /// The size of a worker's results and inputs, counting those inputs that have yet to arrive.
+    private func heldByteCount(adding new: TaskDescription, of client: NodeID) -> Int {
+        var blobs: [NodeID: Set<BlobReference>] = [client: Set(new.inputs)]
+        for input in inputs { blobs[input.client, default: []].insert(input.blob.reference) }
+        for task in tasks.values {
+            blobs[task.party.peer, default: []].formUnion(task.description.inputs)
+        }
+        return blobs.values.joined().reduce(resultByteCount) { $0 + $1.byteCount }
+    }
+
+    private var resultByteCount: Int { tasks.values.reduce(0) { $0 + $1.resultByteCount } }
+
+    // MARK: running
+
+    /// Fetches the inputs of queued tasks, one blob at a time from each client, and starts the
+    /// tasks that have theirs.
+    private mutating func advance(at now: Instant, _ out: inout TaskOutput) {
+        let queued = zip(tasks.keys, tasks.values).filter(\.1.isQueued)
+            .sorted { $0.1.sequence < $1.1.sequence }
+        var fetching = Set(queued.filter { $0.1.download != nil }.map(\.0.client))
+        var ready: [(token: TaskToken, party: Party, bundle: TaskBundle)] = []
+        for (token, task) in queued {
+            let blobs = task.description.inputs.map { input(matching: $0, of: token.client) }
+            guard let missing = blobs.firstIndex(of: nil) else {
+                let bundle = TaskBundle(task.description, inputs: blobs.compactMap { $0 })
+                if !isPaused || token.client == keys.id {
+                    ready.append((token, task.party, bundle))
+                }
+                continue
+            }
+            guard fetching.insert(token.client).inserted else { continue }
+            let download = BlobDownload(
+                task.description.inputs[missing], ticket: token.ticket, at: now)
+            tasks.update(token) { $0.download = download }
+            out.send(download.request, to: token.client)
+        }
+        while running.count < slotCount, resultByteCount < Limits.heldBlobByteCount,
+            let index = ready.indices.min(by: {
+                load(of: ready[$0].party) < load(of: ready[$1].party)
+            })
+        {
+            let (token, party, bundle) = ready.remove(at: index)
+            tasks.update(token) { $0.phase = .running }
+            running.append((token, party))
+            turns = turns.filter { $0 != token.client && clients.contains($0) } + [token.client]
+            out.emit(.work(.run(token, bundle)))
+        }
+    }
+
+    /// Orders clients for the next free core: by the cores that their network has, then by their
+    /// own, and then by whose turn it is.
+    private func load(of party: Party) -> (Int, Int, Int) {
+        (
+            running.count { $0.party.network == party.network },
+            running.count { $0.party == party }, turns.firstIndex(of: party.peer) ?? -1
+        )
+    }
+
+    private func input(matching reference: BlobReference, of client: NodeID) -> Blob? {
+        inputs.first { $0.client == client && $0.blob.reference == reference }?.blob
+    }
+
+    mutating func end(
+        _ token: TaskToken, _ ending: TaskEnding, at now: Instant, _ out: inout TaskOutput
+    ) {
+        running.removeAll { $0.token == token }
+        defer { advance(at: now, &out) }
+        guard let task = tasks[token], task.isRunning else { return }
+        switch ending {
+        case .finished(let result, let work):
+            let receipt = TaskReceipt(of: task.description, result: result.reference, keys: keys)
+            tasks.update(token) { $0.phase = .finished(receipt, BlobUpload([result])) }
+            out.counters.run += 1
+            if token.client != keys.id { out.emit(.worked(work)) }
+            out.send(.taskDone(ticket: token.ticket, receipt), to: token.client)
+        case .stopped: drop(token, status: .refused(.busy), &out)
+        case .gaveUp(let reason):
+            out.counters.gaveUp += 1
+            drop(token, status: .gaveUp(reason), &out)
+        }
+    }
+
+    /// Forgets a task, stops it if it is running, and optionally tells its client.
+    private mutating func drop(
+        _ token: TaskToken, status: TaskMessage.Status?, _ out: inout TaskOutput
+    ) {
+        guard tasks.remove(token) != nil else { return }
+        if running.contains(where: { $0.token == token }) {
+            out.counters.stopped += 1
+            out.emit(.work(.stop(token)))
+        }
+        if let status { out.send(.taskStatus(ticket: token.ticket, status), to: token.client) }
+    }
+
+    // MARK: the client's requests
+
+    mutating func renew(_ token: TaskToken, at now: Instant, _ out: inout TaskOutput) {
+        tasks.update(token) { $0.expiresAt = now + TaskSettings.leaseTime }
+        let reply: TaskMessage =
+            switch tasks[token]?.phase {
+            case .finished(let receipt, _): .taskDone(ticket: token.ticket, receipt)
+            case .queued, .running: .taskStatus(ticket: token.ticket, .held)
+            case nil: .taskStatus(ticket: token.ticket, .refused(.notAsked))
+            }
+        out.send(reply, to: token.client)
+    }
+
+    mutating func close(_ token: TaskToken, at now: Instant, _ out: inout TaskOutput) {
+        drop(token, status: nil, &out)
+        advance(at: now, &out)
+    }
+
+    mutating func sendResult(
+        of token: TaskToken, _ digest: Digest, offset: Int, _ out: inout TaskOutput
+    ) {
+        guard case .finished(let receipt, var upload) = tasks[token]?.phase,
+            let part = upload.part(of: digest, offset: offset, ticket: token.ticket)
+        else { return }
+        tasks.update(token) { $0.phase = .finished(receipt, upload) }
+        out.send(part, to: token.client)
+    }
+
+    mutating func takeInput(
+        _ part: [UInt8], of digest: Digest, offset: Int, for token: TaskToken, at now: Instant,
+        _ out: inout TaskOutput
+    ) {
+        var progress: BlobDownload.Progress?
+        tasks.update(token) {
+            progress = $0.download?.take(part, of: digest, offset: offset, at: now)
+        }
+        apply(progress, to: token, at: now, &out)
+    }
+
+    private mutating func apply(
+        _ progress: BlobDownload.Progress?, to token: TaskToken, at now: Instant,
+        _ out: inout TaskOutput
+    ) {
+        switch progress {
+        case nil, .ignored: return
+        case .ask(let request): return out.send(request, to: token.client)
+        case .failed: drop(token, status: .gaveUp("an input did not arrive intact"), &out)
+        case .complete(let blob):
+            tasks.update(token) { $0.download = nil }
+            inputs.append(Input(client: token.client, blob: blob, usedAt: now))
+        }
+        advance(at: now, &out)
+    }
+
+    // MARK: the node's orders
+
+    /// Pauses or resumes other nodes' tasks, so that interactive requests get the cores.
+    mutating func setPaused(_ isPaused: Bool, at now: Instant, _ out: inout TaskOutput) {
+        pausedSince = isPaused ? pausedSince ?? now : nil
+        for (token, _) in running where token.client != keys.id {
+            out.emit(.work(isPaused ? .pause(token) : .resume(token)))
+        }
+        advance(at: now, &out)
+    }
+
+    /// Hands back the unfinished tasks of some clients. Finished ones can still be collected.
+    mutating func dismiss(where isUnwanted: (NodeID) -> Bool, _ out: inout TaskOutput) {
+        for (token, task) in zip(tasks.keys, tasks.values)
+        where token.client != keys.id && (task.isQueued || task.isRunning) {
+            if isUnwanted(token.client) { drop(token, status: .refused(.busy), &out) }
+        }
+    }
+
+    mutating func clientLost(_ client: NodeID, at now: Instant, _ out: inout TaskOutput) {
+        grants.removeAll { $0.client == client }
+        inputs.removeAll { $0.client == client }
+        for token in tasks.keys where token.client == client { drop(token, status: nil, &out) }
+        advance(at: now, &out)
+    }
+
+    mutating func fire(at now: Instant, _ out: inout TaskOutput) {
+        for token in tasks.keys {
+            // A node's own jobs end with its process, so they need no lease.
+            if tasks[token]?.expiresAt ?? .never <= now, token.client != keys.id {
+                drop(token, status: nil, &out)
+            }
+            var progress: BlobDownload.Progress?
+            tasks.update(token) { progress = $0.download?.tick(at: now) }
+            apply(progress, to: token, at: now, &out)
+        }
+        if let pausedSince, now.since(pausedSince) >= TaskSettings.pauseTime {
+            dismiss(where: { _ in true }, &out)
+        }
+        for index in inputs.indices where isNeeded(inputs[index]) { inputs[index].usedAt = now }
+        inputs.removeAll { now.since($0.usedAt) >= TaskSettings.leaseTime }
+        advance(at: now, &out)
+        nextDeadline = tasks.isEmpty && inputs.isEmpty ? .never : now + TaskSettings.renewalInterval
+    }
+}
