@@ -232,7 +232,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
                 "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
                 "Transformers", "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
-                "Store", "Statements",
+                "Store", "Statements", "Tasks",
             ]),
         program("bored-tidy", []),
         // The example package's program, built here too so that the tests can run it.
@@ -296,6 +296,7 @@ let package = Package(
         tests(
             "Policies",
             ["Primitives", "Identity", "Wire", "Policies", "TestNetwork", "TestVectors"]),
+        tests("Tasks", ["Primitives", "Identity", "Wire", "Tasks", "TestVectors"]),
         tests("Trust", ["Primitives", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),

@@ -45,13 +45,14 @@ import Testing
         notesLeftOut
         """,
         "sent": """
-        kademlia gossip shards pipelines reachability circle accounting policies
+        kademlia gossip shards pipelines reachability circle accounting policies tasks
         """,
         "accounting": """
         tokens milliunits confirmedMilliunits claimsSent vouchersSigned signedMilliunits
         claimsReduced requestsStopped rejected vouchersDropped
         """,
         "policies": "adopted malformed forged",
+        "tasks": "run stopped gaveUp refused offered duplicated checked wrongResults malformed",
         "engine": """
         batchesRun rowsRun rowsShared batchesHeld stepsGivenUp
         """,

@@ -4,6 +4,7 @@ internal import Identity
 internal import MeshNode
 public import Primitives
 internal import Sessions
+internal import Tasks
 internal import Wire
 
 /// The network faults, crashes and partitions to inject into a simulated swarm. They are drawn from
@@ -91,6 +92,10 @@ extension World {
         if let count = self.settings.neighbourhoodCount {
             settings.gossip.neighbourhoodLimit = count
         }
+        settings.taskSlotCount = taskTime == nil ? 0 : 1
+        if simulated.isClient {
+            (settings.flags, settings.neighbourhoodLimit) = (.transient, Limits.jobWorkerCount)
+        }
         simulated.machine = Machine(
             Node(
                 keys: simulated.keys, addresses: [simulated.address], settings: settings,
@@ -98,7 +103,8 @@ extension World {
         simulated.downloads = []
         simulated.machine?.node.setPaymentTerms(accounts.terms)
         simulated.machine?.node.addModel(
-            model.manifest, pieces: pieceStatuses(of: simulated), isServed: true, at: now,
+            model.manifest, pieces: pieceStatuses(of: simulated), isServed: taskTime == nil,
+            at: now,
             into: &outbox)
         if simulated.isMetered {
             simulated.machine?.node.setLine(isSpared: true, at: now, into: &outbox)

@@ -2,6 +2,7 @@ internal import Identity
 internal import MeshNode
 internal import Pipelines
 internal import Primitives
+internal import Tasks
 internal import Wire
 
 /// One simulated computer: its running production node, if any, and the state that survives a
@@ -34,8 +35,12 @@ final class SimulatedNode {
     var startedAt = Instant.origin
     /// Whether the computer is on a metered connection, and therefore does no work for others.
     var isMetered = false
-    /// The share of steps whose result a dishonest simulated node falsifies, per million.
+    /// The share of steps or tasks whose result a dishonest simulated node falsifies, per million.
     var liesPerMillion = 0
+    /// Whether the computer runs an ephemeral client instead of a node.
+    var isClient = false
+    /// The task that occupies a simulated computer's only core.
+    var runningTask: TaskToken?
     var bookkeeping = Bookkeeping.honest
     /// The traffic that a simulated computer has sent and received so far.
     var traffic = LinkTraffic()

@@ -2,6 +2,7 @@ internal import Identity
 internal import MeshNode
 internal import Pipelines
 internal import Primitives
+internal import Tasks
 internal import Wire
 
 /// The simulator's side of a node's I/O: performs the disk, memory and compute effects that nodes
@@ -24,6 +25,7 @@ extension World {
                 .loaded(model: model, layers), for: index,
                 after: loadTime(layers, of: simulated))
         case .stage(let work): perform(work, for: index)
+        case .task(let work): perform(work, for: index)
         case .readChunk(let token, let piece, _):
             let bytes = pieceIndex(piece).map(SimulatedModel.lastChunk)
             simulated.machine?.node.chunkRead(token, bytes: bytes, at: now, into: &outbox)
@@ -40,7 +42,7 @@ extension World {
         case .keepCertificate: break
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
             .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .checkDeposit,
-            .discardDeposit, .policy, .keepTaskEvidence, .task:
+            .discardDeposit, .policy, .keepTaskEvidence:
             break
         }
     }
@@ -102,6 +104,11 @@ extension World {
             simulated.machine?.node.layersLoaded(
                 model: model, layers: layers, layerMicroseconds: simulated.layerMicroseconds,
                 at: now, into: &outbox)
+        case .taskEnded(let token, let ending):
+            // A task that was stopped does not end a second time.
+            guard simulated.runningTask == token else { return }
+            simulated.runningTask = nil
+            simulated.machine?.node.taskEnded(token, ending, at: now, into: &outbox)
         case .downloaded(let pieceIndex): downloaded(pieceIndex, index: index)
         case .stage(let result):
             var next: Step?

@@ -2,6 +2,7 @@ internal import Identity
 internal import MeshNode
 internal import Pipelines
 internal import Primitives
+internal import Tasks
 internal import Wire
 
 /// A deterministic simulation of a swarm, on one thread and in virtual time. Each simulated node is
@@ -40,6 +41,7 @@ public final class World {
         case loaded(model: Digest, LayerRange)
         case downloaded(pieceIndex: Int)
         case stage(StageResult)
+        case taskEnded(TaskToken, TaskEnding)
     }
 
     let settings: WorldSettings
@@ -84,6 +86,8 @@ public final class World {
     /// The total work done by all nodes, in tokens times layers.
     var layerRowCount = 0
     var accounts = SimulatedAccounts()
+    /// The mean time that a simulated task takes, or nil if the nodes run no tasks.
+    var taskTime: Interval?
     /// An observer that is called with each effect and its node's index, before the effect is
     /// performed.
     var watch: ((NodeEffect, Int) -> Void)?

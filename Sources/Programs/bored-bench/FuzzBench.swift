@@ -8,6 +8,7 @@ import Pipelines
 import Platform
 import Primitives
 import Sessions
+import Tasks
 import Transformers
 import Wire
 
@@ -126,7 +127,7 @@ struct FuzzBench {
 enum FuzzCorpus {
     static func make(seed: UInt64) -> (messages: [[UInt8]], parts: [[UInt8]]) {
         var messages: [[UInt8]] = []
-        for name in ["gossip", "kademlia", "pieces", "pipelines"] {
+        for name in ["gossip", "kademlia", "pieces", "pipelines", "tasks"] {
             messages += vectors("Tests/Vectors/\(name).json")
         }
         let parts = made(seed)
@@ -244,6 +245,7 @@ final class FuzzRig {
         settings.sessions.puzzleBitCount = 0
         settings.memoryByteCount = 1 << 30
         settings.layerLimit = 2
+        settings.taskSlotCount = 2
         let machine = Machine(
             Node(
                 keys: keys, addresses: [address], settings: settings,
@@ -337,6 +339,12 @@ final class FuzzRig {
                 _ = machine.node.step(
                     ticket, position: 0, rowCount: 1, resultCount: 1, rows: rows, at: now,
                     into: &outbox)
+            case .task(.inquire(let inquiry, let client)):
+                machine.node.answerInquiry(
+                    about: inquiry.program, of: client, refusal: nil, at: now, into: &outbox)
+            case .task(.run(let token, let task)):
+                let result = TaskResult(work: 1, output: task.description.parameters)
+                machine.node.taskEnded(token, TaskEnding(.finished(result)), at: now, into: &outbox)
             case .readChunk(let token, _, _):
                 machine.node.chunkRead(
                     token, bytes: [UInt8](repeating: 3, count: 512), at: now, into: &outbox)
