@@ -177,9 +177,11 @@ ci: lint python build-tests reference-models
 	@# The tests leave part of a core idle.
 	nice Scripts/fail-on-skip.sh Scripts/check-arm64.sh & arm=$$!; \
 		$(MAKE) test; status=$$?; wait $$arm && exit $$status
-	Scripts/check-conformance.sh $(BIN)/bored
-	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
-	Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
+	@# These mostly wait. The one that measures time gets the CPU first.
+	(nice Scripts/check-conformance.sh $(BIN)/bored \
+		&& nice Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored) & others=$$!; \
+		Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short; status=$$?; \
+		wait $$others && exit $$status
 
 clean:
 	$(SWIFT) package clean
