@@ -142,6 +142,7 @@ static void attention(int level) {
             .window = round % 3 ? 0 : 1 + next() % 60, .scale = 0.25f,
             .cap = round % 2 ? 0.0f : 2.0f, .sinks = round % 5 ? NULL : value, .scratch = scratch,
             .output = output, .output_stride = groups * value_size,
+            .biases = round % 7 ? NULL : key, .bias_reach = 9, .position = before,
         };
         bored_attend(level, &a);
         absorb(output, output_count * 4);

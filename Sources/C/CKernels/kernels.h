@@ -136,6 +136,18 @@ static inline size_t bored_visible(const struct bored_attention *a, size_t row, 
     return a->window && *end > a->window ? *end - a->window : 0;
 }
 
+/// Adds the relative position biases to the attention scores `begin ..< end` of one query head and
+/// row. `index` is row * group_count + head.
+static inline void bored_add_biases(
+    const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t end) {
+    size_t reach = a->bias_reach, own = a->position + index / a->group_count, i = begin;
+    const float *biases = a->biases + index % a->group_count * (2 * reach + 1);
+    size_t near_end = own + reach < end ? own + reach : end;
+    for (; i < end && i + reach < own; i++) scores[i] = scores[i] + biases[0];
+    for (; i < near_end; i++) scores[i] = scores[i] + biases[i + reach - own];
+    for (; i < end; i++) scores[i] = scores[i] + biases[2 * reach];
+}
+
 /// Returns how many leading positions of `from ..< to` have contiguous values: the rest of the
 /// first page, plus any pages that directly follow it in the same run.
 static inline size_t bored_count_together(

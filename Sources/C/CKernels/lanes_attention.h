@@ -2,15 +2,18 @@
 
 /// Unnormalized softmax: scales and soft-caps the scores `begin ..< end`, then replaces each with
 /// exp(score - max). Returns the denominator, including the attention sink if there is one. `begin`
-/// is a multiple of 16. Scores before `visible` are masked to 0.
+/// is a multiple of 16. Scores before `visible` are masked to 0. `index` is the scores' row *
+/// group_count + head.
 INLINE float soften_by(
-    const int has_cap, const struct bored_attention *a, const float *sink, float *scores,
-    size_t begin, size_t visible, size_t end) {
+    const int has_cap, const struct bored_attention *a, size_t index, float *scores, size_t begin,
+    size_t visible, size_t end) {
+    const float *sink = a->sinks ? a->sinks + index % a->group_count : NULL;
     for (size_t i = end; i % LANES; i++) scores[i] = 0;
     for (size_t i = begin; i < end; i += LANES) {
         lanes_f scaled = LOAD(scores + i) * SPLAT(a->scale);
         STORE(scores + i, has_cap ? soft_cap(scaled, a->cap) : scaled);
     }
+    if (a->biases) bored_add_biases(a, index, scores, visible, end);
     // Mask with -infinity, which exp turns into 0.
     for (size_t i = begin; i < visible; i++) scores[i] = -__builtin_inff();
     for (size_t i = end; i % BORED_LANES; i++) scores[i] = -__builtin_inff();
@@ -36,10 +39,10 @@ INLINE float soften_by(
 }
 
 INLINE float soften(
-    const struct bored_attention *a, const float *sink, float *scores, size_t begin,
-    size_t visible, size_t end) {
-    return a->cap ? soften_by(1, a, sink, scores, begin, visible, end)
-                  : soften_by(0, a, sink, scores, begin, visible, end);
+    const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t visible,
+    size_t end) {
+    return a->cap ? soften_by(1, a, index, scores, begin, visible, end)
+                  : soften_by(0, a, index, scores, begin, visible, end);
 }
 
 /// Multiplies attention weights by the values of positions `from ..< to`, one contiguous range at a
@@ -79,8 +82,7 @@ FUNCTION void attend(const struct bored_attention *a) {
             scores + position, stride, 0);
     for (size_t i = 0; i < rows; i++) {
         size_t end, own = bored_visible(a, i / a->group_count, &end);
-        const float *sink = a->sinks ? a->sinks + i % a->group_count : NULL;
-        sums[i] = soften(a, sink, scores + i * stride, begin, own, end);
+        sums[i] = soften(a, i, scores + i * stride, begin, own, end);
     }
     for (size_t first = 0; first < a->value_size; first += BORED_WIDTH) {
         // Accumulate the positions shared by all rows, then each later row's additional positions.

@@ -169,6 +169,7 @@ INLINE lanes_u16 halves(lanes_f x) {
 FUNCTION void half_from_float(const float *x, size_t count, uint16_t *y) {
     size_t i = 0;
     for (; i + LANES <= count; i += LANES) *(loose_u16 *)(y + i) = halves(LOAD(x + i));
+    if (i == count) return;
     float padded[LANES] = {0};
     memcpy(padded, x + i, (count - i) * sizeof(float));
     lanes_u16 rest = halves(LOAD(padded));
@@ -183,6 +184,7 @@ INLINE lanes_f floats(lanes_u16 bits) {
 FUNCTION void float_from_half(const uint16_t *x, size_t count, float *y) {
     size_t i = 0;
     for (; i + LANES <= count; i += LANES) STORE(y + i, floats(*(const loose_u16 *)(x + i)));
+    if (i == count) return;
     lanes_u16 padded = 0;
     memcpy(&padded, x + i, (count - i) * sizeof(uint16_t));
     lanes_f rest = floats(padded);

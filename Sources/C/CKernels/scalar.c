@@ -180,15 +180,19 @@ static void multiply_quantized(const struct bored_product *p) {
 }
 
 /// Unnormalized softmax: replaces the scores `begin ..< end` with exp(score - max). Returns the
-/// denominator, including the attention sink if there is one.
+/// denominator, including the attention sink if there is one. `index` is the scores' row *
+/// group_count + head.
 static float soften(
-    const struct bored_attention *a, const float *sink, float *scores, size_t begin, size_t end) {
-    float highest = -__builtin_inff();
+    const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t end) {
+    const float *sink = a->sinks ? a->sinks + index % a->group_count : NULL;
     for (size_t i = begin; i < end; i++) {
         scores[i] = scores[i] * a->scale;
         if (a->cap) scores[i] = soft_cap(scores[i], a->cap);
-        if (scores[i] > highest) highest = scores[i];
     }
+    if (a->biases) bored_add_biases(a, index, scores, begin, end);
+    float highest = -__builtin_inff();
+    for (size_t i = begin; i < end; i++)
+        if (scores[i] > highest) highest = scores[i];
     float lanes[BORED_LANES] = {0};
     for (size_t i = begin; i < end; i++) {
         scores[i] = exponential(scores[i] - highest);
@@ -199,15 +203,15 @@ static float soften(
 }
 
 static void attend_one(
-    const struct bored_attention *a, const float *query, const float *sink, size_t begin,
-    size_t end, float *output) {
+    const struct bored_attention *a, const float *query, size_t index, size_t begin, size_t end,
+    float *output) {
     float *scores = a->scratch;
     for (size_t position = begin / BORED_WIDTH * BORED_WIDTH; position < end;
          position += BORED_WIDTH) {
         memset(scores + position, 0, BORED_WIDTH * sizeof(float));
         chain(bored_keys(a, position), query, a->key_size, scores + position);
     }
-    float sum = soften(a, sink, scores, begin, end);
+    float sum = soften(a, index, scores, begin, end);
     for (size_t first = 0; first < a->value_size; first += BORED_WIDTH) {
         float sums[BORED_WIDTH] = {0};
         for (size_t from = begin, count; from < end; from += count) {
@@ -225,7 +229,7 @@ static void attend(const struct bored_attention *a) {
         for (size_t g = 0; g < a->group_count; g++)
             attend_one(
                 a, a->query + row * a->query_stride + g * a->key_size,
-                a->sinks ? a->sinks + g : NULL, begin, end,
+                row * a->group_count + g, begin, end,
                 a->output + row * a->output_stride + g * a->value_size);
     }
 }

@@ -59,7 +59,11 @@ struct HuggingFaceConfiguration {
         try readSizes()
         try readActivation()
         if family.isRotated { try readRotation() }
-        try isEncoder ? readPooling() : readLastRow()
+        if try hasClassifier() {
+            add(Self.rankPooling, for: "pooling_type")
+        } else {
+            try isEncoder ? readPooling() : readLastRow()
+        }
         try readTokens()
     }
 

@@ -221,9 +221,12 @@ public enum SafetensorsDirectory {
         _ tensors: inout [TensorEntry], _ configuration: HuggingFaceConfiguration
     ) {
         let layerCount = configuration.json["num_hidden_layers"]?.integer ?? 0
+        let classifierNames = configuration.classifierNames(among: tensors)
         tensors = tensors.compactMap { tensor in
-            let name = TensorNames.canonical(
-                tensor.name, family: configuration.family, layerCount: layerCount)
+            let name =
+                classifierNames[tensor.name]
+                ?? TensorNames.canonical(
+                    tensor.name, family: configuration.family, layerCount: layerCount)
             guard let name else { return nil }
             var tensor = tensor
             tensor.name = name

@@ -70,7 +70,7 @@ extension HuggingFaceConfiguration {
 
     /// Returns a model's sentence-transformers pooling configuration and the pooling modes that it
     /// enables, or nil if the file is absent.
-    private func poolingModes() throws(CheckpointError)
+    func poolingModes() throws(CheckpointError)
         -> (file: String, json: JSONValue, names: [String])?
     {
         let file = try SafetensorsDirectory.poolingFile { name throws(CheckpointError) in

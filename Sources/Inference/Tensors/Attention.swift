@@ -50,19 +50,24 @@ extension Kernels {
     /// heads share a KV head. Each output row holds the same number of value-sized heads. Pages
     /// before the first token's window are not read.
     ///
-    /// - Parameter sinks: one extra softmax logit per query head, which has no value (attention
-    ///   sinks, Xiao et al. 2023, as used by gpt-oss).
+    /// - Parameters:
+    ///   - sinks: one extra softmax logit per query head, which has no value (attention sinks, Xiao
+    ///     et al. 2023, as used by gpt-oss).
+    ///   - biases: for each query head, the 2r + 1 values that are added to the scores of keys from
+    ///     r positions before the query to r after it (MPNet). Farther keys get the outermost ones.
     public func attend(
         query: borrowing FloatBuffer, queryLayout: RowLayout, rowCount: Int, queryHeadCount: Int,
         cache: borrowing KeyValueCache, layer: Int, positionCount: Int, rule: AttentionRule,
-        sinks: FloatVector? = nil, scratch: inout FloatBuffer, into output: inout FloatBuffer,
-        outputLayout: RowLayout? = nil, pool: some ParallelFor
+        sinks: FloatVector? = nil, biases: FloatVector? = nil, scratch: inout FloatBuffer,
+        into output: inout FloatBuffer, outputLayout: RowLayout? = nil, pool: some ParallelFor
     ) {
         let layout = cache.layout
         precondition(layer >= 0 && layer < layout.layerCount)
         let heads = layout.layers[layer]
         precondition(heads.count > 0 && queryHeadCount % heads.count == 0)
         precondition(sinks.map { $0.count == queryHeadCount } ?? true)
+        let biasCount = (biases?.count ?? 0) / queryHeadCount
+        precondition(biases == nil || biasCount % 2 == 1)
         let outputWidth = queryHeadCount * heads.valueSize
         let outputLayout = outputLayout ?? RowLayout(stride: outputWidth)
         queryLayout.check(
@@ -82,7 +87,8 @@ extension Kernels {
             head: layout.start(ofLayer: layer), capacity: cache.capacity,
             length: 0, sees_all: 0, window: 0, scale: rule.scale,
             cap: rule.cap ?? 0, sinks: sinks?.base, scratch: scratch.base,
-            output: output.base + outputLayout.offset, output_stride: outputLayout.stride)
+            output: output.base + outputLayout.offset, output_stride: outputLayout.stride,
+            biases: biases?.base, bias_reach: biasCount / 2, position: 0)
         let headWork = (heads.keySize + heads.valueSize) * max(1, positionCount)
         let parts = AttentionParts(
             queryHeadCount: queryHeadCount, cachedHeadCount: heads.count,
@@ -101,11 +107,12 @@ extension Kernels {
             unsafe part.head += cachedHead * layout.stride(of: heads)
             unsafe part.scratch += first * scratchPerHead
             if unsafe part.sinks != nil { unsafe part.sinks += first }
+            if unsafe part.biases != nil { unsafe part.biases += first * biasCount }
             var row = 0
             while row < rowCount {
                 if pool.isAbandoned { return }
-                let view = RowView(
-                    rule, position: positionCount - rowCount + row, of: positionCount)
+                unsafe part.position = positionCount - rowCount + row
+                let view = unsafe RowView(rule, position: part.position, of: positionCount)
                 unsafe part.query =
                     whole.query + row * whole.query_stride + first * heads.keySize
                 unsafe part.output =

@@ -10,6 +10,8 @@ extension TokenizerModel {
     mutating func setSentenceRules(_ checkpoint: Checkpoint) throws(CheckpointError) {
         let pooling = checkpoint.metadata[checkpoint.architecture + ".pooling_type"]
         guard checkpoint.architecture == "bert" || pooling != nil else { return }
+        // A reranker's tokenizer encodes a query and a document separately, so it takes no prompt.
+        guard pooling != .integer(4) else { return }
         if try Self.lowercases(checkpoint), !normalizations.contains(.lowercased) {
             normalizations.insert(.lowercased, at: 0)
         }

@@ -92,6 +92,8 @@ void bored_multiply(int level, const struct bored_product *product);
 /// Row r attends to the first `length + r` positions, or to `length` positions if `sees_all` is
 /// set. A nonzero `window` selects sliding-window attention, and a nonzero `cap` soft-caps the
 /// scores. If `sinks` is not null, each head's attention sink is added to its softmax denominator.
+/// If `biases` is not null, each score then gets a bias for its distance from the row's position,
+/// which is `position + r`. Distances are clamped to `-bias_reach ... bias_reach`.
 ///
 /// The KV cache is paged. A page holds `page_size` positions (a multiple of 32) and is part of a
 /// run, a contiguous allocation of `run_size` positions. `head` is the KV head's offset within a
@@ -114,6 +116,8 @@ struct bored_attention {
     float *scratch;      // bored_attention_scratch floats
     float *output;       // row r, head g at r * output_stride + g * value_size
     size_t output_stride;
+    const float *biases;  // [group_count][2 * bias_reach + 1]
+    size_t bias_reach, position;
 };
 void bored_attend(int level, const struct bored_attention *attention);
 /// Scratch space required by one call of `bored_attend`, in floats.

@@ -90,6 +90,9 @@ enum ImportCommand: Command {
                 "\(manifest.name) \(manifest.digest): \(manifest.layerCount) layers, "
                     + "\(size(byteCount)), in \(time) s"
             )
+            if (try? ModelShape(decoding: manifest.shape))?.isReranker == true {
+                Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
+            }
         }
         if folder.isOfService {
             try folder.serve(manifest)

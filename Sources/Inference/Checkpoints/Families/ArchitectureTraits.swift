@@ -66,6 +66,8 @@ public struct ArchitectureTraits: Sendable {
     public var normsSums = false
     /// Whether the model uses learned position embeddings instead of RoPE.
     public var learnsPositions = false
+    /// Whether attention scores get a learned bias for the distance between tokens (MPNet).
+    public var hasPositionBias = false
 
     init(_ set: (inout ArchitectureTraits) -> Void = { _ in }) { set(&self) }
 }

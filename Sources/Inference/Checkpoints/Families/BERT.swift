@@ -31,7 +31,7 @@ struct BERT: ModelFamily {
         (own: "n_heads", usual: "num_attention_heads"), (own: "activation", usual: "hidden_act"),
     ]
 
-    private init(
+    init(
         type: String, vocabularySize: Int64, layerCount: Int64 = 12,
         countsBehindPadding: Bool = false
     ) {

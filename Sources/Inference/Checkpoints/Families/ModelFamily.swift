@@ -88,6 +88,7 @@ enum ModelFamilies {
         Mistral.self,
         Mistral3.self,
         ModernBERT.self,
+        MPNet.self,
         MuseGlimmer.self,
         NomicBERT.self,
         OLMo2.self,

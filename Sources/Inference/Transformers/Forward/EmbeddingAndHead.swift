@@ -24,10 +24,18 @@ public struct EmbeddingAndHead: Sendable {
     /// Loads the token embedding and output head as views into a model's first piece. Throws unless
     /// the piece's size and header match `shape`.
     public init(_ bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
+        guard !shape.isReranker else {
+            throw .unsupported("it is a reranker and cannot generate text; use bored rerank")
+        }
         guard !shape.isEncoder else {
             throw .unsupported("it is an encoder and cannot generate text; use bored embed")
         }
-        let view = try PieceView(bytes, index: 0, shape: shape)
+        self.init(try PieceView(bytes, index: 0, shape: shape), shape: shape)
+    }
+
+    /// Loads the token embedding and output head as views into a causal model's validated first
+    /// piece.
+    init(_ view: PieceView, shape: ModelShape) {
         self.shape = shape
         finalNorm = NormWeights(
             weight: view.vector(.finalNorm), bias: view.optionalVector(.finalNormBias))
@@ -39,7 +47,7 @@ public struct EmbeddingAndHead: Sendable {
         embedding = view.matrix(.embedding)
         head = shape.head.isTied ? embedding : view.matrix(.head)
         let tokenizer = view.section(.tokenizer)
-        tokenizerBytes = bytes.bytes(
+        tokenizerBytes = view.bytes.bytes(
             in: tokenizer.offset..<tokenizer.offset + tokenizer.byteCount)
     }
 

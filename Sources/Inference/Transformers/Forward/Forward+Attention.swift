@@ -139,12 +139,13 @@ extension Forward {
         }
         guard part.outputCount > 0 else { return }
         kernels.attend(
-            query: scratch.wide, queryLayout: query.advanced(by: part.skippedCount),
+            query: scratch.wide, queryLayout: query.advanced(by: part.firstKeptRow),
             rowCount: part.outputCount, queryHeadCount: heads.queryCount, cache: cache.keyValues,
             layer: cacheLayer - cache.layers.lower,
             positionCount: cache.positionCount + rowCount,
             rule: rules.rule(layer: modelLayer), sinks: weights.sinks,
-            scratch: &scratch.attention, into: &scratch.inner, outputLayout: output, pool: pool)
+            biases: weights.positionBiases, scratch: &scratch.attention, into: &scratch.inner,
+            outputLayout: output, pool: pool)
         if isPaired {
             kernels.addPairs(
                 &scratch.inner, pairs: output,

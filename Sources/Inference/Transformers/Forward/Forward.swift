@@ -233,12 +233,12 @@ public struct Forward: Sendable {
     ) -> Int {
         var (from, to) = (0, 0)
         for segment in batch {
-            from += segment.skippedCount
-            hidden.moveRows(from..<from + segment.outputRowCount, to: to, width: shape.hiddenSize)
+            let first = from + segment.firstKeptRow
+            let kept = first..<first + segment.outputRowCount
+            hidden.moveRows(kept, to: to, width: shape.hiddenSize)
             // In a parallel layer, the feed-forward block reuses the normalized input.
-            scratch.normed.moveRows(
-                from..<from + segment.outputRowCount, to: to, width: shape.hiddenSize)
-            from += segment.outputRowCount
+            scratch.normed.moveRows(kept, to: to, width: shape.hiddenSize)
+            from += segment.rowCount
             to += segment.outputRowCount
         }
         return to
@@ -300,6 +300,9 @@ public struct Segment {
     /// The number of tokens at the end of a request's step whose output activations are needed.
     /// Earlier tokens only fill the KV cache.
     public var outputRowCount: Int
+    /// Whether a request needs the outputs of its first tokens instead of its last. This is valid
+    /// only for an encoder layer without a sliding window or position biases.
+    var keepsFirstRows = false
 
     /// Describes one request's part of a batch. If `outputRowCount` is nil, output activations are
     /// computed for every token.
@@ -313,6 +316,8 @@ public struct Segment {
     /// The number of leading tokens in a request's step that only fill the KV cache and need no
     /// output.
     var skippedCount: Int { rowCount - outputRowCount }
+    /// The index, within a request's step, of the first token whose output is needed.
+    var firstKeptRow: Int { keepsFirstRows ? 0 : skippedCount }
 }
 
 /// The tokens of several requests, batched as one layer processes them.
@@ -330,6 +335,8 @@ struct Batch {
         let firstRow: Int
         /// The number of a request's leading tokens for which this layer computes no output.
         let skippedCount: Int
+        /// The index, within a request's step, of the first token that gets this layer's output.
+        let firstKeptRow: Int
         let firstOutput: Int
 
         var outputCount: Int { rowCount - skippedCount }
@@ -350,7 +357,8 @@ struct Batch {
             let segment = batch.segments[index]
             let part = Part(
                 cache: segment.cache, rowCount: segment.rowCount, firstRow: firstRow,
-                skippedCount: batch.isNarrow ? segment.skippedCount : 0, firstOutput: firstOutput)
+                skippedCount: batch.isNarrow ? segment.skippedCount : 0,
+                firstKeptRow: batch.isNarrow ? segment.firstKeptRow : 0, firstOutput: firstOutput)
             index += 1
             firstRow += part.rowCount
             firstOutput += part.outputCount

@@ -113,6 +113,8 @@ struct AttentionWeights: Sendable {
     let biases: [FloatVector]
     /// One attention sink logit per query head.
     let sinks: FloatVector?
+    /// The relative position biases of attention scores, (query heads, distances).
+    let positionBiases: FloatVector?
 
     init(_ view: PieceView, layer: Int, shape: ModelShape) {
         queryNorm = view.norm(.queryNorm, .queryNormBias)
@@ -121,6 +123,7 @@ struct AttentionWeights: Sendable {
         input = view.products(roles.filter { view.layout.section($0) != nil })
         biases = [.queryBias, .keyBias, .valueBias].compactMap { view.optionalVector($0) }
         sinks = view.optionalVector(.sinks)
+        positionBiases = view.optionalVector(.positionBias)
     }
 }
 
@@ -258,7 +261,7 @@ struct ExpertWeights: Sendable {
 
 /// A model piece whose size and header have been validated against the model's shape, so that its
 /// tensors can be read without further checks.
-struct PieceView {
+struct PieceView: Sendable {
     let bytes: WeightBytes
     let layout: PieceLayout
 

@@ -5,6 +5,18 @@ extension ModelShape {
     /// credited.
     public var layerWork: [LayerWork] { (0..<layerCount).map(work(ofLayer:)) }
 
+    /// The multiply-adds that an embedding model or a reranker needs for one input of `tokenCount`
+    /// tokens. A count beyond the limit for such inputs is treated as that limit.
+    public func work(ofInputWith tokenCount: Int) -> UInt64 {
+        let count = UInt64(min(max(tokenCount, 0), Limits.encodedTokenCount))
+        return layerWork.reduce(0) { sum, layer in
+            let seen = min(count, layer.window.map { UInt64($0) } ?? count)
+            // In a causal model, the first tokens attend to fewer positions.
+            let pairCount = isEncoder ? count * seen : count * seen - (seen * seen - seen) / 2
+            return sum + layer.weightCount * count + layer.attentionCount * pairCount
+        }
+    }
+
     private func work(ofLayer layer: Int) -> LayerWork {
         let usedCount = max(1, feedForward.experts.usedCount)
         let matrices = PieceLayout.layer(layer, of: self).sections.filter {

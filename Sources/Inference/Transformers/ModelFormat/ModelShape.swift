@@ -49,6 +49,11 @@ public struct ModelShape: Hashable, Sendable {
 
     public var layers: LayerRange { LayerRange(0, layerCount) }
     public var isEncoder: Bool { parts.isEncoder }
+    public var isReranker: Bool { parts.isReranker }
+    /// Whether the model can produce embeddings, whether or not it also generates text.
+    public var givesEmbeddings: Bool { pooling != nil && !isReranker }
+    /// Whether the model can generate text, which encoders and rerankers cannot.
+    public var generatesText: Bool { !isEncoder && !isReranker }
     /// Whether the norms come after the residual additions, as in BERT.
     var normsSums: Bool { isEncoder && !encoder.normsFirst }
     /// Whether the model applies RoPE to queries and keys.
@@ -194,7 +199,16 @@ extension ModelShape {
         try require(rowSize, in: 1...Limits.hiddenSize, "activation size per token")
         try validateRecurrence()
         try validateEncoder()
+        try validateReranker()
         try validatePieces()
+    }
+
+    private func validateReranker() throws(ModelError) {
+        guard isReranker else { return }
+        try require(
+            isEncoder
+                ? pooling == .firstRow && normsSums
+                : pooling == .lastRow && head == OutputHead(isTied: true), "reranker options")
     }
 
     private func validateEncoder() throws(ModelError) {
@@ -436,7 +450,7 @@ extension ModelShape {
     /// Returns the shape of the MTP layer alone: one full-attention layer, with experts if the
     /// model has any. Throws if a model of this shape cannot have an MTP layer.
     public func mtpShape() throws(ModelError) -> ModelShape {
-        guard codingVersion > 1, rowSize == hiddenSize, !isEncoder else {
+        guard codingVersion > 1, rowSize == hiddenSize, generatesText else {
             throw .unsupported("it has no MTP layer")
         }
         var own = parts

@@ -27,7 +27,10 @@ public struct PieceBuilder: Sendable {
                     + "\(Limits.tokenizerByteCount) are supported")
         }
         shape = try ModelShape(checkpoint)
-        sources = TensorSources(checkpoint: checkpoint, shape: shape)
+        sources = TensorSources(
+            checkpoint: checkpoint, shape: shape,
+            answerIDs: try TensorSources.answerIDs(
+                of: checkpoint, shape: shape, tokenizerBytes: tokenizerBytes))
         let mtp = MTPLayer.sources(in: checkpoint, shape: shape)
         mtpSources = mtp?.sources
         do throws(CheckpointError) {
@@ -117,8 +120,7 @@ public struct PieceBuilder: Sendable {
     private func vector(_ source: TensorSource, _ section: PieceLayout.Section)
         throws(CheckpointError) -> [Float]
     {
-        var numbers = try Array(
-            checkpoint.floats(source.name)[source.start...].prefix(section.columnCount))
+        var numbers = try storedVector(source, section)
         if source.factor != 1 { numbers = numbers.map { $0 * source.factor } }
         if section.role == .convolution, let count = shape.recurrence?.rowCount {
             // Transpose the checkpoint's (channels, taps) to (taps, channels).
@@ -131,6 +133,21 @@ public struct PieceBuilder: Sendable {
                 expected: "finite numbers", found: "\(number)")
         }
         return numbers
+    }
+
+    /// Reads the checkpoint values that make up one of a piece's vectors.
+    private func storedVector(_ source: TensorSource, _ section: PieceLayout.Section)
+        throws(CheckpointError) -> [Float]
+    {
+        if let (index, subtracted) = source.row {
+            let row = try checkpoint.floats(source.name, rows: index..<index + 1)
+            guard let subtracted else { return row }
+            let other = try checkpoint.floats(source.name, rows: subtracted..<subtracted + 1)
+            return zip(row, other).map { $0 - $1 }
+        }
+        let all = try checkpoint.floats(source.name)
+        guard section.role != .positionBias else { return PositionBias.expanded(all) }
+        return Array(all[source.start...].prefix(section.columnCount))
     }
 }
 
@@ -217,13 +234,16 @@ extension TensorSources {
     }
 
     /// Whether a piece stores zeros in place of a tensor that the checkpoint may omit. DistilBERT
-    /// has no token type embeddings, and ModernBERT's norms have no bias.
+    /// and MPNet have no token type embeddings, and ModernBERT's norms and Qwen3-Reranker's
+    /// classifier have no bias.
     func isZero(_ source: TensorSource, _ section: PieceLayout.Section) -> Bool {
         let biases: [PieceLayout.Role] = [
             .attentionNormBias, .feedForwardNormBias, .embeddingNormBias, .finalNormBias,
         ]
         let mayBeAbsent =
-            section.role == .segment || shape.encoder.normsFirst && biases.contains(section.role)
+            [.segment, .secondSegment].contains(section.role)
+            || section.role == .classifierBias && !shape.isEncoder
+            || shape.encoder.normsFirst && biases.contains(section.role)
         return mayBeAbsent && !has(source.name)
     }
 

@@ -115,6 +115,7 @@ public struct PieceLayout: Hashable, Sendable {
                 layout.addPanels(.layerInputGate, rows: all, columns: hidden)
             }
         }
+        if shape.isReranker { layout.addClassifier(shape) }
         layout.add(.tokenizer, .bytes, rows: 1, columns: tokenizerByteCount, tokenizerByteCount)
         return layout
     }
@@ -131,6 +132,19 @@ public struct PieceLayout: Hashable, Sendable {
         guard encoder.denseSize > 0 else { return }
         addPanels(.firstDense, rows: encoder.denseSize, columns: hidden)
         addPanels(.secondDense, rows: hidden, columns: encoder.denseSize)
+    }
+
+    /// Adds a reranker's classifier to its first piece. A cross-encoder also has a second token
+    /// type embedding and a pooler, which takes the place of an embedding model's dense layers.
+    private mutating func addClassifier(_ shape: ModelShape) {
+        let hidden = shape.hiddenSize
+        if shape.isEncoder {
+            addVector(.secondSegment, hidden)
+            addPanels(.firstDense, rows: hidden, columns: hidden)
+            addVector(.poolerBias, hidden)
+        }
+        addVector(.classifier, hidden)
+        addVector(.classifierBias, 1)
     }
 
     private init(kind: Kind, formats: WeightFormats) {
@@ -198,6 +212,8 @@ extension PieceLayout {
         case mtpEmbeddingNorm, mtpRowNorm, mtpFinalNorm, mtpInput
         // The dense layers after an encoder's pooling.
         case firstDense, secondDense
+        // Used by rerankers and by MPNet.
+        case secondSegment, poolerBias, classifier, classifierBias, positionBias
     }
 }
 
@@ -361,6 +377,9 @@ extension PieceLayout {
         }
         if attention.hasOutputBias { addVector(.outputBias, shape.hiddenSize) }
         if attention.hasSinks { addVector(.sinks, heads.queryCount) }
+        if shape.encoder.hasPositionBias {
+            addVector(.positionBias, heads.queryCount * PositionBias.distances.count)
+        }
     }
 
     private mutating func addFeedForwardVectors(_ layer: Int, _ shape: ModelShape) {

@@ -90,9 +90,10 @@ struct ShapeOptions: OptionSet {
     static let firstRow = ShapeOptions(rawValue: 1 << 16)
     static let denseLayers = ShapeOptions(rawValue: 1 << 17)
     static let lastRow = ShapeOptions(rawValue: 1 << 18)
+    static let reranker = ShapeOptions(rawValue: 1 << 19)
 
     /// The mask of all model feature flags that this version of the program knows.
-    static let known = ShapeOptions(rawValue: (1 << 19) - 1)
+    static let known = ShapeOptions(rawValue: (1 << 20) - 1)
 
     /// Whether a model's feature flags are all known and mutually compatible. `ModelShape`
     /// validates the other hyperparameters.
@@ -129,6 +130,7 @@ extension ShapeOptions {
         if shape.usesTwoTerms { insert(.twoTerms) }
         if shape.pooling == .firstRow { insert(.firstRow) }
         if shape.pooling == .lastRow { insert(.lastRow) }
+        if shape.isReranker { insert(.reranker) }
         if !feedForward.experts.denseLayers.isEmpty { insert(.denseLayers) }
     }
 }
@@ -193,6 +195,7 @@ struct ShapeFields {
         } else if options.contains(.lastRow) {
             shape.pooling = .lastRow
         }
+        shape.isReranker = options.contains(.reranker)
         shape.scalesLayers = parts.contains(.layerScale)
         shape.head.hasBias = options.contains(.headBias)
         shape.norms.hasPostNorms = options.contains(.postNorms)
@@ -408,7 +411,7 @@ extension ByteWriter {
     private mutating func write(_ encoder: ModelShape.EncoderParts) {
         let bits = [
             encoder.isRotated, encoder.normsFirst, encoder.hasPlainEmbedding,
-            encoder.skipsFirstNorm,
+            encoder.skipsFirstNorm, encoder.hasPositionBias,
         ]
         write(layers: bits)
         writeVarint(encoder.denseSize)
@@ -436,11 +439,12 @@ extension ShapeFields {
             shape.layerInputSize = try reader.readCount(limit: Limits.hiddenSize)
         }
         if parts.contains(.encoderParts) {
-            let bits = try reader.readLayers(4)
+            let bits = try reader.readLayers(5)
             shape.encoder.isRotated = bits[0]
             shape.encoder.normsFirst = bits[1]
             shape.encoder.hasPlainEmbedding = bits[2]
             shape.encoder.skipsFirstNorm = bits[3]
+            shape.encoder.hasPositionBias = bits[4]
             shape.encoder.denseSize = try reader.readCount(limit: Limits.layerWidth)
         }
     }

@@ -49,6 +49,7 @@ struct ShapeReader {
         }
         shape = UncheckedShape(architecture: architecture)
         try requirePlainWeights()
+        try readReranker()
         try requireOutputHead()
         try readSizes()
         try readPooling()
@@ -126,7 +127,7 @@ struct ShapeReader {
     private func requireOutputHead() throws(CheckpointError) {
         let isTied = try metadata.bool("tied_embeddings") ?? true
         let isEncoder = try isEncoder()
-        guard isTied || isEncoder || has("output.weight") else {
+        guard isTied || isEncoder || hasClassifier || has("output.weight") else {
             throw .tensor(
                 file: metadata.file, name: "lm_head.weight",
                 expected: "the output matrix of an untied model",
@@ -152,6 +153,10 @@ struct ShapeReader {
     }
 
     private mutating func readPooling() throws(CheckpointError) {
+        if shape.isReranker {
+            shape.pooling = try isEncoder() ? .firstRow : .lastRow
+            return
+        }
         guard try isEncoder() else {
             // Causal models support only last-token pooling.
             if metadata["pooling_type"] == .integer(3) { shape.pooling = .lastRow }
@@ -191,6 +196,7 @@ struct ShapeReader {
     private mutating func readEncoder() throws(CheckpointError) {
         guard shape.isEncoder else { return }
         shape.encoder.isRotated = !traits.learnsPositions
+        shape.encoder.hasPositionBias = traits.hasPositionBias
         guard !traits.normsSums else { return }
         shape.encoder.normsFirst = true
         shape.encoder.hasPlainEmbedding = !has("token_embd_norm.weight")
@@ -202,7 +208,8 @@ struct ShapeReader {
     }
 
     private mutating func readHead() throws(CheckpointError) {
-        shape.head.isTied = !shape.isEncoder && !has("output.weight")
+        // A causal reranker's piece has a classifier in place of the output head.
+        shape.head.isTied = !shape.isEncoder && (shape.isReranker || !has("output.weight"))
         shape.head.hasBias = has("output.bias")
         shape.head.softCap = try readSoftCap("final_logit_softcapping", absent: traits.logitCap)
         let scale = try metadata.number("logit_scale", in: 1e-6...1e6, absent: 1)

@@ -14,6 +14,9 @@ struct TensorSource {
     var group: (size: Int, stride: Int)?
     /// The factor that an import multiplies a weight vector's elements by.
     var factor: Float = 1
+    /// For a vector that is one row of a checkpoint matrix, that row, and any other row that is
+    /// subtracted from it.
+    var row: (index: Int, subtracted: Int?)?
 
     /// Maps a range of an imported matrix's rows to contiguous row ranges of its checkpoint tensor.
     func runs(of rows: Range<Int>) -> [Range<Int>] {
@@ -39,6 +42,8 @@ struct TensorSources {
     let shape: ModelShape
     /// The index of the first layer in the checkpoint's tensor names.
     var firstLayer = 0
+    /// The token IDs of "yes" and "no", for a reranker whose score comes from its output head.
+    var answerIDs: (yes: Int, no: Int)?
     /// Whether an import keeps MXFP4 weights in that format. Older nodes do not support MXFP4, so
     /// it is limited to models whose hyperparameters use version 2 encoding, which those nodes
     /// ignore.
@@ -48,6 +53,7 @@ struct TensorSources {
         let prefix = piece == 0 ? "" : "blk.\(firstLayer + piece - 1)."
         let isVector = section.format == .vector
         let plain = isVector ? [section.columnCount] : [section.rowCount, section.columnCount]
+        if shape.isReranker, let own = rerankerSource(of: section) { return own }
         if piece > 0, let own = ownSource(of: section, layer: piece - 1, prefix) { return own }
         if piece > 0, shape.feedForward.expertCount(ofLayer: piece - 1) > 0,
             let stacked = expertSource(of: section, prefix)
@@ -149,6 +155,10 @@ extension TensorSources {
                 shape: [section.rowCount, columns])
         case .mtpFinalNorm where !has(prefix + "nextn.shared_head_norm.weight"):
             return TensorSource(name: "output_norm.weight", shape: [columns])
+        case .positionBias:
+            return TensorSource(
+                name: "attn_rel_b.weight",
+                shape: [PositionBias.bucketCount, shape.attention.headCount])
         case .routerNorm:
             return TensorSource(
                 name: prefix + "ffn_gate_inp.scale", shape: [columns],

@@ -29,6 +29,9 @@ public struct UncheckedShape: Hashable, Sendable {
     public var head: ModelShape.OutputHead
     /// The pooling method for embeddings, or nil if the model only generates text.
     public var pooling: ModelShape.Pooling?
+    /// Whether the model is a reranker, which turns its pooled hidden state into one relevance
+    /// score and produces neither text nor embeddings.
+    public var isReranker = false
     /// The structural options in which an encoder model differs from BERT, such as RoPE or
     /// pre-norm.
     public var encoder = ModelShape.EncoderParts()
@@ -89,6 +92,7 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case lfm2 = 22
     case modernBERT = 23
     case nomicBERT = 24
+    case mpnet = 25
 
     /// The last model architecture whose hyperparameters may use version 1 of their wire encoding.
     /// Nodes limited to that version support no later ones.
@@ -370,6 +374,8 @@ extension ModelShape {
         public var hasPlainEmbedding = false
         /// Whether the encoder's first layer has no norm before attention (ModernBERT).
         public var skipsFirstNorm = false
+        /// Whether the encoder adds a relative position bias to its attention scores (MPNet).
+        public var hasPositionBias = false
         /// The intermediate size of the two dense layers after pooling, or 0 if there are none
         /// (EmbeddingGemma).
         public var denseSize = 0
