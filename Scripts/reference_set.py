@@ -7,6 +7,7 @@ usage: reference_set.py DIRECTORY
     vocabs         five published vocabularies with llama.cpp's test vectors
     reference      the results of transformers, tokenizers, SentencePiece, llama.cpp and gguf-py
     architectures  the models of reference_models.py, each with its results
+    rerankers      the models of reference_rerankers.py, each with its results
 """
 
 # mypy: disable-error-code="import-not-found"
@@ -21,6 +22,7 @@ from typing import Any
 
 import reference_families as families
 import reference_llama_cpp as llama_cpp
+import reference_rerankers as rerankers
 import reference_tokenizers as vocabularies
 import torch
 import transformers
@@ -260,6 +262,7 @@ def main() -> None:
     write_json(root / "reference/quant-blocks.json", llama_cpp.quantized_blocks())
     for name, expected in vocabularies.published_vocabularies(root / "vocabs").items():
         write_json(root / f"reference/tokenizers/{name}.json", expected)
+    rerankers.write(root / "rerankers", corpus)
     write_architectures(root / "architectures")
 
 

@@ -28,10 +28,11 @@ public enum ReferenceModels {
     }
 
     /// The sorted, relative paths of the reference models' GGUF files. Those of `architectures`
-    /// are a separate set, and are left out.
+    /// and `rerankers` are separate sets, and are left out.
     public static func ggufFiles() throws -> [String] {
         try FileManager.default.subpathsOfDirectory(atPath: folder + "/")
-            .filter { $0.hasSuffix(".gguf") && !$0.hasPrefix("architectures/") }.sorted()
+            .filter { $0.hasSuffix(".gguf") && !$0.hasPrefix("architectures/") }
+            .filter { !$0.hasPrefix("rerankers/") }.sorted()
     }
 
     /// Reads a file of the reference models.
@@ -64,14 +65,15 @@ public enum ReferenceModels {
     /// Opens a reference model's Hugging Face directory, leaving out the files named in `without`
     /// and adding files given as name and text.
     public static func directory(
-        _ path: String, without: [String] = [], adding texts: [(String, String)] = []
+        _ path: String, without: [String] = [], adding texts: [(String, String)] = [],
+        name: String = "reference"
     ) throws -> Checkpoint {
         let names = try FileManager.default.contentsOfDirectory(atPath: folder + "/" + path)
         let files = try names.sorted()
             .filter { SafetensorsDirectory.isWanted($0) && !without.contains($0) }
             .map { NamedRegion(name: $0, region: Region(try bytes(path + "/" + $0))) }
         let added = texts.map { NamedRegion(name: $0.0, region: Region(Array($0.1.utf8))) }
-        return try SafetensorsDirectory.open(files + added, name: "reference")
+        return try SafetensorsDirectory.open(files + added, name: name)
     }
 }
 
