@@ -42,9 +42,9 @@ class Server:
         subprocess.run(
             [bored, "model", "import", model, "--name", "model", "--data", data], check=True,
             capture_output=True)
+        options = ["--alone", "--threads", "1", "--listen", "127.0.0.1:0", "--data", data]
         self.process = subprocess.Popen(
-            [bored, "serve", "--alone", "--threads", "1", "--listen", "127.0.0.1:0", "--data", data],
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+            [bored, "serve", *options], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         for line in self.process.stdout or []:
             if address := re.search(r"127\.0\.0\.1:\d+", line):
                 self.address = address[0]

@@ -97,8 +97,7 @@ extension Kernels {
             Self.attentionRowCount, max(1, Self.workLimit / (headWork * parts.size)))
         // Round up to whole pages, so that consecutive decode steps report the same amount of work.
         let pagedCount = layout.pageCount(ofPositions: positionCount) * layout.pagePositionCount
-        let work =
-            rowCount * queryHeadCount * (heads.keySize + heads.valueSize) * pagedCount
+        let work = rowCount * queryHeadCount * (heads.keySize + heads.valueSize) * pagedCount
         pool.run(partCount: parts.count, work: work, isLocal: true) { index in
             let (queryHeads, cachedHead) = parts[index]
             let first = queryHeads.lowerBound
