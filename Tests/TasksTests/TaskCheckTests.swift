@@ -46,6 +46,31 @@ import Wire
         #expect(job.isRight && rig.evidence.count == 2)
     }
 
+    @Test func `workers that share a fault don't outvote one that a trusted worker backs`() {
+        let rig = TaskRig(workerCount: 4)
+        (rig.check, rig.workers[3].isTrusted) = (.required, true)
+        (rig.workers[3].taskTime, rig.workers[3].refusal) = (.seconds(20), { _ in .busy })
+        for index in [0, 2] { rig.workers[index].compute = lie(5) }
+        rig.workers[2].refusal = { _ in .busy }
+        let job = rig.start(taskCount: 1)
+        rig.run(for: .milliseconds(300))
+        rig.workers[3].refusal = { _ in nil }
+        rig.run(for: .seconds(3))
+        rig.workers[2].refusal = { _ in nil }
+        rig.run(for: .seconds(3))
+        rig.client.core.ask(rig.workers[2].profile, for: job.id, at: rig.now)
+        rig.finish(job)
+        #expect(job.isRight && rig.workers[2].served.count == 1)
+        #expect(Set(rig.evidence.map(\.record.id)) == [rig.workers[0].id, rig.workers[2].id])
+    }
+
+    @Test func `an optional check does not wait for a worker that never finishes`() {
+        let rig = TaskRig(workerCount: 2)
+        (rig.check, rig.workers[0].taskTime) = (.ifPossible, .hours(9))
+        let job = rig.start(taskCount: 4)
+        #expect(rig.finish(job) < .minutes(2) && job.isRight)
+    }
+
     @Test func `a required check needs a second worker, and an optional one doesn't`() {
         let rig = TaskRig(workerCount: 1)
         rig.check = .required

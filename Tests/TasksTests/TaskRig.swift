@@ -160,15 +160,12 @@ final class TaskRig {
     private func perform(_ work: TaskWork, on member: Member) {
         switch work {
         case .inquire(let inquiry, let client):
-            member.core.answer(inquiry.program, of: client, refusal: member.refusal(inquiry))
+            member.core.answer(inquiry, of: client, refusal: member.refusal(inquiry))
         case .run(let token, let task):
             member.running.append((token, task, member.taskTime, false))
             member.served.append(token.client)
-        case .pause(let token), .resume(let token):
-            guard let index = member.running.firstIndex(where: { $0.token == token }) else {
-                return
-            }
-            member.running[index].isPaused = if case .pause = work { true } else { false }
+        case .setPaused(let isPaused, _):
+            for index in member.running.indices { member.running[index].isPaused = isPaused }
         case .stop(let token):
             member.running.removeAll { $0.token == token }
             member.core.end(token, .stopped, at: now)

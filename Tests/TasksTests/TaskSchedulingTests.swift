@@ -122,6 +122,25 @@ import Testing
         #expect(job.isRight)
     }
 
+    @Test func `a worker that gives up on a duplicate does not end the original`() {
+        let rig = TaskRig(workerCount: 2)
+        (rig.workers[0].taskTime, rig.workers[1].refusal) = (.minutes(3), { _ in .busy })
+        rig.workers[1].compute = { _ in .gaveUp("no") }
+        let job = rig.start(taskCount: 1)
+        rig.run(for: .seconds(1))
+        rig.workers[1].refusal = { _ in nil }
+        rig.finish(job)
+        #expect(job.isRight && rig.workers[1].served.count == 1)
+    }
+
+    @Test func `a job does not wait forever for a node that serves interactive requests`() {
+        let rig = TaskRig(workerCount: 1)
+        rig.workers[0].core.setPaused(true, at: rig.now)
+        let job = rig.start(taskCount: 1)
+        rig.finish(job)
+        #expect(job.results[0] == .failure(.noWorker(.busy)))
+    }
+
     @Test func `a worker runs only what its owner allows`() {
         let rig = TaskRig(workerCount: 1)
         let (publisher, worker) = (NodeKeys.seeded(77, suite: .simulated), rig.workers[0])

@@ -7,6 +7,7 @@ import Runtime
 import Store
 import Synchronization
 public import Tasks
+import Trust
 public import Workloads
 
 extension AnswerService {
@@ -24,7 +25,11 @@ extension AnswerService {
             settings.isAlone || node?.hasChosenMesh != true && !settings.hasChosenMesh()
         // The local node would only compete with this process for the same cores.
         let neighbors = runsLocally ? [] : node.map { [$0.id] } ?? []
-        let scope = WorkerScope(includesSelf: runsLocally, peers: staysHere ? neighbors : nil)
+        // A task reveals its whole input, so `--private` leaves only the trusted nodes.
+        let isPrivate = settings.privateLayerCount != .none
+        let trusted = neighbors + settings.loop.node.trust.trusted
+        let scope = WorkerScope(
+            includesSelf: runsLocally, peers: staysHere ? neighbors : isPrivate ? trusted : nil)
         let pool = MeshTaskPool(messages)
         messages.require { [patience = settings.patience] answers in
             answers.withJobs { jobs, loop in
@@ -46,6 +51,8 @@ private final class MeshTaskPool: TaskPool {
         /// The tasks that the client's event loop has yet to pass to its node.
         var submitted: [(task: TaskBundle, number: Int)] = []
         var finished: [FinishedTask] = []
+        /// The numbers of a job's tasks that have not ended.
+        var open: Set<Int> = []
         var isClosed = false
     }
 
@@ -59,23 +66,38 @@ private final class MeshTaskPool: TaskPool {
 
     func submit(_ task: TaskBundle, number: Int) {
         let isFirst = state.withLock { state in
+            state.open.insert(number)
             state.submitted.append((task, number))
             return state.submitted.count == 1
         }
         if isFirst { wakeLoop() }
     }
 
+    /// Fails a job's open tasks if the client has shut down, because nothing will run them.
+    private func failIfShutDown(_ state: inout State) {
+        guard state.isClosed else { return }
+        state.submitted = []
+        state.finished += exchange(&state.open, with: []).map {
+            FinishedTask(
+                number: $0, result: .failure(.gaveUp("the client has shut down")), worker: "")
+        }
+    }
+
     func next(within time: Interval) -> FinishedTask? {
         let before = demand
         // The caller has more to submit when workers have joined.
         changes.wait(until: SystemClock.now() + time) {
-            state.withLock { !$0.finished.isEmpty || $0.demand > before }
+            state.withLock { state in
+                failIfShutDown(&state)
+                return !state.finished.isEmpty || state.demand > before
+            }
         }
         return state.withLock { $0.finished.isEmpty ? nil : $0.finished.removeFirst() }
     }
 
     func close() {
         state.withLock { $0.isClosed = true }
+        changes.signal()
         wakeLoop()
     }
 
@@ -97,10 +119,10 @@ struct OpenJobs {
         jobs.append(Job(pool: pool, id: id, localNode: localNode))
     }
 
-    /// Passes new tasks to the node and ended ones back. Returns the other computers whose results
-    /// have arrived.
+    /// Passes new tasks to the node and ended ones back. Returns the other computers that have
+    /// been sent their first task.
     mutating func advance(_ loop: inout NodeLoop) -> [NodeID] {
-        var workers: [NodeID: String] = [:]
+        var readers: [NodeID] = []
         jobs.removeAll { job in
             let (submitted, isClosed) = job.pool.state.withLock {
                 (exchange(&$0.submitted, with: []), $0.isClosed)
@@ -121,26 +143,26 @@ struct OpenJobs {
                     node.submit(task, number: number, to: id, at: now, into: &outbox)
                 }
             }
-            let reports = loop.with { node, _, _ in node.takeReports(of: id) }
+            let (reports, new) = loop.with { node, _, _ in
+                (node.takeReports(of: id), node.takeNewReaders(of: id))
+            }
+            let here = [loop.node.id, job.localNode]
+            readers += new.filter { !here.contains($0) }
+            let names = reports.isEmpty ? NodeNames() : loop.node.names
             let finished = reports.map { report in
-                var name = "this computer"
-                if let worker = report.worker, worker != loop.node.id, worker != job.localNode {
-                    if workers[worker] == nil {
-                        workers[worker] = loop.node.names.label(of: worker)
-                    }
-                    name = workers[worker] ?? name
-                }
+                let other = here.contains(report.worker) ? nil : report.worker
+                let name = other.map(names.label) ?? "this computer"
                 return FinishedTask(number: report.number, result: report.result, worker: name)
             }
             Self.hand(finished, demand: loop.node.demand(of: id), to: job.pool)
             return false
         }
-        return workers.keys.sorted()
+        return readers
     }
 
     private static func hand(_ finished: [FinishedTask], demand: Int, to pool: MeshTaskPool) {
         let isNew = pool.state.withLock { state in
-            state.finished += finished
+            state.finished += finished.filter { state.open.remove($0.number) != nil }
             return exchange(&state.demand, with: demand) < demand || !finished.isEmpty
         }
         if isNew { pool.changes.signal() }
@@ -150,5 +172,6 @@ struct OpenJobs {
     mutating func closeAll(_ loop: inout NodeLoop) {
         for job in jobs { job.pool.close() }
         _ = advance(&loop)
+        loop.stopTasks()
     }
 }

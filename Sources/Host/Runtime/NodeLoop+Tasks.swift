@@ -5,6 +5,9 @@ import Tasks
 
 /// Passes work between a node and the threads that run its tasks.
 extension NodeLoop {
+    /// Stops all running tasks and waits for them, so that none outlives the process.
+    public func stopTasks() { tasks?.finish() }
+
     /// Tells the node about the tasks that have ended, and about decisions on clients' inquiries.
     mutating func takeTaskAnswers() {
         guard let tasks else { return }
@@ -12,9 +15,9 @@ extension NodeLoop {
         while let answer = tasks.nextAnswer(at: now) {
             makeRoom()
             switch answer {
-            case .decided(let program, let client, let refusal):
+            case .decided(let inquiry, let client, let refusal):
                 node.answerInquiry(
-                    about: program, of: client, refusal: refusal, at: now, into: &outbox)
+                    inquiry, of: client, refusal: refusal, at: now, into: &outbox)
             case .ended(let token, let ending):
                 node.taskEnded(token, ending, at: now, into: &outbox)
             }

@@ -10,7 +10,7 @@ import Workloads
 final class TaskEngine: Sendable {
     /// A result that a task's thread or the disk thread posts to the node's event loop.
     enum Answer: Sendable {
-        case decided(TaskProgram, client: NodeID, TaskRefusal?)
+        case decided(TaskInquiry, client: NodeID, TaskRefusal?)
         case ended(TaskToken, TaskEnding)
     }
 
@@ -41,13 +41,15 @@ final class TaskEngine: Sendable {
             disk.submit { [self] in
                 let refusal = workloads.refusal(of: inquiry)
                 answers.post(
-                    .decided(inquiry.program, client: client, refusal),
+                    .decided(inquiry, client: client, refusal),
                     leaving: Limits.taskSlotCount)
             }
         case .run(let token, let task): run(task, token)
-        case .pause(let token): give(.pause, to: token)
-        case .resume(let token): give(.run, to: token)
-        case .stop(let token): give(.stop, to: token)
+        case .setPaused(let isPaused, let exempt):
+            for (token, task) in state.withLock({ $0.running }) where token.client != exempt {
+                task.control.give(isPaused ? .pause : .run)
+            }
+        case .stop(let token): state.withLock { $0.running[token]?.control.give(.stop) }
         }
     }
 
@@ -61,10 +63,6 @@ final class TaskEngine: Sendable {
         } catch {
             answers.require(.ended(token, .gaveUp("\(error)")))
         }
-    }
-
-    private func give(_ order: TaskControl.Order, to token: TaskToken) {
-        state.withLock { $0.running[token]?.control.give(order) }
     }
 
     /// The next decision or ended task that the node has to hear of.

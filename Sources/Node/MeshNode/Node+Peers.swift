@@ -228,6 +228,7 @@ extension Node {
         counters.messagesRefused += 1
         // Report the loss now, or the step would only be missed after a timeout.
         if message.priority == .activation { pipelines.peerLost(peer, at: now, into: &outgoing) }
+        if message.module == .tasks { tasks.peerLost(peer, at: now) }
     }
 
     func knownRecord(of peer: NodeID) -> NodeRecord? {
@@ -300,6 +301,7 @@ extension Node {
         gossip.peerClosed(peer, at: now, into: &outgoing)
         circle.peerClosed(peer)
         if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
+        tasks.peerLost(peer, at: now)
         guard reason != .idle, reason != .evicted else { return }
         // Nodes learn of departures through gossip, but a client sees only the closed session.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {
@@ -307,7 +309,6 @@ extension Node {
         }
         pieceCore.peerGone(peer, at: now, into: &outgoing)
         pipelines.peerLost(peer, at: now, into: &outgoing)
-        tasks.peerLost(peer, at: now)
         restartBootstrapIfAlone(at: now)
     }
 

@@ -15,10 +15,10 @@ extension Node {
 
     /// Passes on the driver's decision whether this computer runs a program's tasks for a client.
     public mutating func answerInquiry(
-        about program: TaskProgram, of client: NodeID, refusal: TaskRefusal?, at now: Instant,
+        _ inquiry: TaskInquiry, of client: NodeID, refusal: TaskRefusal?, at now: Instant,
         into outbox: inout Outbox
     ) {
-        tasks.answer(program, of: client, refusal: refusal)
+        tasks.answer(inquiry, of: client, refusal: refusal)
         settle(at: now, into: &outbox)
     }
 
@@ -56,6 +56,9 @@ extension Node {
 
     /// Removes and returns the reports on a job's tasks that have ended.
     public mutating func takeReports(of job: JobID) -> [TaskReport] { tasks.takeReports(of: job) }
+
+    /// Removes and returns the workers that have been sent their first task of a job.
+    public mutating func takeNewReaders(of job: JobID) -> [NodeID] { tasks.takeNewReaders(of: job) }
 
     /// How many unfinished tasks keep a job's workers busy.
     public func demand(of job: JobID) -> Int { tasks.demand(of: job) }
@@ -124,7 +127,9 @@ extension Node {
         guard let record = id == self.id ? record : sessions.record(of: id) else { return }
         var peer = TaskPeer(workerProfile(record))
         peer.isInCircle = circle.contains(id)
+        if verifier.policy.isBanned(id) { tasks.expel(id, at: now) }
         if id != self.id {
+            peer.party = sessions.party(of: id)
             peer.refusal =
                 isTransient || unpaidRefusal(of: id) == .unpaid
                 ? .forbidden : isDismissing(id) ? .busy : nil
@@ -162,6 +167,7 @@ extension Node {
                 verifier.record(.lied, of: [evidence.record.id])
                 emit(.keepReputation(verifier.policy.reputation))
                 emit(.keepTaskEvidence(evidence))
+                tasks.expel(evidence.record.id, at: now)
             }
         }
         return true

@@ -146,7 +146,9 @@ public struct Node: ~Copyable, Core {
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
         if sessions.nextDeadline <= now {
-            sessions.fire(at: now, into: &outbox) { pipelines.dependsOn($0) }
+            sessions.fire(at: now, into: &outbox) {
+                pipelines.dependsOn($0) || tasks.dependsOn($0)
+            }
         }
         if kademlia.nextDeadline <= now { kademlia.fire(at: now, into: &outgoing) }
         if gossip.nextDeadline <= now { gossip.fire(at: now, into: &outgoing) }

@@ -74,7 +74,7 @@ extension World {
         switch work {
         case .inquire(let inquiry, let client):
             simulated.machine?.node.answerInquiry(
-                about: inquiry.program, of: client, refusal: nil, at: now, into: &outbox)
+                inquiry, of: client, refusal: nil, at: now, into: &outbox)
         case .run(let token, let task):
             var result = SimulatedJob.result(of: task)
             if random.chance(perMillion: simulated.liesPerMillion) {
@@ -86,7 +86,7 @@ extension World {
                 after: SimulatedJob.time(of: task, mean: taskTime ?? .zero))
         case .stop(let token):
             add(.taskEnded(token, .stopped), for: index, after: .milliseconds(50))
-        case .pause, .resume: break
+        case .setPaused: break
         }
     }
 }

@@ -341,7 +341,7 @@ final class FuzzRig {
                     into: &outbox)
             case .task(.inquire(let inquiry, let client)):
                 machine.node.answerInquiry(
-                    about: inquiry.program, of: client, refusal: nil, at: now, into: &outbox)
+                    inquiry, of: client, refusal: nil, at: now, into: &outbox)
             case .task(.run(let token, let task)):
                 let result = TaskResult(work: 1, output: task.description.parameters)
                 machine.node.taskEnded(token, TaskEnding(.finished(result)), at: now, into: &outbox)

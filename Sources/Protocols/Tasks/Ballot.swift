@@ -18,6 +18,9 @@ struct Ballot: Sendable {
     private(set) var votes: [Vote] = []
     /// The strictest check that any of a task's results has called for.
     private(set) var check = TaskCheck.none
+    /// Whether a trusted worker is available to settle a dispute about a task, so that no majority
+    /// of others does. Workers that share a fault would outvote an honest one.
+    var hasReferee = false
 
     mutating func add(_ vote: Vote, check: TaskCheck) {
         votes.removeAll { $0.worker.id == vote.worker.id }
@@ -41,6 +44,7 @@ struct Ballot: Sendable {
     /// The result that a trusted worker or two independent ones have signed.
     var confirmed: BlobReference? {
         if let vote = votes.first(where: \.worker.isTrusted) { return vote.receipt.result }
+        if hasReferee, isDisputed { return nil }
         return votes.first { vote in
             votes.contains {
                 $0.receipt.result == vote.receipt.result

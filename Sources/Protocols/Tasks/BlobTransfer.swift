@@ -8,7 +8,7 @@ struct BlobDownload: Sendable {
         /// A blob's download needs this message to go on.
         case ask(TaskMessage)
         case complete(Blob)
-        /// The peer sent bytes that don't match a blob's hash, or stopped sending.
+        /// The peer sent bytes that don't match a blob's hash.
         case failed
     }
 
@@ -16,7 +16,6 @@ struct BlobDownload: Sendable {
     private let ticket: UInt64
     private var bytes: [UInt8] = []
     private var askedAt: Instant
-    private var retryCount = 0
 
     init(_ reference: BlobReference, ticket: UInt64, at now: Instant) {
         (self.reference, self.ticket, askedAt) = (reference, ticket, now)
@@ -32,30 +31,25 @@ struct BlobDownload: Sendable {
             return .failed
         }
         bytes += part
-        (askedAt, retryCount) = (now, 0)
+        askedAt = now
         guard bytes.count == reference.byteCount else { return .ask(request) }
         let blob = Blob(bytes)
         return blob.reference == reference ? .complete(blob) : .failed
     }
 
-    /// Asks again for a part of a blob that is overdue. A full send queue drops messages.
-    mutating func tick(at now: Instant) -> Progress {
-        guard now.since(askedAt) >= TaskSettings.leaseTime else { return .ignored }
-        (askedAt, retryCount) = (now, retryCount + 1)
-        return retryCount > TaskSettings.partRetryCount ? .failed : .ask(request)
-    }
+    /// Whether the peer has stopped sending a blob. Messages are reliable, so asking again would
+    /// only add to the load of a slow link.
+    func isStalled(at now: Instant) -> Bool { now.since(askedAt) >= TaskSettings.transferTime }
 }
 
-/// Answers a peer's requests for the blobs of one task, but not for much more than their size.
+/// Answers a peer's requests for the blobs of one task, but for no more than their size.
 struct BlobUpload: Sendable {
     private let blobs: [Blob]
     private var partAllowance: Int
 
     init(_ blobs: [Blob]) {
         self.blobs = blobs
-        partAllowance = blobs.reduce(TaskSettings.partRetryCount) {
-            $0 + 2 * (1 + $1.bytes.count / Limits.blobPartByteCount)
-        }
+        partAllowance = blobs.reduce(0) { $0 + 1 + $1.bytes.count / Limits.blobPartByteCount }
     }
 
     mutating func part(of digest: Digest, offset: Int, ticket: UInt64) -> TaskMessage? {

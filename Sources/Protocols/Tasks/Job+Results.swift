@@ -9,20 +9,26 @@ extension Job {
     ) {
         guard let attempt = attempts[ticket] else { return }
         switch status {
-        case .held: return attempts.update(ticket) { $0.isConfirmed = true }
+        case .held: return confirm(ticket)
         // On a slow link, a renewal can overtake a large offer.
         case .refused(.notAsked)
-        where !attempt.isConfirmed && attempt.renewedAt > attempt.startedAt:
+        where attempt.offerByteCount > 0 && attempt.renewedAt > attempt.startedAt:
             return
         case .refused(let refusal): workers.rest(attempt.worker, refusal: refusal, at: now)
         case .gaveUp(let reason):
-            tasks.update(attempt.number) { $0.quitters.append(attempt.worker) }
-            if tasks[attempt.number]?.quitters.count == TaskSettings.giveUpCount {
-                finish(attempt.number, .failure(.gaveUp(reason)), &out)
+            tasks.update(attempt.number) { task in
+                task.quitters = task.quitters.suffix(Limits.jobWorkerCount) + [attempt.worker]
+                task.reason = reason
             }
         }
         close(ticket, &out)
         review(attempt.number, at: now, &out)
+    }
+
+    /// Records that an offer has reached its worker.
+    private mutating func confirm(_ ticket: UInt64) {
+        offerByteCount -= attempts[ticket]?.offerByteCount ?? 0
+        attempts.update(ticket) { $0.offerByteCount = 0 }
     }
 
     /// Counts a worker's signed result as a vote.
@@ -40,8 +46,9 @@ extension Job {
             out.emit(.misbehaved(worker.id))
             return expel(worker.id, at: now, &out)
         }
-        attempts.update(ticket) { ($0.result, $0.isConfirmed) = (receipt.result, true) }
-        workers.changeActiveCount(of: worker.id, by: -1)
+        confirm(ticket)
+        attempts.update(ticket) { $0.result = receipt.result }
+        workers.removeTask(from: worker.id)
         let time = now.since(attempt.startedAt)
         typicalTime = typicalTime.map { ($0 * 7 + time) / 8 } ?? time
         let wasConfirmed = task.ballot.confirmed != nil
@@ -49,6 +56,8 @@ extension Job {
         // The first result decides on the check. Later ones are that check, or duplicates.
         let needed = task.ballot.votes.isEmpty ? check() : .none
         tasks.update(attempt.number) { $0.ballot.add(vote, check: needed) }
+        let hasReferee = tasks[attempt.number].map(hasReferee) ?? false
+        tasks.update(attempt.number) { $0.ballot.hasReferee = hasReferee }
         judge(attempt.number, wasConfirmed: wasConfirmed, at: now, &out)
         review(attempt.number, at: now, &out)
     }
@@ -76,7 +85,7 @@ extension Job {
     }
 
     /// Removes a dishonest worker from a job, together with its results that are still open.
-    private mutating func expel(_ worker: NodeID, at now: Instant, _ out: inout TaskOutput) {
+    mutating func expel(_ worker: NodeID, at now: Instant, _ out: inout TaskOutput) {
         workers.ban(worker)
         let voted = zip(tasks.keys, tasks.values).filter { _, task in
             task.ballot.votes.contains { $0.worker.id == worker }
@@ -89,7 +98,10 @@ extension Job {
     /// Decides what a task needs next: to have its result fetched, another worker, or patience.
     mutating func review(_ number: Int, at now: Instant, _ out: inout TaskOutput) {
         guard var task = tasks[number] else { return }
-        if task.ballot.check == .ifPossible, !task.ballot.votes.isEmpty, !canCheck(task) {
+        let isHopeless = task.quitters.count >= TaskSettings.giveUpCount
+        if task.ballot.check == .ifPossible, !task.ballot.votes.isEmpty,
+            isHopeless || !canCheck(task)
+        {
             task.ballot.waiveCheck()
         }
         let (winner, runs) = (task.ballot.winner, task.tickets.compactMap { attempts[$0] })
@@ -98,6 +110,7 @@ extension Job {
         }
         let hasResult = winner != nil && runs.contains { $0.result == winner }
         let needsWorker = !hasResult && runs.allSatisfy { $0.result != nil }
+        if needsWorker, isHopeless { return finish(number, .failure(.gaveUp(task.reason)), &out) }
         if needsWorker, !task.isQueued { queue.insert(number, at: 0) }
         if !needsWorker, task.isQueued { queue.removeAll { $0 == number } }
         task.isQueued = needsWorker
@@ -105,20 +118,35 @@ extension Job {
         if hasResult, !unfetched.contains(number) { unfetched.append(number) }
     }
 
-    /// Starts to fetch the results that are decided, as far as memory allows.
+    /// Starts to fetch the results that are decided, one at a time from each worker, as far as
+    /// memory and the link allow.
     mutating func fetchResults(at now: Instant, _ out: inout TaskOutput) {
-        while downloadByteCount < Limits.heldBlobByteCount, !unfetched.isEmpty {
-            guard let task = tasks[unfetched.removeFirst()], let winner = task.ballot.winner else {
+        guard !unfetched.isEmpty else { return }
+        let current = downloads.compactMap { attempts[$0] }
+        var busy = Set(current.map(\.worker))
+        var (memory, transit) = (0, 0)
+        func count(_ result: BlobReference) {
+            memory += result.byteCount
+            transit += min(result.byteCount, Limits.blobPartByteCount)
+        }
+        for result in current.compactMap(\.result) { count(result) }
+        for number in exchange(&unfetched, with: []) {
+            guard let task = tasks[number], let winner = task.ballot.winner else { continue }
+            let holders = task.tickets.filter { attempts[$0]?.result == winner }
+            guard !holders.isEmpty, !holders.contains(where: downloads.contains) else { continue }
+            // The latest worker to report is the most likely to be still there.
+            let ticket = holders.last { attempts[$0].map { !busy.contains($0.worker) } ?? false }
+            guard memory < Limits.heldBlobByteCount, transit < Limits.transitByteCounts.results,
+                let ticket, let worker = attempts[ticket]?.worker
+            else {
+                unfetched.append(number)
                 continue
             }
-            let holders = task.tickets.filter { attempts[$0]?.result == winner }
-            // The latest worker to report is the most likely to be still there.
-            guard let ticket = holders.last, let worker = attempts[ticket]?.worker,
-                holders.allSatisfy({ attempts[$0]?.download == nil })
-            else { continue }
             let download = BlobDownload(winner, ticket: ticket, at: now)
             attempts.update(ticket) { $0.download = download }
-            downloadByteCount += winner.byteCount
+            downloads.append(ticket)
+            busy.insert(worker)
+            count(winner)
             workers.awaitReply(from: worker, at: now)
             out.send(download.request, to: worker)
         }

@@ -9,7 +9,7 @@ extension Job {
         for depth in 1...2 where !queue.isEmpty {
             var free = workers.withRoom(depth: depth, at: now)
             var index = 0
-            while index < queue.count, !free.isEmpty {
+            while index < queue.count, !free.isEmpty, mayOffer {
                 guard let place = choose(among: free, for: queue[index]) else {
                     index += 1
                     continue
@@ -22,16 +22,29 @@ extension Job {
         }
     }
 
-    /// The index of the first worker that may run a task. A trusted worker settles a dispute if the
-    /// job has one, because workers that share a fault would outvote an honest one.
+    private var mayOffer: Bool { offerByteCount < Limits.transitByteCounts.offers }
+
+    /// The age at which an attempt takes unusually long for its job.
+    var stragglerAge: Interval {
+        typicalTime.map { $0 + $0 / 2 + .seconds(1) } ?? TaskSettings.firstStragglerAge
+    }
+
+    /// Whether a job has a trusted worker that could settle a dispute about a task.
+    func hasReferee(for task: OpenTask) -> Bool {
+        task.ballot.isDisputed
+            && workers.hasAvailable { $0.isTrusted && !task.quitters.contains($0.id) }
+    }
+
+    /// The index of the first worker that may run a task. One that has given up on it gets it again
+    /// only if there is no other.
     private func choose(among free: [NodeID], for number: Int) -> Int? {
         guard let task = tasks[number] else { return nil }
         let isFresh = { (worker: WorkerProfile) in
             isEligible(worker, for: task) && !task.quitters.contains(worker.id)
         }
-        let hasReferee =
-            task.ballot.isDisputed && workers.hasAvailable { $0.isTrusted && isFresh($0) }
-        let hasFresh = task.quitters.isEmpty || workers.hasAvailable(where: isFresh)
+        let hasReferee = task.isQueued && task.ballot.winner == nil && hasReferee(for: task)
+        let hasFresh =
+            task.quitters.isEmpty || !task.isQueued || workers.hasAvailable(where: isFresh)
         return free.firstIndex { id in
             guard let worker = workers[id]?.profile, worker.isTrusted || !hasReferee else {
                 return false
@@ -52,26 +65,29 @@ extension Job {
         guard let bundle = tasks[number]?.bundle else { return }
         let ticket = nextTicket
         nextTicket += 1
+        let byteCount = 1 + bundle.description.parameters.count
+        offerByteCount += byteCount
         attempts[ticket] = Attempt(
             number: number, worker: worker, startedAt: now, renewedAt: now,
-            inputs: BlobUpload(bundle.inputs))
+            inputs: BlobUpload(bundle.inputs), offerByteCount: byteCount)
         tasks.update(number) { $0.tickets.append(ticket) }
-        workers.changeActiveCount(of: worker, by: 1)
-        workers.awaitReply(from: worker, at: now)
+        workers.addTask(to: worker, at: now)
         out.counters.offered += 1
         out.send(.offerTask(ticket: ticket, bundle.description), to: worker)
     }
 
-    /// Gives idle workers copies of the tasks that take unusually long, oldest first.
+    /// Gives idle workers copies of the tasks that take unusually long or whose workers have gone
+    /// quiet, oldest first.
     mutating func duplicateStragglers(at now: Instant, _ out: inout TaskOutput) {
         var free = workers.withRoom(depth: 1, at: now)
-        let age = typicalTime.map { $0 + $0 / 2 + .seconds(1) } ?? TaskSettings.firstStragglerAge
-        for attempt in attempts.values where attempt.result == nil {
-            guard !free.isEmpty, now.since(attempt.startedAt) >= age else { return }
+        let age = stragglerAge
+        for attempt in attempts.values where attempt.result == nil && !free.isEmpty && mayOffer {
             let runs = (tasks[attempt.number]?.tickets ?? []).compactMap { attempts[$0] }
-                .filter { $0.result == nil }
-            guard runs.count < TaskSettings.duplicateCount,
-                runs.allSatisfy({ now.since($0.startedAt) >= age }),
+                .filter { $0.result == nil && workers[$0.worker]?.isResponsive(at: now) == true }
+            let ages = runs.map { now.since($0.startedAt) }
+            // Workers that never finish must not use up a task's copies.
+            guard ages.allSatisfy({ $0 >= age }),
+                ages.count < TaskSettings.duplicateCount || ages.allSatisfy({ $0 >= age * 20 }),
                 let place = choose(among: free, for: attempt.number)
             else { continue }
             out.counters.duplicated += 1

@@ -20,6 +20,8 @@ struct Job: Sendable {
         var tickets: [UInt64] = []
         /// The workers that have given up on a task, once for each time.
         var quitters: [NodeID] = []
+        /// Why the last worker gave up on a task.
+        var reason = ""
         /// Since when no worker has been available that could run a queued task.
         var strandedSince: Instant?
         var isQueued = false
@@ -32,8 +34,8 @@ struct Job: Sendable {
         let startedAt: Instant
         var renewedAt: Instant
         var inputs: BlobUpload
-        /// Whether a worker has confirmed that it holds a task.
-        var isConfirmed = false
+        /// The size of a task's offer until its worker confirms that it has arrived, and then zero.
+        var offerByteCount: Int
         /// The result that a worker has signed and holds, or nil while the task is unfinished.
         var result: BlobReference?
         var download: BlobDownload?
@@ -49,9 +51,12 @@ struct Job: Sendable {
     var attempts = OrderedTable<UInt64, Attempt>()
     /// The tasks that need a worker. Retries and checks go to the front.
     var queue: [Int] = []
-    /// The tasks whose results are decided, but wait for memory to be fetched into.
+    /// The tasks whose results are decided, but wait for their turn to be fetched.
     var unfetched: [Int] = []
-    var downloadByteCount = 0
+    /// The tickets whose results are being fetched.
+    var downloads: [UInt64] = []
+    /// The size of the offers that their workers have yet to confirm.
+    var offerByteCount = 0
     /// A moving average of the time from offering one of a job's tasks to its receipt.
     var typicalTime: Interval?
     var reports: [TaskReport] = []
@@ -99,8 +104,9 @@ struct Job: Sendable {
     mutating func close(_ ticket: UInt64, tellsWorker: Bool = true, _ out: inout TaskOutput) {
         guard let attempt = attempts.remove(ticket) else { return }
         tasks.update(attempt.number) { $0.tickets.removeAll { $0 == ticket } }
-        if attempt.result == nil { workers.changeActiveCount(of: attempt.worker, by: -1) }
-        downloadByteCount -= attempt.download?.reference.byteCount ?? 0
+        if attempt.result == nil { workers.removeTask(from: attempt.worker) }
+        offerByteCount -= attempt.offerByteCount
+        downloads.removeAll { $0 == ticket }
         if tellsWorker { out.send(.closeTask(ticket: ticket), to: attempt.worker) }
     }
 
@@ -141,14 +147,18 @@ struct Job: Sendable {
         guard let attempt = attempts[ticket],
             now.since(attempt.renewedAt) >= TaskSettings.renewalInterval
         else { return }
-        guard attempt.isConfirmed || now.since(attempt.startedAt) < TaskSettings.offerTime else {
-            return take(.refused(.busy), of: ticket, at: now, &out)
-        }
-        var progress: BlobDownload.Progress?
-        attempts.update(ticket) { ($0.renewedAt, progress) = (now, $0.download?.tick(at: now)) }
+        let age = now.since(attempt.startedAt)
+        guard attempt.offerByteCount == 0 || age < TaskSettings.transferTime,
+            attempt.download?.isStalled(at: now) != true
+        else { return take(.refused(.busy), of: ticket, at: now, &out) }
+        attempts.update(ticket) { $0.renewedAt = now }
         workers.awaitReply(from: attempt.worker, at: now)
         out.send(.askTask(ticket: ticket), to: attempt.worker)
-        if case .failed = progress { return take(.refused(.busy), of: ticket, at: now, &out) }
-        if case .ask(let request) = progress { out.send(request, to: attempt.worker) }
+        // A worker that never finishes must not hold up a result by being its only possible check.
+        guard attempt.result == nil, age >= stragglerAge * 4,
+            let ballot = tasks[attempt.number]?.ballot, ballot.check == .ifPossible
+        else { return }
+        tasks.update(attempt.number) { $0.ballot.waiveCheck() }
+        review(attempt.number, at: now, &out)
     }
 }

@@ -27,19 +27,26 @@ struct JobWorkers: Sendable {
         var restsUntil: Instant?
         /// When a client sent a worker the oldest message since it last heard from it.
         var awaitedSince: Instant?
+        /// Whether a worker has been sent any of a job's inputs.
+        var hasRead = false
 
         var isAvailable: Bool { slotCount > 0 || activeCount > 0 }
 
         /// Whether a worker can take another task, if it may hold `depth` of them for each core.
         func hasRoom(depth: Int, at now: Instant) -> Bool {
-            activeCount < depth * slotCount
-                && now.since(awaitedSince ?? now) < TaskSettings.silenceTime
+            activeCount < depth * slotCount && isResponsive(at: now)
+        }
+
+        func isResponsive(at now: Instant) -> Bool {
+            now.since(awaitedSince ?? now) < TaskSettings.silenceTime
         }
     }
 
     private(set) var table = OrderedTable<NodeID, Worker>()
     /// The refusal that best explains why a job has no workers.
     private(set) var refusal: TaskRefusal?
+    /// The workers that have been sent their first task since the client last took this list.
+    var newReaders: [NodeID] = []
 
     subscript(id: NodeID) -> Worker? { table[id] }
 
@@ -101,9 +108,13 @@ struct JobWorkers: Sendable {
         table.update(id) { if $0.slotCount > 0 || $0.restsUntil != nil { $0.awaitedSince = nil } }
     }
 
-    mutating func changeActiveCount(of id: NodeID, by change: Int) {
-        table.update(id) { $0.activeCount += change }
+    mutating func addTask(to id: NodeID, at now: Instant) {
+        if table[id]?.hasRead == false, !newReaders.contains(id) { newReaders.append(id) }
+        table.update(id) { ($0.activeCount, $0.hasRead) = ($0.activeCount + 1, true) }
+        awaitReply(from: id, at: now)
     }
+
+    mutating func removeTask(from id: NodeID) { table.update(id) { $0.activeCount -= 1 } }
 
     /// The workers that have left a message unanswered for a whole lease.
     func silent(at now: Instant) -> [NodeID] {

@@ -20,6 +20,9 @@ extension Limits {
     public static let jobCount = 64
     /// The size of the parts in which a blob travels.
     static let blobPartByteCount = 256 * 1_024
+    /// The bytes of offers that a job has in transit, and of the parts of results that it has asked
+    /// for. More would only wait in the queues of a slow link.
+    static let transitByteCounts = (offers: 1_024 * 1_024, results: 4 * 1_024 * 1_024)
     /// The memory that a worker spends on its clients' blobs, and a job on results in transit.
     static let heldBlobByteCount = 256 * 1_024 * 1_024
     /// The number of clients and programs for which a worker remembers that it runs their tasks.

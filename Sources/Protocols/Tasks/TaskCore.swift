@@ -12,11 +12,13 @@ public struct JobID: Hashable, Comparable, Sendable {
 /// What a node knows about the sender of a task message.
 public struct TaskPeer: Sendable {
     public var profile: WorkerProfile
+    /// A client and its network as far as they are proven, for fair shares of a worker.
+    public var party: Party
     public var isInCircle = false
     /// Why this node would not run any task for a peer now, such as the return of its owner.
     public var refusal: TaskRefusal?
 
-    public init(_ profile: WorkerProfile) { self.profile = profile }
+    public init(_ profile: WorkerProfile) { (self.profile, party) = (profile, profile.party) }
 }
 
 /// The sans-I/O task protocol. A task is a pure function that runs whole on one node, so a client
@@ -69,9 +71,7 @@ public struct TaskCore: Sendable {
         case .workerStatus(let program, let refusal, let slotCount):
             takeStatus(of: peer.profile, program, refusal, slotCount, at: now)
         case .offerTask(let ticket, let description):
-            worker.offer(
-                description, ticket: ticket, from: peer.profile.party, refusal: peer.refusal,
-                at: now, &output)
+            worker.offer(description, ticket: ticket, from: peer, at: now, &output)
         case .askTask(let ticket): worker.renew(token(ticket), at: now, &output)
         case .closeTask(let ticket): worker.close(token(ticket), at: now, &output)
         case .taskStatus(let ticket, let status):
@@ -138,6 +138,12 @@ public struct TaskCore: Sendable {
         }
     }
 
+    /// Whether tasks would be lost with a peer's session, so that it should outlast an outage.
+    public func dependsOn(_ peer: NodeID) -> Bool {
+        worker.clients.contains(peer)
+            || jobs.values.contains { $0.attempts.values.contains { $0.worker == peer } }
+    }
+
     // MARK: as a worker
 
     public var isWorkingForOthers: Bool { worker.isWorkingForOthers }
@@ -148,8 +154,8 @@ public struct TaskCore: Sendable {
     public mutating func limitSlots(to count: Int?) { worker.slotLimit = count }
 
     /// Passes on the driver's decision whether this computer runs a program's tasks for a client.
-    public mutating func answer(_ program: TaskProgram, of client: NodeID, refusal: TaskRefusal?) {
-        worker.answer(program, of: client, refusal: refusal, &output)
+    public mutating func answer(_ inquiry: TaskInquiry, of client: NodeID, refusal: TaskRefusal?) {
+        worker.answer(inquiry, of: client, refusal: refusal, &output)
     }
 
     public mutating func end(_ token: TaskToken, _ ending: TaskEnding, at now: Instant) {
@@ -204,6 +210,23 @@ public struct TaskCore: Sendable {
         var reports: [TaskReport] = []
         jobs.update(id) { swap(&reports, &$0.reports) }
         return reports
+    }
+
+    /// Removes and returns the workers that have been sent their first task of a job.
+    public mutating func takeNewReaders(of id: JobID) -> [NodeID] {
+        var readers: [NodeID] = []
+        jobs.update(id) { swap(&readers, &$0.workers.newReaders) }
+        return readers
+    }
+
+    /// Removes a banned worker from all jobs, together with its results that are still open.
+    public mutating func expel(_ peer: NodeID, at now: Instant) {
+        for id in jobs.keys {
+            jobs.update(id) { job in
+                guard let known = job.workers[peer], known.restsUntil != .never else { return }
+                job.expel(peer, at: now, &output)
+            }
+        }
     }
 
     /// How many unfinished tasks keep a job's workers busy.

@@ -16,8 +16,8 @@ public enum TaskWork: Sendable {
     case inquire(TaskInquiry, client: NodeID)
     /// Run a task on a free core, and report how it ends, even if it is stopped.
     case run(TaskToken, TaskBundle)
-    case pause(TaskToken)
-    case resume(TaskToken)
+    /// Pause or resume all running tasks, except those of one client.
+    case setPaused(Bool, except: NodeID)
     case stop(TaskToken)
 }
 

@@ -9,8 +9,8 @@ enum TaskSettings {
     static let leaseTime = Interval.seconds(35)
     /// How long a worker may leave a message unanswered and still get new tasks.
     static let silenceTime = Interval.seconds(5)
-    /// How long a client waits for a worker that is otherwise responsive to confirm an offer.
-    static let offerTime = Interval.minutes(2)
+    /// How long an offer or a part of a blob may take to reach a peer that is otherwise responsive.
+    static let transferTime = Interval.minutes(5)
     /// How often a client checks the timeouts of a job.
     static let tickInterval = Interval.milliseconds(500)
     /// How long a client leaves a node alone that is busy, and one that refused for another reason
@@ -24,10 +24,8 @@ enum TaskSettings {
     static let duplicateCount = 3
     /// The number of workers that may give up on a task before it fails.
     static let giveUpCount = 3
-    /// The number of different results after which a task fails.
+    /// The number of results without agreement after which a task fails.
     static let voteCount = 5
-    /// The number of times that the receiver of a blob asks again for a part before it gives up.
-    static let partRetryCount = 3
 }
 
 /// Counts what a node has done with tasks, as a worker and as a client.

@@ -39,7 +39,7 @@ struct TaskWorker: Sendable {
     /// The number of tasks that a fleet's policy lets this node run at once, if it has a limit.
     var slotLimit: Int?
     /// The clients and programs whose tasks the driver has agreed to run, oldest first.
-    private var grants: [(client: NodeID, program: TaskProgram)] = []
+    private var grants: [(client: NodeID, inquiry: TaskInquiry)] = []
     private var tasks = OrderedTable<TaskToken, HeldTask>()
     private var inputs: [Input] = []
     /// The tasks that occupy a core, including dropped ones whose end has yet to be reported.
@@ -66,34 +66,40 @@ struct TaskWorker: Sendable {
     mutating func ask(
         _ inquiry: TaskInquiry, from client: NodeID, refusal: TaskRefusal?, _ out: inout TaskOutput
     ) {
-        guard let refusal = slotCount == 0 ? .unsupported : refusal else {
-            return out.emit(.work(.inquire(inquiry, client: client)))
-        }
-        answer(inquiry.program, of: client, refusal: refusal, &out)
+        let refusal = slotCount == 0 ? .unsupported : refusal ?? (yields(client) ? .busy : nil)
+        guard let refusal else { return out.emit(.work(.inquire(inquiry, client: client))) }
+        answer(inquiry, of: client, refusal: refusal, &out)
     }
 
+    /// Whether a client's tasks have to wait for interactive requests.
+    private func yields(_ client: NodeID) -> Bool { isPaused && client != keys.id }
+
     mutating func answer(
-        _ program: TaskProgram, of client: NodeID, refusal: TaskRefusal?, _ out: inout TaskOutput
+        _ inquiry: TaskInquiry, of client: NodeID, refusal: TaskRefusal?, _ out: inout TaskOutput
     ) {
-        grants.removeAll { $0 == (client, program) }
+        grants.removeAll { $0.client == client && $0.inquiry.program == inquiry.program }
         if refusal == nil {
-            grants = grants.suffix(Limits.taskGrantCount - 1) + [(client, program)]
+            grants = grants.suffix(Limits.taskGrantCount - 1) + [(client, inquiry)]
         }
         let slots = refusal == nil ? slotCount : 0
-        out.send(.workerStatus(program, refusal: refusal, slotCount: slots), to: client)
+        out.send(.workerStatus(inquiry.program, refusal: refusal, slotCount: slots), to: client)
     }
 
     mutating func offer(
-        _ description: TaskDescription, ticket: UInt64, from party: Party, refusal: TaskRefusal?,
-        at now: Instant, _ out: inout TaskOutput
+        _ description: TaskDescription, ticket: UInt64, from peer: TaskPeer, at now: Instant,
+        _ out: inout TaskOutput
     ) {
+        let party = peer.party
         let token = TaskToken(client: party.peer, ticket: ticket)
         guard !tasks.contains(token), !running.contains(where: { $0.token == token }) else {
             return
         }
-        let isGranted = grants.contains { $0 == (party.peer, description.program) }
-        let isYielding = isPaused && party.peer != keys.id
-        var refusal = refusal ?? (!isGranted ? .notAsked : isYielding ? .busy : nil)
+        // A client that has left the circle has to ask again.
+        let isGranted = grants.contains { client, inquiry in
+            client == party.peer && inquiry.program == description.program
+                && (peer.isInCircle || !inquiry.isInCircle)
+        }
+        var refusal = peer.refusal ?? (!isGranted ? .notAsked : yields(party.peer) ? .busy : nil)
         if refusal == nil, !makeRoom(for: description, of: party, &out) { refusal = .busy }
         if let refusal {
             out.counters.refused += 1
@@ -166,7 +172,7 @@ struct TaskWorker: Sendable {
             let blobs = task.description.inputs.map { input(matching: $0, of: token.client) }
             guard let missing = blobs.firstIndex(of: nil) else {
                 let bundle = TaskBundle(task.description, inputs: blobs.compactMap { $0 })
-                if !isPaused || token.client == keys.id {
+                if !yields(token.client) {
                     ready.append((token, task.party, bundle))
                 }
                 continue
@@ -249,6 +255,7 @@ struct TaskWorker: Sendable {
     }
 
     mutating func close(_ token: TaskToken, at now: Instant, _ out: inout TaskOutput) {
+        guard tasks.contains(token) else { return }
         drop(token, status: nil, &out)
         advance(at: now, &out)
     }
@@ -271,17 +278,10 @@ struct TaskWorker: Sendable {
         tasks.update(token) {
             progress = $0.download?.take(part, of: digest, offset: offset, at: now)
         }
-        apply(progress, to: token, at: now, &out)
-    }
-
-    private mutating func apply(
-        _ progress: BlobDownload.Progress?, to token: TaskToken, at now: Instant,
-        _ out: inout TaskOutput
-    ) {
         switch progress {
         case nil, .ignored: return
         case .ask(let request): return out.send(request, to: token.client)
-        case .failed: drop(token, status: .gaveUp("an input did not arrive intact"), &out)
+        case .failed: drop(token, status: .gaveUp("an input does not match its hash"), &out)
         case .complete(let blob):
             tasks.update(token) { $0.download = nil }
             inputs.append(Input(client: token.client, blob: blob, usedAt: now))
@@ -294,9 +294,7 @@ struct TaskWorker: Sendable {
     /// Pauses or resumes other nodes' tasks, so that interactive requests get the cores.
     mutating func setPaused(_ isPaused: Bool, at now: Instant, _ out: inout TaskOutput) {
         pausedSince = isPaused ? pausedSince ?? now : nil
-        for (token, _) in running where token.client != keys.id {
-            out.emit(.work(isPaused ? .pause(token) : .resume(token)))
-        }
+        if isWorkingForOthers { out.emit(.work(.setPaused(isPaused, except: keys.id))) }
         advance(at: now, &out)
     }
 
@@ -310,6 +308,7 @@ struct TaskWorker: Sendable {
 
     mutating func clientLost(_ client: NodeID, at now: Instant, _ out: inout TaskOutput) {
         grants.removeAll { $0.client == client }
+        guard clients.contains(client) else { return inputs.removeAll { $0.client == client } }
         inputs.removeAll { $0.client == client }
         for token in tasks.keys where token.client == client { drop(token, status: nil, &out) }
         advance(at: now, &out)
@@ -321,9 +320,9 @@ struct TaskWorker: Sendable {
             if tasks[token]?.expiresAt ?? .never <= now, token.client != keys.id {
                 drop(token, status: nil, &out)
             }
-            var progress: BlobDownload.Progress?
-            tasks.update(token) { progress = $0.download?.tick(at: now) }
-            apply(progress, to: token, at: now, &out)
+            if tasks[token]?.download?.isStalled(at: now) == true {
+                drop(token, status: .refused(.busy), &out)
+            }
         }
         if let pausedSince, now.since(pausedSince) >= TaskSettings.pauseTime {
             dismiss(where: { _ in true }, &out)

@@ -73,7 +73,7 @@ extension MessageKind {
         case .policyVersion, .askPolicy, .askStatus: 30
         case .askWorker: 300
         case .offerTask: 30 + byteCount / 500
-        case .askTask, .askBlob: 5
+        case .askTask: 5
         case .nodes, .adStored, .ads, .neighborReply, .disconnect, .shuffleReply, .probe,
             .probeReply, .probeRequest, .leave, .manifest, .chunkList, .chunk, .pieceRefused,
             .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage, .stageReceipt,
@@ -81,7 +81,7 @@ extension MessageKind {
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
-            .blobPart:
+            .askBlob, .blobPart:
             nil
         }
     }
