@@ -12,6 +12,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
+.PHONY: jobs install-jobs package-jobs
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -19,6 +20,7 @@ help:
 	@echo "make check    build and test one module, as in: make check MODULE=Gossip"
 	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
 	@echo "make package  build a .deb for Debian and Ubuntu in PACKAGES=.build/packages"
+	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
 	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps build reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
@@ -127,6 +129,11 @@ uninstall:
 		[ ! -d /run/systemd/system ] || systemctl stop bored-serve bored-node || exit 1; \
 		systemctl disable bored-serve bored-node || exit 1; \
 	fi
+	if [ -z "$(DESTDIR)" ] && [ -e $(UNITS)/bored-job.socket ]; then \
+		[ ! -d /run/systemd/system ] || systemctl stop bored-job.socket || exit 1; \
+		systemctl disable bored-job.socket || exit 1; \
+	fi
+	rm -rf $(ROOT)/lib/bored-jobs $(addprefix $(DESTDIR)$(UNITS)/bored-job,.socket @.service)
 	rm -f $(ROOT)/bin/bored $(MANUAL)/bored.1 $(MANUAL)/bored-*.1 $(COMPLETIONS) $(SERVICES)
 	[ -n "$(DESTDIR)" ] || [ ! -d /run/systemd/system ] || systemctl daemon-reload
 	@[ -n "$(DESTDIR)" ] || [ ! -d /var/lib/bored ] \
@@ -134,6 +141,24 @@ uninstall:
 
 package: program
 	Packaging/deb.sh $(BORED) $(PACKAGES)
+
+# The sandbox for WebAssembly jobs. Programs that were built in this checkout find it in .build/jobs.
+jobs:
+	@Scripts/jobs.sh
+
+# For a program that `make install` has installed. Run `make jobs` first, without sudo.
+install-jobs:
+	$(ALLOWED)
+	install -d $(ROOT)/lib/bored-jobs $(DESTDIR)$(UNITS)
+	install -m 755 .build/jobs/bored-sandbox $(ROOT)/lib/bored-jobs
+	install -m 644 .build/jobs/libwasmtime.so $(ROOT)/lib/bored-jobs
+	install -m 644 Packaging/systemd/bored-job.socket $(DESTDIR)$(UNITS)
+	sed 's|/usr/lib/bored-jobs|$(PREFIX)/lib/bored-jobs|' Packaging/systemd/bored-job@.service \
+		> $(DESTDIR)$(UNITS)/bored-job@.service
+	@echo "sudo systemctl enable --now bored-job.socket  lets the node's service run jobs"
+
+package-jobs: jobs
+	Packaging/deb-jobs.sh $(PACKAGES)
 
 test-package: program
 	Scripts/test-package.sh "$$(Packaging/deb.sh $(BORED) $(PACKAGES))"
@@ -144,7 +169,7 @@ test-household: build
 bench: build
 	$(BIN)/bored-bench
 
-fuzz: build
+fuzz: build jobs
 	$(BIN)/bored-bench fuzz 1000000
 
 lint:
@@ -170,7 +195,7 @@ kubernetes: program
 python:
 	@Scripts/python.sh
 
-ci: lint python build-tests reference-models
+ci: lint python build-tests reference-models jobs
 	Scripts/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored

@@ -158,11 +158,12 @@ let package = Package(
                 "CLinux", "Identity", "Pipelines", "Primitives", "Tensors", "Transformers", "Wire",
                 "Platform", "Store",
             ]),
+        module("Host/Sandbox", ["Primitives", "Platform"]),
         module(
             "Host/Workloads",
             [
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Transformers", "Mailboxes",
-                "Platform", "Store",
+                "Platform", "Store", "Sandbox",
             ]),
         module(
             "Host/Runtime",
@@ -232,7 +233,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
                 "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
                 "Transformers", "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
-                "Store", "Statements",
+                "Store", "Statements", "Tasks", "Workloads", "Sandbox",
             ]),
         program("bored-tidy", []),
         // The example package's program, built here too so that the tests can run it.
@@ -354,6 +355,10 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Sessions", "MeshNode", "Platform", "Ledger",
                 "Statements", "TestVectors",
             ]),
+        support("TestGuests", ["Platform"]),
+        tests(
+            "Sandbox",
+            ["Primitives", "Tasks", "Platform", "Sandbox", "Workloads", "TestGuests"]),
         tests("Sensors", ["Primitives", "Presence", "Sensors", "TestHost"]),
         tests(
             "Engine",

@@ -1,0 +1,135 @@
+import Platform
+import Primitives
+public import Sandbox
+import Synchronization
+public import Tasks
+
+/// Runs WebAssembly programs under the "wasm-1" profile, each in a sandbox process of its own.
+public final class WebAssemblyWorkload: Workload {
+    public static let kind = TaskKind(3)
+
+    /// What to install so that this computer can run WebAssembly jobs, or nil if it can.
+    public static var missingRuntime: String? { SandboxRuntime.find() == nil ? advice : nil }
+
+    private static let advice =
+        "the job sandbox is not installed: install the bored-jobs package, or run `make jobs` in "
+        + "a checkout"
+    /// How long a node refuses WebAssembly tasks after its sandbox has failed the test vector.
+    private static let retryDelay = Interval.minutes(1)
+
+    /// Whether this computer's sandbox has computed the profile's test vector correctly.
+    private enum SelfTest: Equatable {
+        case pending, passed
+        case failed(retryAt: Instant)
+    }
+
+    private let jobs: JobPermission
+    /// Locates the sandbox anew for each task, so that installing it needs no restart.
+    private let findRuntime: @Sendable () -> SandboxRuntime?
+    private let selfTest = Mutex(SelfTest.pending)
+    /// The sum of the memory limits of the WebAssembly tasks that are running.
+    private let reservedByteCount = Mutex(0)
+    private let releases = Wakeup()
+
+    public convenience init(_ context: WorkloadContext) {
+        self.init(jobs: context.jobs) { SandboxRuntime.find() }
+    }
+
+    public init(jobs: JobPermission, findRuntime: @escaping @Sendable () -> SandboxRuntime?) {
+        self.jobs = jobs
+        self.findRuntime = findRuntime
+    }
+
+    public func refusal(of inquiry: TaskInquiry) -> TaskRefusal? {
+        guard jobs.allows(inquiry) else { return .forbidden }
+        if case .failed(let retryAt) = selfTest.withLock({ $0 }), SystemClock.now() < retryAt {
+            return .unsupported
+        }
+        return findRuntime() == nil ? .unsupported : nil
+    }
+
+    public func run(_ bundle: TaskBundle, control: TaskControl) -> TaskOutcome {
+        guard let task = WebAssemblyTask(bundle) else {
+            return .finished(WebAssemblyResult.ofInvalidTask)
+        }
+        guard let runtime = findRuntime() else { return .gaveUp(Self.advice) }
+        do {
+            try testOnce(runtime, control)
+            try reserve(task.limits.memoryByteCount, of: runtime.memoryByteCount, control)
+            defer {
+                reservedByteCount.withLock { $0 -= task.limits.memoryByteCount }
+                releases.signal()
+            }
+            return .finished(try execute(task, seed: bundle.description.id, runtime, control))
+        } catch {
+            switch error {
+            case .stopped: return .stopped
+            case .gaveUp(let reason): return .gaveUp(reason)
+            }
+        }
+    }
+
+    public func releaseMemory() {}
+
+    /// Runs the profile's test vector in the sandbox, unless it has passed before.
+    private func testOnce(_ runtime: SandboxRuntime, _ control: TaskControl) throws(SandboxFailure)
+    {
+        guard selfTest.withLock({ $0 }) != .passed else { return }
+        let vector = WebAssemblyVector.task
+        do throws(SandboxFailure) {
+            let result = try execute(vector, seed: vector.program.digest, runtime, control)
+            guard result == WebAssemblyVector.result else {
+                throw .gaveUp("this Wasmtime computes or counts fuel differently from other nodes")
+            }
+            selfTest.withLock { $0 = .passed }
+        } catch {
+            guard case .gaveUp(let reason) = error else { throw error }
+            selfTest.withLock { $0 = .failed(retryAt: SystemClock.now() + Self.retryDelay) }
+            throw .gaveUp("the job sandbox failed its self-test: \(reason)")
+        }
+    }
+
+    /// Waits until a task's memory limit fits beside those of the running tasks, and reserves it.
+    private func reserve(
+        _ byteCount: Int, of budget: Int, _ control: TaskControl
+    ) throws(SandboxFailure) {
+        guard byteCount <= budget else {
+            throw .gaveUp(
+                "the task's memory limit is above the \(budget >> 20) MiB that the computer offers")
+        }
+        var isReserved = false
+        while !isReserved {
+            guard control.order != .stop else { throw .stopped }
+            releases.wait(until: SystemClock.now() + .milliseconds(20)) {
+                isReserved = reservedByteCount.withLock { reserved in
+                    guard reserved + byteCount <= budget else { return false }
+                    reserved += byteCount
+                    return true
+                }
+                return isReserved
+            }
+        }
+    }
+
+    private func execute(
+        _ task: WebAssemblyTask, seed: Digest, _ runtime: SandboxRuntime, _ control: TaskControl
+    ) throws(SandboxFailure) -> TaskResult {
+        guard control.waitWhilePaused() else { throw .stopped }
+        var request = SandboxRequest(module: task.module.bytes, seed: seed)
+        request.input = task.input?.bytes ?? []
+        request.arguments = ["job"] + task.arguments
+        request.fuel = task.limits.fuel
+        request.memoryByteCount = task.limits.memoryByteCount
+        request.outputByteCount = task.limits.outputByteCount
+        let reply = try runtime.run(request) {
+            switch control.order {
+            case .run: .run
+            case .pause: .pause
+            case .stop: .stop
+            }
+        }
+        return TaskResult(
+            status: reply.status, work: reply.fuel * WebAssemblyResult.workPerFuel, log: reply.log,
+            output: reply.output)
+    }
+}

@@ -1,0 +1,167 @@
+// The supervisor: reads a request, starts the child that runs it, and sends the reply.
+#include "sandbox.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { channel = STDIN_FILENO, watch_milliseconds = 100 };
+
+// Exits if `bored` closes the socket first.
+static void receive(void *bytes, size_t size) {
+    for (size_t done = 0; done < size;) {
+        ssize_t count = recv(channel, (uint8_t *)bytes + done, size - done, 0);
+        if (count > 0) done += (size_t)count;
+        else if (count == 0 || errno != EINTR) exit(0);
+    }
+}
+
+static void transmit(const void *bytes, size_t size) {
+    for (size_t done = 0; done < size;) {
+        ssize_t count = send(channel, (const uint8_t *)bytes + done, size - done, MSG_NOSIGNAL);
+        if (count > 0) done += (size_t)count;
+        else if (errno != EINTR) exit(0);
+    }
+}
+
+static _Noreturn void refuse(const char *reason) {
+    reply header = {EXCHANGE_VERSION, ending_gave_up, 0, strlen(reason), 0};
+    transmit(&header, sizeof header);
+    transmit(reason, header.log_size);
+    exit(0);
+}
+
+static void close_from(int first) {
+    if (syscall(SYS_close_range, first, ~0u, 0) == 0) return;
+    // Linux has close_range since 5.9.
+    for (long number = first, end = sysconf(_SC_OPEN_MAX); number < end; number++) close(number);
+}
+
+static void read_request(void) {
+    request *header = &task.request;
+    receive(&header->version, sizeof header->version);
+    if (header->version != EXCHANGE_VERSION)
+        refuse("bored and its job sandbox are of different versions");
+    receive((uint8_t *)header + sizeof header->version, sizeof *header - sizeof header->version);
+    if (header->module_size > blob_size_maximum || header->input_size > blob_size_maximum
+        || header->arguments_size > blob_size_maximum || header->output_size > blob_size_maximum
+        || header->memory_size > UINT32_MAX)
+        refuse("the task is too large for the sandbox");
+    size_t size = header->module_size + header->input_size + header->arguments_size;
+    uint8_t *bytes = malloc(size + 1);
+    task.result = mmap(NULL, sizeof(shared_result) + header->output_size, PROT_READ | PROT_WRITE,
+        MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (!bytes || task.result == MAP_FAILED) refuse("the computer is out of memory");
+    receive(bytes, size);
+    task.module = bytes;
+    task.input = task.module + header->module_size;
+    task.arguments = task.input + header->input_size;
+}
+
+static _Noreturn void become_child(pid_t supervisor) {
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) _exit(1);
+    // When memory runs out, the kernel should end a task rather than the owner's programs.
+    int score = open("/proc/self/oom_score_adj", O_WRONLY);
+    if (score >= 0) (void)!write(score, "1000", 4);
+    close_from(0);
+    run_task();
+}
+
+// Why the child has to be killed for its use of CPU time, or NULL.
+static const char *overrun(pid_t child) {
+    clockid_t clock;
+    struct timespec used;
+    if (clock_getcpuclockid(child, &clock) != 0 || clock_gettime(clock, &used) != 0) return NULL;
+    uint64_t milliseconds = (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
+    if (!task.result->is_compiled && milliseconds > task.request.compile_milliseconds)
+        return "the module took too long to compile";
+    return milliseconds > task.request.cpu_milliseconds
+        ? "the program used too much CPU time" : NULL;
+}
+
+static void end_child(pid_t child) {
+    kill(child, SIGKILL);
+    waitpid(child, NULL, 0);
+}
+
+// Passes orders on to the child until it exits, and returns its waitpid(2) status.
+static int supervise(pid_t child, int exits) {
+    for (bool is_paused = false;;) {
+        struct pollfd watched[] = {{channel, POLLIN, 0}, {exits, POLLIN, 0}};
+        poll(watched, 2, is_paused ? -1 : watch_milliseconds);
+        if (watched[0].revents) {
+            char order;
+            if (recv(channel, &order, 1, 0) != 1) {
+                end_child(child);
+                exit(0);
+            }
+            is_paused = order == 'p';
+            kill(child, is_paused ? SIGSTOP : SIGCONT);
+        }
+        struct signalfd_siginfo information;
+        if (watched[1].revents) (void)!read(exits, &information, sizeof information);
+        int status;
+        if (waitpid(child, &status, WNOHANG) == child) return status;
+        const char *reason = overrun(child);
+        if (reason) {
+            end_child(child);
+            refuse(reason);
+        }
+    }
+}
+
+static void send_result(int status) {
+    const shared_result *result = task.result;
+    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGSYS)
+        refuse("the sandbox ended the program for a forbidden system call");
+    if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
+        refuse("the program was killed, probably because the computer is out of memory");
+    if (status != 0 || !result->is_finished || result->output_size > task.request.output_size)
+        refuse(result->is_compiled ? "the WebAssembly runtime crashed"
+            : "the WebAssembly compiler crashed or ran out of memory");
+    size_t kept = result->logged_size < log_size ? result->logged_size : log_size;
+    size_t start = (result->logged_size - kept) % log_size;
+    reply header = {EXCHANGE_VERSION, result->status, result->fuel, kept, result->output_size};
+    transmit(&header, sizeof header);
+    transmit(result->log + start, kept - start);
+    transmit(result->log, start);
+    transmit(result->output, result->output_size);
+}
+
+int main(int count, char **words) {
+    if (count == 2 && strcmp(words[1], "check") == 0) return check_confinement();
+    if (count != 2 || strcmp(words[1], "serve") != 0) {
+        fputs("bored starts this program. `bored-sandbox check` tests its confinement.\n", stderr);
+        return 64;
+    }
+    close_from(3);
+    clearenv();
+    // A terminal sends these to the whole process group. It is for `bored` to end the task.
+    signal(SIGINT, SIG_IGN);
+    signal(SIGQUIT, SIG_IGN);
+    signal(SIGHUP, SIG_IGN);
+    signal(SIGCHLD, SIG_DFL);
+    sigset_t blocked;
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGCHLD);
+    sigprocmask(SIG_SETMASK, &blocked, NULL);
+    read_request();
+    int exits = signalfd(-1, &blocked, SFD_NONBLOCK);
+    pid_t supervisor = getpid(), child = exits < 0 ? -1 : fork();
+    if (child < 0) refuse("the computer cannot start another process");
+    if (child == 0) become_child(supervisor);
+    send_result(supervise(child, exits));
+    return 0;
+}
