@@ -11,7 +11,10 @@ for tool in dpkg-deb dpkg-shlibdeps; do
     echo "$tool is missing: apt-get install dpkg-dev" >&2
     exit 1
 done
-read -r version changed < <(Packaging/version.sh 0.1.0)
+# The package has the version of the bored program in these sources.
+release=$(sed -n 's/.*SoftwareVersion(\([0-9]*\), \([0-9]*\), \([0-9]*\),.*/\1.\2.\3/p' \
+    Sources/Frontends/Commands/Framework/Program.swift)
+read -r version changed < <(Packaging/version.sh "${release:?}")
 export SOURCE_DATE_EPOCH=$changed
 architecture=$(dpkg --print-architecture)
 work=$(mktemp -d --tmpdir bored-package.XXXXXX)

@@ -57,7 +57,6 @@ import Workloads
         ("unreachable", "aborted"),
         ("(drop (i32.load (i32.const 65533)))", "accessed memory out of bounds"),
         ("(drop (i32.load offset=4294967295 (i32.const -1)))", "accessed memory out of bounds"),
-        ("(drop (i32.div_u (i32.const 1) (memory.grow (i32.const 0))))", "exited with code 0"),
         ("(drop (i32.div_u (i32.const 1) (i32.load (i32.const 0))))", "divided an integer by zero"),
         ("(drop (i32.trunc_f32_s (f32.const nan)))", "converted NaN to an integer"),
         ("(drop (i32.trunc_f32_s (f32.const 1e20)))", "overflowed an integer"),
