@@ -197,7 +197,7 @@ let package = Package(
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
-                "Tasks", "Workloads",
+                "Tasks", "Workloads", "Checkpoints",
             ]),
         module(
             "Frontends/Commands",
@@ -376,7 +376,7 @@ let package = Package(
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
-                "Ledger",
+                "Ledger", "Tasks", "Workloads", "Gateway", "Service",
             ]),
     ]
 )

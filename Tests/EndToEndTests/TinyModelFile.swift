@@ -12,6 +12,8 @@ struct TinyModelFile {
     /// A format for all matrices, whose blocks are then random bits, and its GGML type number.
     var blocks: (format: WeightFormat, number: UInt32)?
     var isEncoder = false
+    /// Whether an encoder ends in a classifier, which makes it a reranker.
+    var isReranker = false
     var innerSize = 96
     /// Longer sequences use different RoPE divisors; 0 disables this.
     var originalContextLength = 0
@@ -78,6 +80,9 @@ struct TinyModelFile {
             all.append((name + ".weight", [count, hiddenSize]))
         }
         all.append(("token_types.weight", [2, hiddenSize]))
+        if isReranker {
+            all += matrix("cls", [hiddenSize, hiddenSize]) + matrix("cls.output", [1, hiddenSize])
+        }
         for layer in 0..<layerCount {
             var own = norm("attn_output_norm") + norm("layer_output_norm")
             for name in ["attn_q", "attn_k", "attn_v", "attn_output"] {
@@ -174,6 +179,9 @@ struct TinyModelFile {
                 Self.words.indices.flatMap { Self.word($0 == 0 ? 2 : $0 < 3 ? 3 : 6) }),
         ]
         keys += integers.map { Self.string($0.0) + [4, 0, 0, 0] + Self.word($0.1) }
+        if isReranker {
+            keys.append(Self.string("tokenizer.ggml.add_eos_token") + [7, 0, 0, 0, 1])
+        }
         if originalContextLength > 0 {
             keys.append(
                 Self.string("llama.rope.scaling.original_context_length") + [4, 0, 0, 0]

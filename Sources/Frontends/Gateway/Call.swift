@@ -34,6 +34,7 @@ public enum GatewayAction: Sendable {
     /// Count a prompt's tokens.
     case countTokens(AnswerRequest, reply: @Sendable (Int) -> GatewayReply)
     case embed(EmbeddingRequest, reply: @Sendable (Embeddings) -> GatewayReply)
+    case rerank(RerankRequest, reply: @Sendable (Ranking) -> GatewayReply)
     /// List the available models, loading the chat template of the one named by `describing`.
     case models(
         describing: String? = nil,

@@ -64,4 +64,12 @@ public struct GatewayError: Error, Hashable, Sendable {
             "'\(name)' is an embedding model and can't generate text. Choose another model.",
             parameter: "model")
     }
+
+    /// The error for a generation request to a reranker.
+    public static func makesNoText(reranker name: String) -> GatewayError {
+        GatewayError(
+            .invalidRequest,
+            "'\(name)' is a reranker and can't generate text. Use it with /v1/rerank, or choose "
+                + "another model.", parameter: "model")
+    }
 }

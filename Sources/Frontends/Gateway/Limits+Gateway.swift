@@ -17,8 +17,15 @@ extension Limits {
     /// The maximum number of completions in one API request, across all its prompts. More are
     /// rejected.
     public static let answersPerRequest = 1_024
-    /// The maximum number of input texts in one embeddings request. More are rejected.
+    /// The maximum number of input texts in one embeddings request, and of documents in one
+    /// reranking request. More are rejected.
     public static let textsPerEmbeddingRequest = 2_048
+    /// The maximum size of a reranking request's query and instruction, which are tokenized once
+    /// for each document.
+    public static let rerankQueryByteCount = 32 * 1_024
+    /// The maximum number of names in `rank_fields`, the fields of each document that a reranking
+    /// request scores.
+    public static let rankFieldCount = 64
     /// The maximum number of tool calls in a response that consists only of tool calls.
     public static let callsPerAnswer = 32
     /// The maximum number of compiled grammars that the API server caches for structured outputs.

@@ -93,7 +93,7 @@ extension ModelStore {
 
 extension StoredModel {
     /// Whether a stored model has all its pieces and can generate text.
-    public var writesText: Bool { hasAllPieces && isReadable && !isEncoder }
+    public var writesText: Bool { hasAllPieces && isReadable && generatesText }
 }
 
 extension Node {

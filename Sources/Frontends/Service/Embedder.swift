@@ -1,173 +1,133 @@
-public import Gateway
-public import Platform
+import Gateway
+import Platform
 import Primitives
-public import Store
+import Runtime
 import Synchronization
-public import Tensors
-import TextGeneration
-import Tokenizers
-import Transformers
-import Wire
+import Workloads
 
-/// Computes embeddings with models from the local store. Embedding models are small, so they run in
-/// this process, one input at a time on a dedicated thread.
-public final class Embedder: Sendable {
-    public typealias Outcome = Result<Embeddings, GatewayError>
-
-    /// A loaded embedding model with its tokenizer and thread pool.
-    private struct Loaded {
-        var digest: Digest
-        var name: String
-        var encoder: Encoder
-        var tokenizer: Tokenizer
-        var pool: ThreadPool
+/// Serves the API server's embedding and reranking requests with models from the local store.
+///
+/// One thread computes the small requests in order. Large ones go to other threads, which cut them
+/// into tasks for this computer and the mesh, so they never hold up a small one.
+final class Embedder: Sendable {
+    /// An embedding or reranking request, with whom to charge and where to send the reply.
+    struct Job: Sendable {
+        var id: ClientRequestID
+        /// The HTTP client's identity for fair scheduling.
+        var client: String
+        var call: SequenceCall
+        var meter: UsageMeter?
+        /// The mesh client through which a large embedding or reranking request finds workers.
+        var service: AnswerService
+        var tell: @Sendable (Result<GatewayReply, GatewayError>) -> Void
     }
 
-    private let store: ModelStore
-    private let kernels: Kernels
-    private let threadCount: Int
-    private let thread: WorkerThread
-    /// The most recently used embedding model, which stays loaded for the next request.
-    private let loaded = Mutex<Loaded?>(nil)
+    /// The queue of large embedding and reranking requests, which several threads serve.
+    private final class Backlog: Sendable {
+        let queue = Mutex(FairQueue<(id: ClientRequestID, run: @Sendable () -> Void)>())
 
-    public init(
-        _ store: ModelStore, threadCount: Int, kernels: Kernels
-    ) throws(SystemError) {
-        self.store = store
-        self.kernels = kernels
-        self.threadCount = threadCount
-        thread = try WorkerThread(name: "bored-embed")
-    }
-
-    public func finish() { thread.finish() }
-
-    /// Queues an embedding request. The callback gets the result once: on the embedding thread, or
-    /// immediately if the queue is full. A meter charges the request to a customer's quota.
-    func embed(
-        _ request: EmbeddingRequest, meter: UsageMeter?, tell: @escaping @Sendable (Outcome) -> Void
-    ) {
-        let isTaken = thread.submit {
-            tell(Result { () throws(GatewayError) in try self.vectors(for: request, meter) })
+        func runNext() -> ComputeRound {
+            guard let job = queue.withLock({ $0.next() }) else { return .rest }
+            job.run()
+            return .again
         }
-        guard !isTaken else { return }
-        tell(
-            .failure(GatewayError(.busy(retryAfter: 5), "Too many embedding requests are queued.")))
     }
 
-    /// Computes embeddings on the calling thread. Calls must not overlap.
-    public func vectors(for request: EmbeddingRequest) throws(GatewayError) -> Embeddings {
-        try vectors(for: request, nil)
+    private let settings: ServiceSettings
+    private let catalog: SequenceCatalog
+    private let backlog: Backlog
+    private let smallThread: WorkerThread
+    private let largeThreads: [WorkerThread]
+    /// The embedding and reranking requests whose clients still wait for a reply.
+    private let wanted = Mutex<Set<ClientRequestID>>([])
+
+    init(_ settings: ServiceSettings) throws {
+        let backlog = Backlog()
+        self.settings = settings
+        self.backlog = backlog
+        catalog = SequenceCatalog(
+            settings.store, threadCount: settings.loop.threadCount, kernels: settings.loop.kernels)
+        smallThread = try WorkerThread(name: "bored-embed")
+        largeThreads = try (0..<Limits.largeSequenceCallCount).map { _ in
+            try WorkerThread(name: "bored-spread", capacity: 1) { backlog.runNext() }
+        }
     }
 
-    private func tokenize(
-        _ request: EmbeddingRequest, for model: Loaded
-    ) throws(GatewayError) -> [[Int]] {
-        var inputs: [[Int]] = []
-        let limit = model.encoder.tokenCountMaximum
-        for (number, text) in request.texts.enumerated() {
-            var ids = model.tokenizer.encode(text, addSpecial: true, parseSpecial: true)
-            guard !ids.isEmpty else {
-                throw GatewayError(
-                    .invalidRequest, "Input \(number) has no tokens. Remove it.",
-                    parameter: "input")
+    /// Cancels all embedding and reranking requests, and waits for their threads to exit.
+    func finish() {
+        wanted.withLock { $0 = [] }
+        smallThread.finish()
+        for thread in largeThreads { thread.finish() }
+    }
+
+    /// Queues an embedding or reranking request. Its callback gets the result once, unless the
+    /// request is canceled first.
+    func begin(_ job: Job) {
+        wanted.withLock { _ = $0.insert(job.id) }
+        guard job.call.byteCount <= Limits.smallSequenceCallByteCount else {
+            return postpone(job)
+        }
+        if !smallThread.submit({ self.run(job, isInBacklog: false) }) { end(job, .failure(.full)) }
+    }
+
+    /// Stops the embedding or reranking request of a client that has disconnected.
+    func cancel(_ id: ClientRequestID) {
+        guard wanted.withLock({ $0.remove(id) }) != nil else { return }
+        backlog.queue.withLock { $0.removeAll { $0.id == id } }
+    }
+
+    private func postpone(_ job: Job) {
+        let cost = job.call.byteCount
+        let isTaken = backlog.queue.withLock { queue in
+            guard queue.jobs.count < Limits.waitingSequenceCallCount else { return false }
+            queue.add((job.id, { self.run(job, isInBacklog: true) }), of: job.client, cost: cost)
+            return true
+        }
+        guard isTaken else { return end(job, .failure(.full)) }
+        for thread in largeThreads { thread.wake() }
+    }
+
+    private func run(_ job: Job, isInBacklog: Bool) {
+        do throws(GatewayError) {
+            try checkIsWanted(job)
+            let model = try catalog.model(
+                named: job.call.modelName, for: job.call.purpose, customer: job.meter?.customer)
+            let inputs = try job.call.inputs(for: model)
+            guard isInBacklog || inputs.count == 1 || model.size(of: inputs) <= 1 else {
+                return postpone(job)
             }
-            if ids.count > limit {
-                guard request.cutsLongTexts else {
-                    throw GatewayError.contextLengthExceeded(tokenCount: ids.count, limit: limit)
-                }
-                ids = model.tokenizer.shortened(ids, to: limit)
-            }
-            inputs.append(ids)
-        }
-        return inputs
-    }
-
-    private func vectors(
-        for request: EmbeddingRequest, _ meter: UsageMeter?
-    ) throws(GatewayError) -> Embeddings {
-        let model = try load(request.model, for: meter?.customer)
-        let inputs = try tokenize(request, for: model)
-        try meter?.reserve(prompts: inputs.map(\.count), responseCount: 0)
-        defer { meter?.settle() }
-        var vectors: [[Float]] = []
-        var tokenCount = 0
-        for (number, ids) in inputs.enumerated() {
-            meter?.begin(prompt: number)
-            tokenCount += ids.count
-            let vector = model.encoder.embed(ids, pool: model.pool)
-            guard vector.allSatisfy(\.isFinite) else {
-                // The next request reads the weights again, in case they were damaged in memory.
-                loaded.withLock { $0 = nil }
-                throw GatewayError(.failed, "\(NotFiniteError(model: model.name))")
-            }
-            if let count = request.dimensionCount, count > vector.count {
-                throw GatewayError(
-                    .invalidRequest,
-                    "'dimensions' is \(count), but the embeddings of \(model.name) have only "
-                        + "\(vector.count). Ask for at most that many, or choose another model.",
-                    parameter: "dimensions")
-            }
-            vectors.append(request.dimensionCount.map { shortened(vector, to: $0) } ?? vector)
-        }
-        return Embeddings(model: model.name, vectors: vectors, tokenCount: tokenCount)
-    }
-
-    private func load(_ name: String, for customer: Customer?) throws(GatewayError) -> Loaded {
-        guard let stored = store.models(meantBy: name).first, stored.hasAllPieces else {
-            throw notFound(name)
-        }
-        try customer?.check(model: stored.manifest.name, digest: stored.manifest.digest.description)
-        guard stored.givesVectors else {
-            let others = encoderNames(for: customer).joined(separator: ", ")
-            throw GatewayError(
-                .invalidRequest,
-                "\(stored.manifest.name) is a text generation model and can't produce embeddings. "
-                    + (others.isEmpty
-                        ? "Add an embedding model with bored model import."
-                        : "Embedding models: \(others)."),
-                parameter: "model")
-        }
-        if let loaded = loaded.withLock({ $0 }), loaded.digest == stored.manifest.digest {
-            return loaded
-        }
-        do {
-            let pieces = try stored.manifest.pieces.map { try store.readPiece($0) }
-            let model = try TextModel.tokenizerModel(of: stored.manifest, store: store)
-            let new = Loaded(
-                digest: stored.manifest.digest, name: stored.manifest.name,
-                encoder: try Encoder(
-                    shape: try ModelShape(decoding: stored.manifest.shape), pieces: pieces,
-                    kernels: kernels),
-                tokenizer: try Tokenizer(model), pool: try ThreadPool(threadCount: threadCount))
-            loaded.withLock { $0 = new }
-            return new
+            let outputs = try compute(inputs, model, job)
+            end(job, .success(job.call.reply(model, inputs: inputs, outputs: outputs)))
         } catch {
-            throw GatewayError(.failed, "\(stored.manifest.name) can't be loaded: \(error)")
+            end(job, .failure(error))
         }
     }
 
-    /// The error for an unknown embedding model. It speaks only of embedding models, because the
-    /// server may well have others.
-    private func notFound(_ name: String) -> GatewayError {
-        let names = encoderNames(for: nil)
-        guard names.isEmpty else { return .modelNotFound(name: name, available: names) }
-        return GatewayError(
-            .notFound,
-            "The model '\(name)' does not exist. This computer has no embedding model. Add one "
-                + "with bored model get.", parameter: "model", code: "model_not_found")
+    private func compute(_ inputs: [TokenSequence], _ model: OpenedSequenceModel, _ job: Job)
+        throws(GatewayError) -> [[Float]]
+    {
+        try job.meter?.reserve(prompts: inputs.map(\.ids.count), responseCount: 0)
+        defer { job.meter?.settle() }
+        let pool =
+            model.isWorthSpreading(inputs)
+            ? try settings.openPool(for: model.program, on: job.service) : nil
+        return try model.outputs(
+            for: inputs, pool: pool, begin: { job.meter?.begin(prompt: $0) },
+            check: { _ throws(GatewayError) in try checkIsWanted(job) })
     }
 
-    private func encoderNames(for customer: Customer?) -> [String] {
-        store.models().filter { $0.hasAllPieces && $0.givesVectors }.map(\.manifest)
-            .filter { customer?.mayUse(model: $0.name, digest: $0.digest.description) ?? true }
-            .map(\.name)
+    private func checkIsWanted(_ job: Job) throws(GatewayError) {
+        guard wanted.withLock({ $0.contains(job.id) }) else {
+            throw GatewayError(.failed, "The request was canceled.")
+        }
     }
 
-    /// Truncates an embedding vector to its first `count` dimensions and rescales it to unit
-    /// length.
-    private func shortened(_ vector: [Float], to count: Int) -> [Float] {
-        let part = vector.prefix(count)
-        let length = part.reduce(Float(0)) { $0 + $1 * $1 }.squareRoot()
-        return length > 0 ? part.map { $0 / length } : Array(part)
+    private func end(_ job: Job, _ result: Result<GatewayReply, GatewayError>) {
+        if wanted.withLock({ $0.remove(job.id) }) != nil { job.tell(result) }
     }
+}
+
+extension GatewayError {
+    fileprivate static let full = GatewayError(
+        .busy(retryAfter: 5), "Too many embedding requests are queued.")
 }

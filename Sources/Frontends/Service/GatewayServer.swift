@@ -78,9 +78,7 @@ public struct GatewayServer: ~Copyable {
         var inner = settings.service
         inner.waitsForDownloads = false
         inner.signalled = { messages.require { $0.stop() } }
-        let embedder = try Embedder(
-            inner.store, threadCount: inner.loop.threadCount,
-            kernels: inner.loop.kernels)
+        let embedder = try Embedder(inner)
         let reader = try CallReader()
         service = try AnswerService(inner)
         service.preload()
@@ -111,8 +109,8 @@ public struct GatewayServer: ~Copyable {
         while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
         actions.finish()
         reader.finish()
-        service.finish()
         embedder.finish()
+        service.finish()
     }
 
     private var nextDeadline: Instant {
@@ -134,6 +132,7 @@ public struct GatewayServer: ~Copyable {
             unchecked.removeAll { $0.id == id }
             guard let exchange = exchanges.removeValue(forKey: id) else { return }
             reader.forget(id)
+            embedder.cancel(id)
             if exchange.isAnswered { service.cancel(id) }
             metrics.closed(id, at: SystemClock.now())
         case .drained(let id):
@@ -218,7 +217,7 @@ public struct GatewayServer: ~Copyable {
             let builtIn = settings.service.isAlone ? [EmbeddedModel.name] : []
             let tallies = settings.customers.tallies
             service.look { [metrics, tell = teller(for: id)] view in
-                let names = view.models.filter { !$0.isEncoder }.map(\.name) + builtIn
+                let names = view.models.filter(\.generatesText).map(\.name) + builtIn
                 var text = MetricsText()
                 metrics.listing(names).write(to: &text)
                 text.add(customers: tallies)
@@ -308,9 +307,8 @@ public struct GatewayServer: ~Copyable {
         case .countTokens(let request, let reply):
             try customer?.check(requestedModel: request.model)
             service.countTokens(request, id: id, for: customer) { tell($0.map(reply)) }
-        case .embed(let request, let reply):
-            let meter = try meter(for: customer, model: request.model)
-            embedder.embed(request, meter: meter) { tell($0.map(reply)) }
+        case .embed(let request, let reply): try compute(.embed(request, reply: reply), id)
+        case .rerank(let request, let reply): try compute(.rerank(request, reply: reply), id)
         case .models(nil, let reply):
             service.look { view in
                 tell(Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
@@ -325,6 +323,14 @@ public struct GatewayServer: ~Copyable {
             }
         case .reply(let reply): finish(id, reply)
         }
+    }
+
+    private func compute(_ call: SequenceCall, _ id: ClientRequestID) throws(GatewayError) {
+        embedder.begin(
+            Embedder.Job(
+                id: id, client: exchanges[id]?.client ?? "", call: call,
+                meter: try meter(for: exchanges[id]?.customer, model: call.modelName),
+                service: service, tell: teller(for: id)))
     }
 
     private func meter(for customer: Customer?, model: String) throws(GatewayError) -> UsageMeter? {

@@ -16,6 +16,14 @@ extension Limits {
     /// The capacity of the queue of response events for the thread that delivers them to API
     /// clients. Each open request has at most one per token, so the queue cannot overflow.
     public static let answerEventCount = openRequestCount * longCachePositionCount
+    /// An embedding or reranking request with more text than this counts as large, and is tokenized
+    /// on a thread that small requests don't wait for.
+    static let smallSequenceCallByteCount = 128 * 1_024
+    /// The number of large embedding and reranking requests that the API server computes at once.
+    static let largeSequenceCallCount = 4
+    /// The maximum number of large embedding and reranking requests that wait for their turn.
+    /// Further clients are told to retry.
+    static let waitingSequenceCallCount = 64
     /// The number of concurrent responses at which a batch may be split into two halves, so that
     /// the entry computes the logits of one half while the chain's stages run the other.
     public static let halvedAnswerCount = 4

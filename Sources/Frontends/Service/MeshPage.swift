@@ -20,7 +20,7 @@ extension MeshView {
         line.add("memoryMebibytes", Int(clamping: MachineMemory.byteCount >> 20))
         line.add("isInstalled", settings.isInstalled)
         let stored = settings.store.models().filter {
-            ($0.isKept || $0.hasAllPieces) && $0.isReadable && !$0.isEncoder
+            ($0.isKept || $0.hasAllPieces) && $0.isReadable && $0.generatesText
         }
         line.add("storedModels", stored.map(\.manifest.name))
         let budget = ModelBudget(

@@ -87,9 +87,9 @@ public final class ModelActions: Sendable {
             // The scheme keeps a name such as `etc/shadow` from being read as a relative path.
             let options = ["--progress"] + (name.map { ["--name=" + $0] } ?? [])
             guard run("get", options, "hf://" + source) else { return }
-            // The API server computes embeddings itself.
+            // The API server runs embedding models and rerankers itself.
             guard !isAlone, let stored = shared.withLock({ $0.progress?.model }),
-                !store.models(matching: stored).contains(where: \.isEncoder)
+                store.models(matching: stored).allSatisfy(\.generatesText)
             else { break }
             shared.withLock { $0.progress?.step = .load }
             guard run("load", ["--no-pin"], stored) else { return }

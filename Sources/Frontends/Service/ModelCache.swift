@@ -9,6 +9,7 @@ import Tensors
 import TextGeneration
 import Transformers
 import Wire
+import Workloads
 
 /// The models that a mesh client has opened or is searching for, keyed by the names that requests
 /// use.
@@ -330,6 +331,7 @@ struct ModelCache {
                 "The download of \(search.subject) of \(model) stalled at \(summary). Try again "
                     + "to resume.")
         case .encoder(let model): return .encoder(model: model)
+        case .reranker(let model): return .reranker(model: model)
         case .unusable(let sentence): return .unusable(sentence)
         }
     }
@@ -345,10 +347,10 @@ struct ModelCache {
         reader.require { [store = settings.store, computesText = settings.computesText] in
             var view = view
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
-                guard computesText || stored.givesVectors else { continue }
+                guard computesText || stored.sequencePurpose != nil else { continue }
                 let traits = ModelTraits(stored.manifest, chatTemplate: nil)
                 if !view.models.contains(traits) { view.models.append(traits) }
-                if computesText, !stored.isEncoder { view.ownModels.append(traits.name) }
+                if computesText, stored.generatesText { view.ownModels.append(traits.name) }
             }
             let builtIn = view.models.partition { $0.name == EmbeddedModel.name }
             view.models[..<builtIn].sort { $0.name < $1.name }

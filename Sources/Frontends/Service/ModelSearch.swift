@@ -44,6 +44,8 @@ public struct ModelSearch: Sendable {
         case stalled(model: String, summary: String)
         /// The requested model only produces embeddings, so it can't generate text.
         case encoder(model: String)
+        /// The requested model only reranks documents, so it can't generate text.
+        case reranker(model: String)
         case unusable(String)
     }
 
@@ -119,6 +121,7 @@ public struct ModelSearch: Sendable {
     public mutating func missed(_ reason: OpenFailure, at now: Instant) -> Step {
         switch reason {
         case .encoder(let model): return .fail(.encoder(model: model))
+        case .reranker(let model): return .fail(.reranker(model: model))
         case .unusable(let sentence): return .fail(.unusable(sentence))
         case .notStored(let others) where isAlone: return .fail(.unknown(stored: others))
         case .endsMissing where isAlone: return .fail(.unknown(stored: []))

@@ -1,4 +1,4 @@
-import Gateway
+package import Gateway
 import Identity
 public import MeshNode
 import Platform
@@ -9,6 +9,7 @@ public import TextGeneration
 import Tokenizers
 import Transformers
 public import Wire
+import Workloads
 
 /// A model that is ready for requests: this process has its tokenizer, embedding and output head,
 /// and any layers that must run locally.
@@ -50,18 +51,21 @@ public enum OpenFailure: Error, Hashable, Sendable {
     case layersMissing(SignedManifest, [PieceStatus], indices: [Int])
     /// The requested model only produces embeddings, so it can't be opened for text generation.
     case encoder(String)
+    /// The requested model only reranks documents, so it can't be opened for text generation.
+    case reranker(String)
     case unusable(String)
 }
 
 extension ModelTraits {
-    init(_ manifest: ModelManifest, chatTemplate: String?) {
+    package init(_ manifest: ModelManifest, chatTemplate: String?) {
         let shape = try? ModelShape(decoding: manifest.shape)
         self.init(
             name: manifest.name, digest: manifest.digest.description,
             contextLength: min(shape?.contextLength ?? 0, Limits.longCachePositionCount),
-            isEncoder: shape?.isEncoder ?? false,
+            isEncoder: shape.map { $0.isEncoder && !$0.isReranker } ?? false,
             byteCount: manifest.pieces.reduce(0) { $0 + Int(clamping: $1.byteCount) },
             chatTemplate: chatTemplate)
+        isReranker = shape?.isReranker ?? false
     }
 }
 
@@ -75,7 +79,10 @@ extension ModelStore {
                 "\(found.count) stored models are named '\(name)'. Choose one by its digest, "
                     + "which bored model list shows.")
         }
-        if let encoder = found.first(where: \.isEncoder) { throw .encoder(encoder.manifest.name) }
+        if let stored = found.first, !stored.generatesText {
+            let name = stored.manifest.name
+            throw stored.sequencePurpose == .reranking ? .reranker(name) : .encoder(name)
+        }
         do throws(DataError) {
             if found.isEmpty, EmbeddedModel.isMeant(by: name) {
                 try EmbeddedModel.add(to: self, keys: keys)
@@ -105,9 +112,6 @@ extension ModelStore {
 }
 
 extension StoredModel {
-    /// Whether the model only produces embeddings.
-    var isEncoder: Bool { (try? ModelShape(decoding: manifest.shape))?.isEncoder ?? false }
-
-    /// Whether the model can produce embeddings, whether or not it also generates text.
-    var givesVectors: Bool { (try? ModelShape(decoding: manifest.shape))?.pooling != nil }
+    /// False for a stored model that only produces embeddings or reranks documents.
+    var generatesText: Bool { (try? ModelShape(decoding: manifest.shape))?.generatesText ?? true }
 }

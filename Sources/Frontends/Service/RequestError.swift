@@ -16,6 +16,8 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
     case download(String)
     /// The requested model only produces embeddings, so it can't generate text.
     case encoder(model: String)
+    /// The requested model only reranks documents, so it can't generate text.
+    case reranker(model: String)
     /// The requested model is damaged, or can't be used with the client's settings, such as its
     /// draft model.
     case unusable(String)
@@ -45,6 +47,8 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
         case .encoder(let model):
             return "\(model) is an embedding model and cannot generate text. Use bored embed "
                 + "\(model)."
+        case .reranker(let model):
+            return "\(model) is a reranker and cannot generate text. Use bored rerank \(model)."
         case .generation(.generation(let error), _, _, _): return "\(error)"
         case .generation(.promptTooLongForNodes(let tokenCount, let limit), _, _, _):
             return "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
@@ -82,6 +86,7 @@ extension GatewayError {
                     + "with --peer ADDR:PORT or --alone.")
         case .download(let sentence): self.init(.unavailable, sentence)
         case .encoder(let model): self = .makesNoText(model: model)
+        case .reranker(let model): self = .makesNoText(reranker: model)
         case .unusable(let sentence): self.init(.failed, sentence)
         case .generation(let error, let model, _, let names):
             self.init(error, model: model, names: names)

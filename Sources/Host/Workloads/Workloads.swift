@@ -3,7 +3,10 @@ public import Tasks
 /// Dispatches tasks to the code for their kind.
 public struct Workloads: Sendable {
     /// Every kind of task that this program can run.
-    private static let kinds: [any Workload.Type] = []
+    private static let kinds: [any Workload.Type] = [
+        EmbeddingWorkload.self,
+        RerankingWorkload.self,
+    ]
 
     private let workloads: [any Workload]
 

@@ -1,7 +1,5 @@
 import Primitives
 import Service
-import Store
-import Tensors
 import Trust
 
 /// `bored batch`: runs a file of requests.
@@ -47,14 +45,12 @@ enum BatchCommand: Command {
         }
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
-        let service = try AnswerService(try ServiceOptions.service(settings, as: identity))
+        let wanted = try ServiceOptions.service(settings, as: identity)
+        let service = try AnswerService(wanted)
         defer { service.finish(waitsForWorkers: false) }
-        let embedder = try Embedder(
-            ModelStore(in: try settings.dataDirectory()), threadCount: try settings.threadCount(),
-            kernels: try settings.kernels())
-        defer { embedder.finish() }
         var runner = try BatchRunner(
-            plan, BatchLines(path: input), output, service, embedder, signals: SignalPipe(), choice
+            plan, BatchLines(path: input), output, service, BatchSequences(wanted, service),
+            signals: SignalPipe(), choice
         )
         return try runner.run()
     }

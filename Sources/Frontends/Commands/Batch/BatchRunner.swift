@@ -20,7 +20,7 @@ struct BatchRunner {
     private typealias Told = (id: ClientRequestID, event: AnswerEvent)
 
     private let service: AnswerService
-    private let embedder: Embedder
+    private var sequences: BatchSequences
     private let signals: SignalPipe
     private let doorbell: Doorbell
     private let events: Mailbox<Told>
@@ -43,11 +43,12 @@ struct BatchRunner {
 
     init(
         _ plan: BatchPlan, _ lines: BatchLines, _ output: consuming BatchOutput,
-        _ service: AnswerService, _ embedder: Embedder, signals: SignalPipe, _ choice: BatchChoice
+        _ service: AnswerService, _ sequences: BatchSequences, signals: SignalPipe,
+        _ choice: BatchChoice
     ) throws {
         let now = SystemClock.now()
         self.service = service
-        self.embedder = embedder
+        self.sequences = sequences
         self.choice = choice
         self.signals = signals
         doorbell = try Doorbell()
@@ -67,13 +68,17 @@ struct BatchRunner {
         defer {
             bar.clear()
             for id in running.keys { service.cancel(id) }
+            sequences.close()
             output.synchronize()
         }
         signals.claim()
         while true {
             try askMore()
-            guard !running.isEmpty || !refused.isEmpty else { break }
-            let signal = signals.wait(orFor: doorbell, milliseconds: 1_000)
+            guard !running.isEmpty || !refused.isEmpty || !sequences.isEmpty else { break }
+            let signal = signals.wait(orFor: doorbell, milliseconds: sequences.isEmpty ? 1_000 : 0)
+            for result in sequences.take(within: ServiceSettings.taskPollInterval) {
+                try keep(result)
+            }
             for told in events.takeAll() { try take(told) }
             if signal != nil {
                 bar.clear()
@@ -108,7 +113,7 @@ struct BatchRunner {
     // MARK: Requests
 
     private mutating func askMore() throws {
-        while running.count < choice.atOnce, !rest.lasts(at: SystemClock.now()) {
+        while running.count < choice.atOnce, sequences.hasRoom, !rest.lasts(at: SystemClock.now()) {
             if let answer = refused.popFirst() {
                 ask(answer)
             } else if let line = try lines.next() {
@@ -137,19 +142,18 @@ struct BatchRunner {
             if choice.isOneModel { asked.model = "" }
             ask(BatchAnswer(line: line.number, request, asked, writer))
         case .reply(let reply): try keep(request.result(reply.status, reply.text))
-        case .embed(let texts, let reply):
-            let result: BatchResult
-            do throws(GatewayError) {
-                let reply = reply(try embedder.vectors(for: texts))
-                result = request.result(reply.status, reply.text)
-            } catch {
-                result = request.result(error)
-            }
-            try keep(result)
+        case .embed(let texts, let reply): try ask(request, .embed(texts, reply: reply))
+        case .rerank(let pairs, let reply): try ask(request, .rerank(pairs, reply: reply))
         case .countTokens, .models:
             let error = GatewayError(.invalidRequest, "\(request.url) is not supported in batches.")
             try keep(request.result(error))
         }
+    }
+
+    private mutating func ask(_ request: BatchRequest, _ call: SequenceCall) throws(CommandError) {
+        let result = sequences.add(
+            request, call, line: readCount, remainingCount: isAnswered.count - readCount)
+        if let result { try keep(result) }
     }
 
     private mutating func ask(_ answer: BatchAnswer) {

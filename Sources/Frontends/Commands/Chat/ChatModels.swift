@@ -10,7 +10,7 @@ extension AnswerService {
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {
         let doorbell = try Doorbell()
         let answers = Mailbox<[ModelTraits]>(capacity: 1, doorbell: doorbell)
-        look { view in answers.post(view.models.filter { !$0.isEncoder }) }
+        look { view in answers.post(view.models.filter(\.generatesText)) }
         _ = signals.wait(orFor: doorbell, milliseconds: 3_000)
         let models = answers.next() ?? []
         let names = Set(models.map(\.name) + [EmbeddedModel.name])

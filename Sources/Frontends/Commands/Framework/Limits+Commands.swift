@@ -19,6 +19,9 @@ extension Limits {
     public static let batchNoteInterval = Interval.minutes(1)
     /// The maximum number of requests that `bored batch` runs at once.
     public static let batchAtOnceCount = 64
+    /// The maximum number of embedding models and rerankers whose requests `bored batch` cuts into
+    /// tasks. It computes the requests for any others one at a time.
+    public static let batchSpreadModelCount = 4
     /// The number of bytes that `bored chat` reads from the end of its input history file. A file
     /// twice this size is truncated to it.
     public static let historyByteCount = 1_024 * 1_024

@@ -46,7 +46,8 @@ public enum Program {
         ListCommand.self,
         LoadCommand.self, UnloadCommand.self, RemoveCommand.self, InfoCommand.self,
         LogitsCommand.self, GenerateCommand.self, PerplexityCommand.self, TokenizeCommand.self,
-        RenderCommand.self, EmbedCommand.self, KeyCommand.self, AuditCommand.self,
+        RenderCommand.self, EmbedCommand.self, RerankCommand.self, KeyCommand.self,
+        AuditCommand.self,
         BenchCommand.self,
         SimulateCommand.self, HelpCommand.self,
     ]

@@ -133,8 +133,8 @@ extension TargetDirectory {
     /// Makes the installed service's node serve a model, now and after restarts, and tells the
     /// user.
     func serve(_ model: ModelManifest) throws {
-        // The gateway computes embeddings itself.
-        guard (try? ModelShape(decoding: model.shape))?.isEncoder != true else { return }
+        // The gateway runs embedding models and rerankers itself.
+        guard (try? ModelShape(decoding: model.shape))?.generatesText != false else { return }
         var served = ServedModels()
         try served.add(model.digest)
         guard !Self.isChosenByHand else {

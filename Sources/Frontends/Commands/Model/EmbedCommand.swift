@@ -9,15 +9,31 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// `bored embed`: computes a text's embedding with an encoder model.
+/// `bored embed`: computes the embedding of a text, or of every line of a file.
 enum EmbedCommand: Command {
     static let specification = CommandSpecification(
-        "embed", "compute a text's embedding with an encoder model", operands: "SOURCE",
+        "embed", "compute embeddings of a text or of a file's lines", operands: "SOURCE",
         operandCount: 1...1,
-        options: ModelSource.textOptions + [.data, .threads, .kernel, .config, .json],
-        notes: [ModelSource.note])
+        options: OptionSpecification.joined(
+            ModelSource.textOptions,
+            [
+                .init(
+                    "output", .value("FILE"),
+                    "embed each line of --file, and write the results to FILE as JSON lines"),
+                .init("peers-only", .flag, "with --output, leave the computing to other nodes"),
+            ], SequenceClient.options, [.json]),
+        notes: [
+            ModelSource.note,
+            "With --output, a large file is spread over the nodes of your mesh that have the",
+            "model. To resume after an interruption, run the same command again.",
+        ])
 
     static func run(_ settings: Settings) throws -> Int32 {
+        // An output file in the environment or a configuration file is meant for another command.
+        if settings.typedNames.contains("output"), let output = settings.string("output") {
+            try FileEmbedding.run(settings, output: output)
+            return 0
+        }
         let source = try ModelSource.open(settings.operands[0], settings)
         let kernels = try settings.kernels()
         let encoder = try source.encoder(kernels)

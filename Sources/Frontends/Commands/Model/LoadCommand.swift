@@ -27,10 +27,11 @@ enum LoadCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         var visit = try CircleVisit.start(settings)
         let model = try visit.findModel(settings.operands[0])
-        guard (try? ModelShape(decoding: model.shape))?.isEncoder != true else {
+        if let shape = try? ModelShape(decoding: model.shape), !shape.generatesText {
             try visit.leave()
             var progress = LoadProgress(model, settings)
-            progress.finish("\(model.name) is an embedding model, which needs no loading.")
+            let kind = shape.isReranker ? "a reranker" : "an embedding model"
+            progress.finish("\(model.name) is \(kind), which needs no loading.")
             return 0
         }
         if let shortage = visit.loop.node.circleShortage(of: model.digest, at: SystemClock.now()) {

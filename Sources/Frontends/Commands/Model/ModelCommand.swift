@@ -1,9 +1,11 @@
 import Checkpoints
 import Circle
+import Gateway
 import Identity
 import JSON
 import Platform
 import Primitives
+import Service
 import Store
 import Transformers
 import Wire
@@ -187,11 +189,12 @@ enum ListCommand: Command {
                 line.add("bytes", Int(manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }))
                 line.add("pieces", manifest.pieces.count)
                 line.add("piecesHere", model.isComplete.count { $0 })
+                line.add("kind", ModelTraits(manifest, chatTemplate: nil).kind)
                 Console.line(line.text)
             }
             return 0
         }
-        let header = [["name", "digest", "layers", "size", "local pieces", "license"]]
+        let header = [["name", "digest", "layers", "size", "local pieces", "license", "kind"]]
         let rows = models.map { model in
             let manifest = model.manifest
             return [
@@ -199,6 +202,7 @@ enum ListCommand: Command {
                 size(manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }),
                 "\(model.isComplete.count { $0 }) of \(manifest.pieces.count)",
                 manifest.license.isEmpty ? "-" : manifest.license,
+                ModelTraits(manifest, chatTemplate: nil).kind,
             ]
         }
         for line in columns(header + rows) { Console.line(line) }

@@ -46,7 +46,8 @@ extension Ollama {
             line.add("details", OllamaModels.details)
             line.add("model_info", information)
             let abilities = ["completion", "tools"] + (model.thinks ? ["thinking"] : [])
-            line.add("capabilities", model.isEncoder ? ["embedding"] : abilities)
+            let other = model.isReranker ? "rerank" : "embedding"
+            line.add("capabilities", model.generatesText ? abilities : [other])
             line.add("modified_at", time)
             return GatewayReply(body: line.text)
         }

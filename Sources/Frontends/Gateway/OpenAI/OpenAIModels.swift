@@ -40,6 +40,7 @@ extension OpenAI {
         line.add("max_model_len", model.contextLength)
         line.add("context_length", model.contextLength)
         line.add("meta", meta)
+        line.add("kind", model.kind)
         return line
     }
 }

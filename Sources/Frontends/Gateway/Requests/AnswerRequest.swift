@@ -121,6 +121,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var contextLength: Int
     /// Whether the model only produces embeddings.
     public var isEncoder: Bool
+    /// Whether the model only scores the relevance of documents to a query.
+    public var isReranker = false
     public var byteCount: Int
     /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?
@@ -143,6 +145,11 @@ public struct ModelTraits: Hashable, Sendable {
         self.chatTemplate = chatTemplate
         template = ChatTemplateTraits(chatTemplate)
     }
+
+    public var generatesText: Bool { !isEncoder && !isReranker }
+
+    /// What a model is for, as model lists show it: `text`, `embedding` or `reranker`.
+    public var kind: String { isReranker ? "reranker" : isEncoder ? "embedding" : "text" }
 
     /// Whether the chat template supports reasoning.
     public var thinks: Bool { template.thoughts != nil }

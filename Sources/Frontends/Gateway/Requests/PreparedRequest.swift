@@ -25,6 +25,7 @@ extension AnswerRequest {
             try plan.grammar()
         }
     ) throws(GatewayError) -> PreparedRequest {
+        guard !model.isReranker else { throw .makesNoText(reranker: model.name) }
         guard !model.isEncoder else {
             throw .makesNoText(model: model.name)
         }

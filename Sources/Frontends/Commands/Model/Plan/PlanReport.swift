@@ -18,18 +18,18 @@ struct PlanReport {
     private let isAlone: Bool
 
     /// Places a model on a mesh and, if there is a `probe`, estimates its speed. An embedding model
-    /// is planned for this computer alone, where `bored embed` runs it.
+    /// or a reranker is planned for this computer alone, because it always runs whole.
     init(_ model: PlannedModel, on mesh: MeshCapacity, _ settings: Settings, probe: SpeedProbe?)
         throws
     {
-        let isEncoder = model.outline.shape.isEncoder
-        let mesh = isEncoder ? try MeshCapacity(alone: settings) : mesh
+        let isLocal = !model.outline.shape.generatesText
+        let mesh = isLocal ? try MeshCapacity(alone: settings) : mesh
         let workload = model.workload
         self.model = model
         nodes = mesh.nodes(for: model)
         outdatedCount = mesh.outdatedIDs(for: model).count
         isAlone = mesh.isAlone
-        let isTimed = !isEncoder && MeshPlan(workload, nodes: nodes).fits
+        let isTimed = !isLocal && MeshPlan(workload, nodes: nodes).fits
         let here = isTimed ? try probe?.speed(for: model.outline) : nil
         let plan = MeshPlan(workload, nodes: nodes, speed: here)
         self.plan = plan

@@ -1,0 +1,166 @@
+import Checkpoints
+package import Gateway
+import Platform
+import Primitives
+import Store
+import Synchronization
+package import Tasks
+import Tensors
+import TextGeneration
+import Tokenizers
+import Transformers
+import Wire
+package import Workloads
+
+/// An embedding model or reranker that is ready for requests: this process has its weights, its
+/// tokenizer and threads to run it on.
+package final class OpenedSequenceModel: Sendable {
+    package let name: String
+    package let program: TaskProgram
+    package let weights: SequenceModel
+    private let tokenizer: Tokenizer
+    /// The tokenizer for pairs of query and document. Nil for an embedding model.
+    private let pairs: RerankTokenizer?
+    private let threads: ThreadPool
+    private let hasOverflowed = Atomic(false)
+
+    init(
+        _ manifest: ModelManifest, _ purpose: SequenceModel.Purpose, store: ModelStore,
+        kernels: Kernels, threadCount: Int
+    ) throws {
+        name = manifest.name
+        program = TaskProgram(kind: purpose.taskKind, digest: manifest.digest)
+        weights = try SequenceModel(manifest, store: store, kernels: kernels)
+        tokenizer = try Tokenizer(try TextModel.tokenizerModel(of: manifest, store: store))
+        pairs =
+            purpose == .reranking
+            ? try RerankTokenizer(shape: weights.shape, tokenizer: tokenizer) : nil
+        threads = try ThreadPool(threadCount: threadCount)
+    }
+
+    /// Whether a loaded model has computed NaN or infinity, so that its weights should be read
+    /// again in case they were damaged in memory.
+    var isSuspect: Bool { hasOverflowed.load(ordering: .relaxed) }
+
+    var threadCount: Int { threads.threadCount }
+
+    /// Computes the embedding or relevance logit of one input in this process, on all threads.
+    package func output(for input: TokenSequence) throws(GatewayError) -> [Float] {
+        let numbers: [Float]
+        do throws(InputError) { numbers = try weights.output(for: input, pool: threads) } catch {
+            throw GatewayError(.failed, "The tokenizer of \(name) does not match it: \(error).")
+        }
+        guard numbers.allSatisfy(\.isFinite) else {
+            hasOverflowed.store(true, ordering: .relaxed)
+            throw GatewayError(.failed, "\(NotFiniteError(model: name))")
+        }
+        return numbers
+    }
+
+    // MARK: Embedding
+
+    /// Tokenizes a text to embed, without regard to the model's context length.
+    package func ids(of text: String) -> [Int] {
+        tokenizer.encode(text, addSpecial: true, parseSpecial: true)
+    }
+
+    /// Truncates a tokenized text to an embedding model's context length, if it is longer.
+    package func input(truncating ids: [Int]) -> TokenSequence {
+        TokenSequence(ids: tokenizer.shortened(ids, to: weights.tokenCountMaximum))
+    }
+
+    /// Tokenizes the texts of an embedding request. Throws if the model can't serve the request.
+    func inputs(for request: EmbeddingRequest) throws(GatewayError) -> [TokenSequence] {
+        if let count = request.dimensionCount, count > weights.outputCount {
+            throw GatewayError(
+                .invalidRequest,
+                "'dimensions' is \(count), but the embeddings of \(name) have only "
+                    + "\(weights.outputCount). Ask for at most that many, or choose another model.",
+                parameter: "dimensions")
+        }
+        var inputs: [TokenSequence] = []
+        let limit = weights.tokenCountMaximum
+        for (number, text) in request.texts.enumerated() {
+            let ids = ids(of: text)
+            guard !ids.isEmpty else {
+                throw GatewayError(
+                    .invalidRequest, "Input \(number) has no tokens. Remove it.",
+                    parameter: "input")
+            }
+            guard ids.count <= limit || request.cutsLongTexts else {
+                throw GatewayError.contextLengthExceeded(tokenCount: ids.count, limit: limit)
+            }
+            inputs.append(input(truncating: ids))
+        }
+        return inputs
+    }
+
+    // MARK: Reranking
+
+    /// Tokenizes each document of a reranking request together with its query.
+    package func inputs(for request: RerankRequest) throws(GatewayError) -> [TokenSequence] {
+        guard let pairs else { preconditionFailure("only a reranker gets reranking requests") }
+        guard request.queryByteCount <= Limits.rerankQueryByteCount else {
+            throw GatewayError(
+                .invalidRequest,
+                "The query and instruction exceed \(Limits.rerankQueryByteCount / 1_024) KiB. "
+                    + "Shorten them.", parameter: "query")
+        }
+        var inputs: [TokenSequence] = []
+        for (number, document) in request.documents.enumerated() {
+            let text = request.documentTokenLimit.map { start(of: document, tokenCount: $0) }
+            do throws(InputError) {
+                let pair = try pairs.input(
+                    query: request.query, document: text ?? document,
+                    instruction: request.instruction, truncates: request.cutsLongTexts)
+                inputs.append(TokenSequence(ids: pair.ids, documentStart: pair.documentStart))
+            } catch .tooLong(let count, let limit) {
+                throw GatewayError(
+                    .invalidRequest,
+                    "Document \(number) and the query have \(count) tokens, but \(name) accepts "
+                        + "only \(limit). Shorten them, or allow truncation.",
+                    parameter: "documents", code: "context_length_exceeded")
+            } catch {
+                throw GatewayError(
+                    .invalidRequest, "Document \(number) can't be reranked: \(error).",
+                    parameter: "documents")
+            }
+        }
+        return inputs
+    }
+
+    /// Orders the documents of a reranking request by the logits that were computed for them.
+    package func ranking(of inputs: [TokenSequence], _ outputs: [[Float]]) -> Ranking {
+        let entries = outputs.enumerated().map { index, output in
+            let power = ExactMath.exponential(-Double(output[0].magnitude))
+            return Ranking.Entry(
+                index: index, logit: output[0], score: (output[0] < 0 ? power : 1) / (1 + power))
+        }
+        return Ranking(model: name, entries: entries, tokenCount: inputs.tokenCount)
+    }
+
+    /// Truncates a text to at most the given number of tokens, by bisection.
+    private func start(of text: String, tokenCount: Int) -> String {
+        func fits(_ part: String) -> Bool {
+            tokenizer.encode(part, addSpecial: false, parseSpecial: true).count <= tokenCount
+        }
+        guard !fits(text) else { return text }
+        let scalars = Array(text.unicodeScalars.prefix(tokenCount * Limits.meanTokenByteCount))
+        func part(_ count: Int) -> String { String(String.UnicodeScalarView(scalars[..<count])) }
+        var (fitting, excessive) = (0, scalars.count + 1)
+        while excessive - fitting > 1 {
+            let middle = (fitting + excessive) / 2
+            if fits(part(middle)) { fitting = middle } else { excessive = middle }
+        }
+        return part(fitting)
+    }
+}
+
+extension RerankRequest {
+    /// The size of the text that a reranking request pairs with every document.
+    var queryByteCount: Int { query.utf8.count + (instruction?.utf8.count ?? 0) }
+}
+
+extension [TokenSequence] {
+    var tokenCount: Int { reduce(0) { $0 + $1.ids.count } }
+}

@@ -1,0 +1,197 @@
+package import Gateway
+package import Primitives
+import Tasks
+package import Workloads
+
+/// Cuts a stream of inputs for an embedding model or reranker into tasks, gives those to a task
+/// pool, and returns the outputs in any order. The caller recognizes each input by its tag.
+///
+/// If a task fails or its result is malformed, this process computes the task's inputs itself.
+package final class SequenceFeed<Tag> {
+    /// The inputs of one embedding or reranking task, with the tags that identify them.
+    private struct Group {
+        var inputs: [TokenSequence] = []
+        var tags: [Tag] = []
+        /// The inputs' size, where 1 is a full task.
+        var size = 0.0
+    }
+
+    package let model: OpenedSequenceModel
+    /// How many inputs of an embedding or reranking job each worker has computed, by its name.
+    package private(set) var shares: [String: Int] = [:]
+    private let pool: any TaskPool
+    private let computesLocally: Bool
+    private var open = Group()
+    private var waiting: ArraySlice<Group> = []
+    private var running: [Int: Group] = [:]
+    /// The inputs that no worker will compute, which are left to the calling thread.
+    private var leftovers: ArraySlice<(input: TokenSequence, tag: Tag)> = []
+    private var submittedCount = 0
+
+    /// Takes over a task pool, which is closed when the feed of inputs is released.
+    ///
+    /// - Parameter computesLocally: false if a task that no worker takes is an error.
+    package init(_ model: OpenedSequenceModel, pool: any TaskPool, computesLocally: Bool = true) {
+        self.model = model
+        self.pool = pool
+        self.computesLocally = computesLocally
+    }
+
+    deinit { pool.close() }
+
+    /// Whether the workers of an embedding or reranking job could use more inputs now.
+    package var hasRoom: Bool { leftovers.isEmpty && waiting.count + running.count < pool.demand }
+
+    /// Whether every input of an embedding or reranking job so far has been answered.
+    package var isEmpty: Bool {
+        open.inputs.isEmpty && waiting.isEmpty && running.isEmpty && leftovers.isEmpty
+    }
+
+    /// Adds an input to an embedding or reranking job.
+    ///
+    /// - Parameter remainingCount: about how many inputs follow. Tasks shrink toward the end, so
+    ///   that every worker gets several and all finish together (guided self-scheduling,
+    ///   Polychronopoulos and Kuck 1987).
+    package func add(_ input: TokenSequence, tag: Tag, remainingCount: Int) {
+        guard model.weights.fitsInTask([input]) else { return leftovers.append((input, tag)) }
+        let size = model.size(of: input)
+        if open.size + size > 1 { seal() }
+        open.inputs.append(input)
+        open.tags.append(tag)
+        open.size += size
+        let rest = open.size + Double(remainingCount) * open.size / Double(open.inputs.count)
+        let wanted = max(TaskSize.smallest, rest / Double(2 * pool.demand))
+        if open.size >= min(1, wanted) { seal() }
+    }
+
+    /// Returns the embeddings or logits of the next task to finish, or none if no task finishes
+    /// within the time.
+    package func next(within time: Interval) -> [(tag: Tag, output: Result<[Float], GatewayError>)]
+    {
+        if hasRoom { seal() }
+        submit()
+        if let (input, tag) = leftovers.popFirst() {
+            shares[TaskSize.ownName, default: 0] += 1
+            return [(tag, Result { () throws(GatewayError) in try model.output(for: input) })]
+        }
+        guard !running.isEmpty, let finished = pool.next(within: time),
+            let group = running.removeValue(forKey: finished.number)
+        else { return [] }
+        submit()
+        if case .success(let result) = finished.result,
+            let outputs = SequenceTask.outputs(
+                in: result, inputCount: group.inputs.count, of: model.weights)
+        {
+            shares[finished.worker, default: 0] += outputs.count
+            return zip(group.tags, outputs).map { ($0, .success($1)) }
+        }
+        if case .failure(let failure) = finished.result, !computesLocally {
+            let error = GatewayError(.unavailable, sentence(for: failure))
+            return group.tags.map { ($0, .failure(error)) }
+        }
+        leftovers += zip(group.inputs, group.tags).map { ($0, $1) }
+        return []
+    }
+
+    private func seal() {
+        guard !open.inputs.isEmpty else { return }
+        waiting.append(exchange(&open, with: Group()))
+        submit()
+    }
+
+    private func submit() {
+        while running.count < pool.demand, let group = waiting.popFirst() {
+            submittedCount += 1
+            running[submittedCount] = group
+            pool.submit(
+                SequenceTask.bundle(group.inputs, program: model.program), number: submittedCount)
+        }
+    }
+
+    private func sentence(for failure: TaskFailure) -> String {
+        switch failure {
+        case .noWorker:
+            "No idle node has \(model.name). Add the model under the same name on other nodes."
+        case .noSecondWorker: "No second node with \(model.name) was available to verify a result."
+        case .noAgreement: "The nodes that have \(model.name) disagree about a result."
+        case .gaveUp(let reason): "The nodes that have \(model.name) gave up: \(reason)."
+        }
+    }
+}
+
+/// How large embedding and reranking tasks are.
+private enum TaskSize {
+    /// The multiply-adds of a full embedding or reranking task: a few seconds on one core.
+    static let work = 0x1p36
+    /// The smallest fraction of a full task that is worth a round trip to a worker.
+    static let smallest = 1.0 / 16
+    /// The name under which a job counts the inputs that its own process computed.
+    static let ownName = "this computer"
+}
+
+extension OpenedSequenceModel {
+    /// The share of a full embedding or reranking task that one input takes, by whichever of work,
+    /// inputs, tokens or output it uses the most of.
+    package func size(of input: TokenSequence) -> Double {
+        max(
+            Double(weights.work(of: [input])) / TaskSize.work,
+            1 / Double(Limits.taskSequenceCount),
+            Double(input.ids.count) / Double(Limits.taskTokenCount),
+            Double(4 * weights.outputCount) / Double(Limits.sequenceOutputByteCount))
+    }
+
+    /// The number of full embedding or reranking tasks that the inputs amount to.
+    package func size(of inputs: [TokenSequence]) -> Double {
+        inputs.reduce(0) { $0 + size(of: $1) }
+    }
+
+    /// Whether a request's inputs are worth cutting into tasks. A task runs on one core, so a few
+    /// long inputs are done sooner by all of this computer's threads together.
+    package func isWorthSpreading(_ inputs: [TokenSequence]) -> Bool {
+        inputs.count >= 2 * threadCount && size(of: inputs) > 1
+    }
+
+    /// Computes the embeddings or logits of a request's inputs, in order.
+    ///
+    /// - Parameters:
+    ///   - pool: runs the inputs as tasks, and is then closed. Nil to use this process's threads.
+    ///   - begin: called with an input's index when its computation starts.
+    ///   - check: called often, with the number of finished inputs. It throws to cancel the rest.
+    package func outputs(
+        for inputs: [TokenSequence], pool: (any TaskPool)?, begin: (Int) -> Void = { _ in },
+        check: (Int) throws(GatewayError) -> Void = { _ in }
+    ) throws(GatewayError) -> [[Float]] {
+        var outputs = [[Float]](repeating: [], count: inputs.count)
+        guard let pool else {
+            for (index, input) in inputs.enumerated() {
+                try check(index)
+                begin(index)
+                outputs[index] = try output(for: input)
+            }
+            return outputs
+        }
+        let feed = SequenceFeed<Int>(self, pool: pool)
+        var (addedCount, doneCount) = (0, 0)
+        while doneCount < inputs.count {
+            try check(doneCount)
+            while addedCount < inputs.count, feed.hasRoom {
+                begin(addedCount)
+                feed.add(
+                    inputs[addedCount], tag: addedCount,
+                    remainingCount: inputs.count - addedCount - 1)
+                addedCount += 1
+            }
+            for (index, output) in feed.next(within: ServiceSettings.taskPollInterval) {
+                outputs[index] = try output.get()
+                doneCount += 1
+            }
+        }
+        return outputs
+    }
+}
+
+extension ServiceSettings {
+    /// How often a caller that waits for embedding or reranking tasks checks for cancellation and
+    /// for new workers.
+    package static let taskPollInterval = Interval.milliseconds(50)
+}

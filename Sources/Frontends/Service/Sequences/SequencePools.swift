@@ -1,0 +1,35 @@
+package import Gateway
+import Platform
+import Runtime
+import Store
+package import Tasks
+package import Workloads
+
+extension ServiceSettings {
+    /// Whether texts to embed or rerank may go to other computers. Like a prompt that this computer
+    /// can answer, they stay until the owner has chosen a mesh. Tasks can't hide them, so they also
+    /// stay with `--private`. This may read files.
+    package var sharesInputs: Bool {
+        !isAlone && privateLayerCount == .none
+            && (hasChosenMesh() || findNode()?.hasChosenMesh == true)
+    }
+
+    /// Opens a task pool for an embedding or reranking job: on the mesh if the job's inputs may
+    /// leave this computer, and otherwise on its own threads.
+    ///
+    /// - Parameters:
+    ///   - service: the mesh client, or nil if there is none.
+    ///   - runsLocally: whether this computer is one of the workers of a job on the mesh.
+    package func openPool(
+        for program: TaskProgram, on service: AnswerService?, runsLocally: Bool = true
+    ) throws(GatewayError) -> any TaskPool {
+        // MESH
+        do throws(SystemError) {
+            return try LocalTaskPool(
+                Workloads(WorkloadContext(store: store, kernels: loop.kernels)),
+                threadCount: loop.threadCount)
+        } catch {
+            throw GatewayError(.failed, "Can't start the threads for the request: \(error)")
+        }
+    }
+}
