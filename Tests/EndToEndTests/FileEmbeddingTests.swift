@@ -89,6 +89,27 @@ import Testing
         #expect(try shared.code == 0 && isSame("shared", as: "alone"), "\(shared.output)")
     }
 
+    @Test func `the API server shares a large request with a node, unless it is private`() throws {
+        let way = try startWorkers(1) + ["--threads", "1", "--no-local-discovery"]
+        let body = #"{"model":"vectors","input":\#(ProcessMesh.passages(300))}"#
+        func taskCount() throws -> Int {
+            let lines = try mesh.run(["counters", "--json", "--data", mesh.data(0)]).output
+            let counters = try JSONValue(parsing: Array(lines.utf8))
+            return try ["run", "stopped"].reduce(0) {
+                $0 + (try #require(counters["tasks"]?[$1]?.integer, "\(lines)"))
+            }
+        }
+        let own = try CustomerServer(mesh, way + ["--private"]).send("/v1/embeddings", nil, body)
+        #expect(try own.status == 200 && taskCount() == 0)
+        let server = try CustomerServer(mesh, way)
+        // The server may finish a request by itself before it has met the node.
+        _ = try server.eventually {
+            let isSame = try server.send("/v1/embeddings", nil, body).body == own.body
+            #expect(isSame)
+            return try taskCount() > 0 ? true : nil
+        }
+    }
+
     @Test func `texts stay on the computer unless a mesh was chosen`() throws {
         let input = try passages(300)
         let peer = ["--peer", try PeerAddress.deserted().description, "--swarm", mesh.swarm]

@@ -23,7 +23,9 @@ extension ServiceSettings {
     package func openPool(
         for program: TaskProgram, on service: AnswerService?, runsLocally: Bool = true
     ) throws(GatewayError) -> any TaskPool {
-        // MESH
+        if let service, sharesInputs {
+            return service.openTaskPool(for: program, runsLocally: runsLocally)
+        }
         do throws(SystemError) {
             return try LocalTaskPool(
                 Workloads(WorkloadContext(store: store, kernels: loop.kernels)),
