@@ -3,7 +3,11 @@ public import Tasks
 /// Dispatches tasks to the code for their kind.
 public struct Workloads: Sendable {
     /// Every kind of task that this program can run.
-    private static let kinds: [any Workload.Type] = [WebAssemblyWorkload.self]
+    private static let kinds: [any Workload.Type] = [
+        EmbeddingWorkload.self,
+        RerankingWorkload.self,
+        WebAssemblyWorkload.self,
+    ]
 
     private let workloads: [any Workload]
 

@@ -18,6 +18,7 @@ import Service
 import Store
 import Tensors
 import Wire
+import Workloads
 
 /// `bored node`: runs a node of the mesh on this computer.
 enum NodeCommand: Command {
@@ -109,6 +110,7 @@ enum NodeCommand: Command {
             log.write("listening", "on IPv4 only: this machine has no IPv6")
         }
         if let metrics { announce(metrics, in: log) }
+        announce(given.jobs, in: log)
         running.models = try addModels(
             settings, keys: keys, store: store, log: log, loop: &loop)
         try directory.announce(running, holding: lock)
@@ -142,6 +144,11 @@ enum NodeCommand: Command {
     private static func announce(_ metrics: MetricsServer, in log: NodeLog) {
         log.write("metrics", "at http://\(metrics.address)/metrics")
         if let warning = metrics.warning { log.write("metrics", warning) }
+    }
+
+    private static func announce(_ jobs: JobPermission, in log: NodeLog) {
+        guard jobs != .nobody, let advice = WebAssemblyWorkload.missingRuntime else { return }
+        log.write("jobs", advice)
     }
 
     /// Creates a node's event loop. If its port is taken, the error says by what, and what to do.
