@@ -6,6 +6,7 @@ import Testing
     private static let routes = [
         ("POST", "/mesh/fetch"), ("POST", "/mesh/load"), ("POST", "/mesh/unload"),
         ("POST", "/mesh/cancel"), ("GET", "/mesh/action"), ("GET", "/mesh/earnings"),
+        ("GET", "/mesh/jobs"),
     ]
 
     /// The distinct outcomes, over all model routes, of the web UI's request with some headers

@@ -28,6 +28,7 @@ public enum Gateway {
         Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/earnings", builtin: .earnings, needsKey: true, allowsHead: false),
+        Route("GET", "/mesh/jobs", builtin: .jobs, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/fetch", builtin: .fetch, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/load", builtin: .load, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/unload", builtin: .unload, needsKey: true, allowsHead: false),
@@ -101,16 +102,19 @@ public enum Gateway {
         case fetch, load, unload, cancel
         /// The route that serves the local node's work, energy and pay of the last 30 days.
         case earnings
+        /// The route that serves the progress of the `bored job run` commands on this computer.
+        case jobs
 
         /// Whether a built-in route accepts a customer's API key. The mesh status does because the
         /// web UI polls it, but tells customers nothing.
         var isOpenToCustomers: Bool { self == .mesh }
 
-        /// Whether a built-in route manages models or shows earnings, and so needs the owner token.
+        /// Whether a built-in route manages models or shows earnings or jobs, and so needs the
+        /// owner token.
         var needsOwner: Bool {
             switch self {
             case .home, .asset, .health, .metrics, .mesh: false
-            case .action, .fetch, .load, .unload, .cancel, .earnings: true
+            case .action, .fetch, .load, .unload, .cancel, .earnings, .jobs: true
             }
         }
     }

@@ -23,6 +23,8 @@ public struct GatewaySettings: Sendable {
     public var price: Double?
     /// Returns the local node's recent earnings as JSON. It may block briefly on the ledger.
     public var findEarnings: @Sendable () throws -> String = { "{}" }
+    /// Returns the progress of the jobs that this computer has submitted, as JSON. It reads files.
+    public var findJobs: @Sendable () -> String = { #"{"jobs":[]}"# }
     /// Receives the API server's log lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: ServiceSettings
@@ -241,14 +243,16 @@ public struct GatewayServer: ~Copyable {
             actions.cancel()
             finishWithAction(id, status: 202)
         case .action: finishWithAction(id, status: 200)
-        case .earnings: try findEarnings(for: id, of: request.head.client)
+        case .earnings: try report(settings.findEarnings, for: id, of: request.head.client)
+        case .jobs: try report(settings.findJobs, for: id, of: request.head.client)
         }
     }
 
-    /// Completes an HTTP request with the local node's earnings, which another thread reads.
-    private func findEarnings(for id: ClientRequestID, of client: String) throws(GatewayError) {
-        let isTaken = reader.submit(id, of: client, byteCount: 0) {
-            [find = settings.findEarnings, tell = teller(for: id)] in
+    /// Completes an HTTP request with a JSON report for the owner, which another thread reads.
+    private func report(
+        _ find: @escaping @Sendable () throws -> String, for id: ClientRequestID, of client: String
+    ) throws(GatewayError) {
+        let isTaken = reader.submit(id, of: client, byteCount: 0) { [tell = teller(for: id)] in
             do {
                 var reply = GatewayReply(body: try find())
                 reply.headers["Cache-Control"] = "no-store"

@@ -42,6 +42,9 @@ static const unsigned char files_js[] = {
 static const unsigned char gateway_js[] = {
 #embed "page/gateway.js"
 };
+static const unsigned char jobs_js[] = {
+#embed "page/jobs.js"
+};
 static const unsigned char log_js[] = {
 #embed "page/log.js"
 };
@@ -99,6 +102,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("earnings.js", earnings_js),
     SCRIPT("files.js", files_js),
     SCRIPT("gateway.js", gateway_js),
+    SCRIPT("jobs.js", jobs_js),
     SCRIPT("log.js", log_js),
     SCRIPT("markdown.js", markdown_js),
     SCRIPT("memory.js", memory_js),

@@ -63,6 +63,7 @@ enum ServeCommand: Command {
         gateway.findEarnings = {
             try EarningsReport.recent(in: data.path, electricity: electricity).json.text
         }
+        gateway.findJobs = { JobStatusFile.report(in: data) }
         gateway.commandOptions = commandOptions(settings, data: data.path)
         let token = OwnerToken()
         gateway.access.ownerToken = token.text

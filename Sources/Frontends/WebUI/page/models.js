@@ -3,6 +3,7 @@
 
 import { call, useOwnerToken } from "./gateway.js";
 import * as earnings from "./earnings.js";
+import * as jobs from "./jobs.js";
 import { $, button, copyButton, make, many, size, tell, toast } from "./nodes.js";
 import { mesh, models, refresh } from "./mesh.js";
 import { recall, remember } from "./remember.js";
@@ -218,4 +219,5 @@ function draw() {
   for (const node of $("models").querySelectorAll(".pill")) node.disabled = action?.state === "running";
   drawAction();
   earnings.follow(token);
+  jobs.follow(token);
 }

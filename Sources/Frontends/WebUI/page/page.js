@@ -381,6 +381,7 @@ async function begin() {
   models.takeToken();
   $("show-models").onclick = () => showSection("models");
   $("show-earnings").onclick = () => { earnings.refresh(); showSection("earnings"); };
+  $("show-jobs").onclick = () => showSection("jobs");
   $("new").onclick = () => openChat();
   $("show-chats").onclick = () => showChats(true, "#new");
   $("hide-chats").onclick = () => showChats(false, "button");

@@ -1,0 +1,119 @@
+import JSON
+import Platform
+import Presence
+import Primitives
+import Tasks
+import Workloads
+
+/// Tells the user how a job is going: a progress bar or log lines, failed tasks, and a summary.
+struct JobPrinter {
+    private let noun: String
+    private let wantsJSON: Bool
+    private let start = SystemClock.now()
+    private var bar = ProgressBar()
+    /// When the next line about a job's progress is due, if standard error is not a terminal.
+    private var noteTime = SystemClock.now() + .seconds(2)
+    /// The numbers of the first few of a job's tasks that failed.
+    private var failed: [Int] = []
+
+    init(noun: String, wantsJSON: Bool) { (self.noun, self.wantsJSON) = (noun, wantsJSON) }
+
+    /// Redraws a job's progress bar or, without a terminal, writes lines at growing intervals.
+    mutating func show(_ progress: JobProgress, at now: Instant) {
+        if ProgressBar.isPossible { return bar.show(progress.share, progress.words(at: now)) }
+        guard now >= noteTime else { return }
+        noteTime = now + min(now.since(start), .minutes(1))
+        Console.note("(\(progress.words(at: now)))")
+    }
+
+    mutating func clear() { bar.clear() }
+
+    /// Writes a message to standard error, above a job's progress bar.
+    mutating func note(_ text: String) {
+        bar.clear()
+        Console.note(text)
+        Console.flush()
+    }
+
+    /// With `--json`, prints the line for a task whose result has been saved.
+    mutating func succeeded(_ task: FinishedTask, _ result: TaskResult) {
+        guard wantsJSON else { return }
+        var line = Self.line(for: task)
+        line.add("bytes", result.output.count)
+        line.add("fuel", Int(clamping: WebAssemblyResult(result).fuel))
+        emit(line)
+    }
+
+    /// Reports a task that has no result. Without `--json`, only the first few are shown.
+    ///
+    /// - Parameters:
+    ///   - reason: Completes a sentence whose subject is the task.
+    ///   - guest: How the task's program ended, if it did.
+    mutating func failed(_ task: FinishedTask, reason: String, guest: WebAssemblyResult?) {
+        let log = guest?.standardError ?? ""
+        if wantsJSON {
+            var line = Self.line(for: task)
+            line.add("error", reason)
+            if let code = guest?.exitCode { line.add("exitCode", code) }
+            line.add("stderr", log)
+            emit(line)
+        }
+        guard failed.count < Limits.shownProblemCount else { return }
+        failed.append(task.number)
+        var lines = ["\(noun) \(task.number) \(reason)"]
+        if failed.count <= Limits.shownJobLogCount {
+            lines += TerminalText.shown(log).split(separator: "\n").map { "  | " + $0 }
+        }
+        note(TerminalText.shown(lines.joined(separator: "\n")))
+    }
+
+    /// Prints how many of a job's tasks have a result in the output directory, and how many failed.
+    mutating func finish(_ progress: JobProgress, output: String) {
+        let seconds = SystemClock.now().since(start).seconds
+        if wantsJSON {
+            var line = JSONLine()
+            line.add("taskCount", progress.taskCount)
+            line.add("doneCount", progress.doneCount)
+            line.add("resumedCount", progress.resumedCount)
+            line.add("failedCount", progress.failedCount)
+            line.add("seconds", seconds)
+            emit(line)
+        }
+        var text = "\(progress.doneCount) of \(counted(progress.taskCount, noun)) done"
+        if progress.resumedCount > 0 { text += ", \(progress.resumedCount) of them earlier" }
+        if progress.failedCount > 0 {
+            let list = JobIndexes(failed.map { $0...$0 }).text
+            let more = progress.failedCount > failed.count ? " and more" : ""
+            text += "; \(progress.failedCount) failed: \(list)\(more)"
+        }
+        if progress.doneCount > progress.resumedCount {
+            text += "; took \(durationText(seconds: Int(seconds.rounded(.up))))"
+        }
+        note("(\(text)\(progress.doneCount > 0 ? "; results are in \(output)" : ""))")
+    }
+
+    private static func line(for task: FinishedTask) -> JSONLine {
+        var line = JSONLine()
+        line.add("index", task.number)
+        line.add("worker", task.worker)
+        return line
+    }
+
+    private mutating func emit(_ line: JSONLine) {
+        if Console.isScreen { bar.clear() }
+        Console.line(line.text)
+        if Console.isScreen { Console.flush() }
+    }
+}
+
+extension WebAssemblyResult {
+    /// Why a job's program failed, with the option of `bored job run` that would help, if any.
+    var advice: String {
+        if exceededMemory { return reason + " (see --max-memory)" }
+        switch ending {
+        case .outOfFuel: return reason + " (see --max-fuel)"
+        case .outputTooLong: return reason + " (see --max-output)"
+        default: return reason
+        }
+    }
+}

@@ -1,0 +1,72 @@
+import JSON
+import Primitives
+import Store
+
+/// `bored job run`: runs a WebAssembly program many times, on the mesh or on this computer.
+enum JobRunCommand: Command {
+    static let specification = CommandSpecification(
+        "job run", "run a WebAssembly program many times on idle computers",
+        operands: "MODULE [ARGS]", operandCount: 1...Int.max,
+        options: OptionSpecification.joined(
+            [
+                .init(
+                    "each", .value("LIST"),
+                    "run one task for each index, such as 0-255 or 1,5,10-20; the index is the "
+                        + "program's last argument"),
+                .init(
+                    "steps", .value("N"),
+                    "run N tasks in sequence; each one's output is the next one's input"),
+                .init(
+                    "input", .value("FILE"),
+                    "standard input of every task, or of the first step; - reads it from a pipe"),
+                .init("output", .value("DIR"), "write each task's standard output to DIR/INDEX"),
+                .init(
+                    "max-fuel", .value("N"),
+                    "limit on a task's work, in WebAssembly instructions (default: 500e9)"),
+                .init("max-memory", .value("SIZE"), "limit on a task's memory (default: 256M)"),
+                .init("max-output", .value("SIZE"), "limit on a task's output (default: 64M)"),
+                .init("alone", .flag, "run every task on this computer, without a mesh"),
+                .init(
+                    "threads", .value("N"),
+                    "tasks to run at once on this computer (default: one for each CPU)"),
+                .peers, .swarm, .data,
+                .init(
+                    "wait", .value("SECONDS"), "how long to wait while no node takes a task",
+                    standard: "15"),
+            ], OptionSpecification.trusting.filter { !$0.name.hasPrefix("private") },
+            [.json, .config]),
+        notes: [
+            "MODULE is a program built for wasm32-wasi. It runs in a sandbox, without files or a",
+            "network, and receives the ARGS that follow a final --. A job stays on this computer",
+            "until you choose a mesh, where nodes started with --jobs run it. To resume after an",
+            "interruption, run the same command again.",
+            "example: bored job run render.wasm --each 0-255 --output tiles -- 1920 1080",
+            "exit codes: 0 all succeeded, 1 some failed, 64 usage error, 130 interrupted.",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        do {
+            return try runJob(settings)
+        } catch  where settings.wantsJSON {
+            var line = JSONLine()
+            line.add("error", "\(error)")
+            Console.line(line.text)
+            throw error
+        }
+    }
+
+    private static func runJob(_ settings: Settings) throws -> Int32 {
+        guard let path = settings.string("output"), !path.isEmpty else {
+            throw UsageError("bored job run needs --output DIR.")
+        }
+        _ = try settings.check()
+        let job = try JobPlan(settings)
+        var runner = try JobRunner(
+            job, in: try JobDirectory(path, for: job), wantsJSON: settings.wantsJSON)
+        guard !runner.isComplete else { return runner.finish() }
+        let identity = ClientIdentity()
+        let pool = try JobPool(settings, as: identity, for: job)
+        defer { pool.close() }
+        return try runner.run(on: pool, status: JobStatusFile(in: try settings.dataDirectory()))
+    }
+}

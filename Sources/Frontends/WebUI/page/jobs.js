@@ -1,0 +1,68 @@
+// The owner's maps of running jobs: a grid of tasks for each `bored job run`.
+
+import { call } from "./gateway.js";
+import { $, make, many } from "./nodes.js";
+
+const busyMilliseconds = 1000, idleMilliseconds = 3000;
+let token = "", timer, drawn = "";
+/// How many reports were requested. Only the response to the latest request is shown.
+let askedCount = 0;
+
+/// Starts or stops showing jobs, as the page gains or loses the owner token.
+export function follow(ownerToken) {
+  if (ownerToken === token) return;
+  token = ownerToken;
+  refresh();
+}
+
+export async function refresh() {
+  clearTimeout(timer);
+  const number = ++askedCount;
+  let jobs = [];
+  if (token && !document.hidden) {
+    // The mesh map already reports a server that does not respond.
+    try { ({ jobs } = await (await call("mesh/jobs", { headers: { "X-Owner-Token": token } })).json()); } catch {}
+  }
+  if (number !== askedCount) return;
+  if (token) timer = setTimeout(refresh, jobs.length ? busyMilliseconds : idleMilliseconds);
+  if (JSON.stringify(jobs) === drawn) return;
+  drawn = JSON.stringify(jobs);
+  $("jobs").hidden = $("show-jobs").hidden = !jobs.length;
+  $("jobs-list").replaceChildren(...jobs.map(card));
+}
+document.addEventListener("visibilitychange", refresh);
+
+/// The class and the label of each state that a cell can have, by its character in the report.
+const states = {
+  "*": ["others", "Other nodes"], "=": ["earlier", "Done earlier"], ">": ["running", "In progress"],
+  "!": ["failed", "Failed"], ".": ["waiting", "Waiting"],
+};
+
+function duration(seconds) {
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
+}
+
+function rate(perMinute) {
+  const [value, unit] = perMinute >= 60 ? [perMinute / 60, "s"] : perMinute >= 1 ? [perMinute, "min"] : [perMinute * 60, "h"];
+  return `${value.toFixed(1)}/${unit}`;
+}
+
+function card(job) {
+  const done = `${job.doneCount.toLocaleString("en")} of ${many(job.taskCount, "task")}`;
+  const failed = job.failedCount ? `, ${job.failedCount.toLocaleString("en")} failed` : "";
+  const pace = job.tasksPerMinute === null ? "Starting…" : `${rate(job.tasksPerMinute)}, ${duration(job.secondsLeft)} left`;
+  const grid = make("div", "tasks", ...[...job.cells].map(cell => make("i", states[cell]?.[0] ?? `worker${cell}`)));
+  grid.style.setProperty("--columns", job.cells.length > 256 ? 32 : 16);
+  grid.setAttribute("role", "img");
+  grid.ariaLabel = `Map of ${job.module}: ${done} done${failed}`;
+  const key = (className, label) => make("span", "", make("i", className), label);
+  const legend = make("div", "legend",
+    ...job.workers.map(({ name, doneCount }, place) => key(`worker${place}`, `${name}: ${doneCount.toLocaleString("en")}`)),
+    ...Object.entries(states).filter(([cell]) => job.cells.includes(cell)).map(([, state]) => key(...state)));
+  return make("div", "card",
+    make("h3", "", job.module), make("p", "hush output", `Results in ${job.output}`),
+    make("div", "figures", make("span", "", done + failed), make("span", "", pace)),
+    grid, legend, job.tasksPerCell > 1 ? make("p", "hush", `Each square stands for ${many(job.tasksPerCell, "task")}.`) : null);
+}
