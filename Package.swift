@@ -381,7 +381,7 @@ let package = Package(
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
-                "Ledger",
+                "Ledger", "TestGuests",
             ]),
     ]
 )

@@ -31,7 +31,7 @@ struct JobProcessTests {
             }
             """)
     }
-    private static let examples = Files.parent(of: #filePath) + "/../../Examples"
+    private static let examples = Guests.root + "/Examples"
 
     private let mesh: ProcessMesh
     private let folder: String

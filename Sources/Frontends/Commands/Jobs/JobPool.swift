@@ -1,4 +1,5 @@
 import Identity
+import MeshNode
 import Networking
 import Primitives
 import Runtime
@@ -22,7 +23,7 @@ struct JobPool {
         guard !isAlone, wanted.hasChosenMesh() || wanted.findNode()?.hasChosenMesh == true else {
             if let missing = WebAssemblyWorkload.missingRuntime {
                 let other = isAlone ? "" : " To use other computers instead, give --peer or --join."
-                throw CommandError("Cannot run jobs on this computer: \(missing).\(other)")
+                throw CommandError("Cannot run the job here, because \(missing).\(other)")
             }
             if !isAlone { Console.note("(running on this computer, because no mesh was chosen)") }
             let context = WorkloadContext(store: wanted.store, kernels: wanted.loop.kernels)
@@ -36,6 +37,7 @@ struct JobPool {
         {
             throw CommandError("\(error) To run the job on this computer, add --alone.")
         }
+        wanted.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
         wanted.contacts = peers.addresses
         wanted.findContacts = { [addresses = peers.addresses] in addresses }
         let service = try AnswerService(wanted)

@@ -25,7 +25,8 @@ struct JobRunner {
                 if $0 <= job.indexes.count { resumedCount = max(resumedCount, $0) }
             }
             map.addResumed(first: resumedCount)
-            input = resumedCount > 0 ? try JobPlan.read(directory.file(resumedCount)) : job.base.input
+            input =
+                resumedCount > 0 ? try JobPlan.read(directory.file(resumedCount)) : job.base.input
             let rest =
                 resumedCount < job.indexes.count ? [resumedCount + 1...job.indexes.count] : []
             upcoming = rest.joined().makeIterator()
@@ -109,8 +110,7 @@ struct JobRunner {
         return 130
     }
 
-    private mutating func take(_ task: FinishedTask, from pool: JobPool) throws(CommandError)
-    {
+    private mutating func take(_ task: FinishedTask, from pool: JobPool) throws(CommandError) {
         runningCount -= 1
         switch task.result {
         case .success(let result) where result.status == 0: try save(task, result)

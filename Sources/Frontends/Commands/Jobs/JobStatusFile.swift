@@ -31,8 +31,9 @@ final class JobStatusFile {
     deinit { try? Files.remove(path) }
 
     /// Replaces the progress that the web UI shows for a running job. Errors are ignored.
-    func write(_ job: JobPlan, output: String, _ progress: JobProgress, _ map: JobMap, at now: Instant)
-    {
+    func write(
+        _ job: JobPlan, output: String, _ progress: JobProgress, _ map: JobMap, at now: Instant
+    ) {
         var line = JSONLine()
         line.add("module", job.name)
         line.add("output", output)
