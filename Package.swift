@@ -112,7 +112,7 @@ let package = Package(
             "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "Accounting", "Trust", "MeshNode",
+                "Tasks", "Accounting", "Trust", "MeshNode",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O
@@ -297,6 +297,7 @@ let package = Package(
         tests(
             "Policies",
             ["Primitives", "Identity", "Wire", "Policies", "TestNetwork", "TestVectors"]),
+        tests("Tasks", ["Primitives", "Identity", "Wire", "Tasks", "TestVectors"]),
         tests("Trust", ["Primitives", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
