@@ -101,7 +101,7 @@ def plot(outputs: list[bytes], size: int) -> bytes:
     def series(name: str) -> list[tuple[float, float]]:
         return [(point["temperature"], point[name]) for point in points]
 
-    legend = f"Dots: {len(points)} simulations of {size} × {size} spins. Lines: the exact solution."
+    legend = f"Dots: {len(points)} simulations of {size} × {size} spins. Lines: exact solution."
     parts = [
         '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 920 820"',
         f'font-family="system-ui, sans-serif" font-size="13" fill="{SOFT}">',

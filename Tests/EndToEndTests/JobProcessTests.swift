@@ -19,14 +19,14 @@ struct JobProcessTests {
             #include <string.h>
             #include <unistd.h>
             int main(int count, char **words) {
-                char mode = words[1][0], *last = words[count - 1], buffer[4096];
+                char mode = words[1][0], *last = words[count - 1], part[4096];
                 size_t length = strlen(last);
                 if (mode == 'f' || (mode == 'o' && last[length - 1] % 2)) {
                     write(2, "\\033[31mbad luck\\n", 14);
                     return 3;
                 }
                 for (volatile int loops = mode == 'l' && last[0] >= '2'; loops;) {}
-                for (ssize_t got; (got = read(0, buffer, sizeof buffer)) > 0;) write(1, buffer, got);
+                for (ssize_t got; (got = read(0, part, sizeof part)) > 0;) write(1, part, got);
                 write(1, last, length);
             }
             """)

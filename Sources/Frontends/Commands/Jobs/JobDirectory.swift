@@ -26,7 +26,6 @@ final class JobDirectory {
             throw Self.failure(error, in: path)
         }
         if Files.byteCount(recordPath) == nil, try Self.hasResults(in: path) { throw foreign }
-        let saved: JSONValue?
         do throws(SystemError) {
             record = try TerminalFile(recordPath, O_RDWR | O_CREAT | O_NOFOLLOW, mode: 0o644)
         } catch {
@@ -37,7 +36,7 @@ final class JobDirectory {
                 "Another bored job run is writing to \(path). Wait for it to finish, or use a "
                     + "different --output.")
         }
-        saved = try? JSONValue(parsing: record.read(at: 0, count: 4_096))
+        let saved = try? JSONValue(parsing: record.read(at: 0, count: 4_096))
         let identity = job.identity
         let changed = identity.filter { saved?[$0.field]?.string != $0.value }.map(\.field)
         guard !changed.isEmpty else { return }

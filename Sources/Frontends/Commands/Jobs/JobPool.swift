@@ -32,9 +32,9 @@ struct JobPool {
             return
         }
         let peers: BootstrapPeers
-        do { peers = try ClientNode.contacts(settings, try settings.dataDirectory()) } catch let
-            error as CommandError
-        {
+        do {
+            peers = try ClientNode.contacts(settings, try settings.dataDirectory())
+        } catch let error as CommandError {
             throw CommandError("\(error) To run the job on this computer, add --alone.")
         }
         wanted.loop.node.neighbourhoodLimit = Limits.jobWorkerCount

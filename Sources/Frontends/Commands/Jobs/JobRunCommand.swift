@@ -37,7 +37,7 @@ enum JobRunCommand: Command {
             [.json, .config]),
         notes: [
             "MODULE is a program built for wasm32-wasi. It runs in a sandbox, without files or a",
-            "network, and receives the ARGS that follow a final --. A job stays on this computer",
+            "network, and receives the ARGS that follow --. A job stays on this computer",
             "until you choose a mesh, where nodes started with --jobs run it. To resume after an",
             "interruption, run the same command again.",
             "example: bored job run render.wasm --each 0-255 --output tiles -- 1920 1080",

@@ -86,7 +86,7 @@ struct JobRunner {
     }
 
     private mutating func submit(to pool: any TaskPool) throws(CommandError) {
-        let demand = job.isSequence ? 1 : pool.demand
+        let demand = job.isSequence ? 1 : min(pool.demand, Limits.openTaskCount)
         while runningCount < demand, !isHopeless, let index = upcoming.next() {
             guard job.isSequence || !directory.hasResult(index) else { continue }
             pool.submit(try job.task(index, input: input), number: index)
