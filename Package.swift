@@ -382,7 +382,7 @@ let package = Package(
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
-                "Ledger", "Tasks", "Workloads", "Gateway", "Service",
+                "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests",
             ]),
     ]
 )
