@@ -64,29 +64,32 @@ import Testing
         return 0
     }
 
-    @Test func `a mesh writes the same bytes, although a worker and the client are killed`() throws
-    {
+    @Test func `a mesh writes the same bytes, although nodes and the client fail or lie`() throws {
         let input = try passages(Self.count)
         #expect(try mesh.run(embed(input, to: "alone") + ["--alone"]).code == 0)
-        let way = try startWorkers(4)
+        let way = try startWorkers(5)
         // The client computes nothing itself, so the vectors can only come from its peers.
         let words = embed(input, to: "peers") + way + ["--peers-only"]
         let client = try mesh.begin(words)
         let size = try waitForProgress(of: "peers", beyond: 100, client)
         mesh.kill(2)
+        let paused = try #require(mesh.processID(3))
+        kill(paused, SIGSTOP)
         _ = try waitForProgress(of: "peers", beyond: size, client)
+        kill(paused, SIGCONT)
         client.process.kill()
         var summary = client.finish().output
         if Files.byteCount(path("peers")) == nil {
             summary = try mesh.run(words).output
             #expect(summary.contains("from an earlier run"), "\(summary)")
         }
-        print(summary)
         #expect(!summary.contains("this computer"), "\(summary)")
         #expect(try isSame("peers", as: "alone"))
-        let shared = try mesh.run(embed(input, to: "shared") + way + ["--check", "twice"])
-        print(shared.output)
-        #expect(try shared.code == 0 && isSame("shared", as: "alone"), "\(shared.output)")
+        let verdict = try mesh.convictLiar(through: try mesh.address(0)) { round in
+            let run = try mesh.run(embed(input, to: "\(round)") + way + ["--check", "twice"])
+            #expect(try run.code == 0 && isSame("\(round)", as: "alone"), "\(run.output)")
+        }
+        #expect(verdict == "lied")
     }
 
     @Test func `the API server shares a large request with a node, unless it is private`() throws {

@@ -207,7 +207,7 @@ struct JobProcessTests {
         }
     }
 
-    @Test func `a picture is the same alone and on a mesh whose nodes and client fail`() throws {
+    @Test func `a picture is the same alone and on a mesh whose nodes fail or lie`() throws {
         let source = try FileBytes.read(Self.examples + "/PathTracer/render.c")
         let renderer = try Guests.compile(String(decoding: source, as: UTF8.self))
         try Files.write(renderer, to: module, isDurable: false)
@@ -252,6 +252,13 @@ struct JobProcessTests {
         #expect(repeated.isEmpty && second.field("resumedCount") == "\(kept.count)")
         let bystander = try #require(try DataDirectory(mesh.data(0)).runningNode()).id
         #expect(!(before + after).contains { $0["worker"]?.string == bystander.short })
+
+        let verdict = try mesh.convictLiar(through: peer) { _ in
+            for name in results() { try Files.remove(output + "/" + name) }
+            let run = try mesh.run(render(way + ["300", "--check", "twice"]))
+            #expect(try run.code == 0 && picture() == expected, "\(run.output)")
+        }
+        #expect(verdict == "lied")
     }
 
     /// Runs a program through env(1) to completion.
