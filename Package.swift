@@ -123,6 +123,7 @@ let package = Package(
             "Inference/Tokenizers",
             ["Primitives", "JSON", "Checkpoints", "Templates", "CSodium", "CPCRE2", "CUTF8Proc"]),
         module("Inference/Grammars", ["Primitives", "JSON"]),
+        module("Inference/Images", ["Primitives", "Tensors"]),
         module(
             "Inference/Transformers",
             ["Primitives", "Tensors", "Checkpoints", "Tokenizers", "Grammars"]),

@@ -1,8 +1,8 @@
 public import Identity
 public import Primitives
 
-/// A manifest's entry for one content-addressed piece: the embedding and output head, one layer, or
-/// the MTP layer.
+/// A manifest's entry for one content-addressed piece: the embedding and output head, one layer, the
+/// MTP layer or the vision encoder.
 public struct PieceEntry: Hashable, Sendable {
     public var byteCount: UInt64
     /// A model piece's root hash, which identifies it: BLAKE2b-256 over the digests of its chunks,
@@ -39,8 +39,9 @@ public struct PieceEntry: Hashable, Sendable {
 public struct ModelManifest: Hashable, Sendable {
     /// The supported versions of the model manifest format. Nodes drop manifests of later versions,
     /// and so ignore models whose layers they can't compute. Version 2 marks newer architectures,
-    /// and version 3 newer weight formats.
-    public static let versions: ClosedRange<UInt8> = 1...3
+    /// version 3 newer weight formats, and version 4 a model with a vision encoder.
+    public static let versions: ClosedRange<UInt8> = 1...4
+    public static let visionVersion: UInt8 = 4
 
     public let version: UInt8
     public let name: String
@@ -53,7 +54,7 @@ public struct ModelManifest: Hashable, Sendable {
     /// network protocols treat them as opaque bytes.
     public let shape: [UInt8]
     /// A model's pieces in manifest order: the embedding and output head, then each layer, then the
-    /// multi-token prediction (MTP) layer if the model has one.
+    /// multi-token prediction (MTP) layer and the vision encoder if the model has them.
     public let pieces: [PieceEntry]
     public let encoded: [UInt8]
     public let digest: Digest
@@ -64,7 +65,7 @@ public struct ModelManifest: Hashable, Sendable {
         pieces: [PieceEntry]
     ) {
         precondition(layerCount <= Limits.layerCount && Self.versions.contains(version))
-        precondition((1...(version > 1 ? 2 : 1)).contains(pieces.count - layerCount))
+        precondition(Self.otherPieceCounts(version).contains(pieces.count - layerCount))
         self.version = version
         self.name = name
         self.license = license
@@ -103,9 +104,8 @@ public struct ModelManifest: Hashable, Sendable {
         hiddenSize = try reader.readCount(limit: 1 << 20)
         shape = try reader.readBlob(limit: Limits.shapeByteCount)
         var pieces: [PieceEntry] = []
-        while pieces.count <= layerCount
-            || version > 1 && pieces.count == layerCount + 1 && !reader.isAtEnd
-        {
+        let others = Self.otherPieceCounts(version)
+        while pieces.count < layerCount + (reader.isAtEnd ? others.lowerBound : others.upperBound) {
             let byteCount = try reader.readVarint()
             guard byteCount > 0, byteCount < 1 << 40 else { throw .overLimit }
             pieces.append(PieceEntry(byteCount: byteCount, root: try reader.read32(Digest.self)))
@@ -117,6 +117,11 @@ public struct ModelManifest: Hashable, Sendable {
         self.pieces = pieces
         encoded = bytes
         digest = Digest.of(bytes, for: .manifest)
+    }
+
+    /// How many pieces other than layers a manifest of the given version may list.
+    private static func otherPieceCounts(_ version: UInt8) -> ClosedRange<Int> {
+        version == 1 ? 1...1 : version < visionVersion ? 1...2 : 2...3
     }
 
     /// Whether two models differ at most in name and license, and so compute the same results.
@@ -134,7 +139,13 @@ public struct ModelManifest: Hashable, Sendable {
 
     /// The index of the multi-token prediction (MTP) piece, or nil if the model has none. Clients
     /// use this layer to draft tokens, and can generate without it.
-    public var mtpIndex: Int? { pieces.count > layerCount + 1 ? layerCount + 1 : nil }
+    public var mtpIndex: Int? {
+        (visionIndex ?? pieces.count) > layerCount + 1 ? layerCount + 1 : nil
+    }
+
+    /// The index of the vision encoder's piece, or nil if the model accepts only text. Clients need
+    /// it only for prompts with images.
+    public var visionIndex: Int? { version >= Self.visionVersion ? pieces.count - 1 : nil }
 }
 
 /// A manifest signed by the key that imported the model. The model's digest covers only the

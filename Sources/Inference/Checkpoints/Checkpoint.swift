@@ -67,6 +67,9 @@ public struct Checkpoint: Sendable {
     public let files: [NamedRegion]
     /// How an import of this checkpoint stores its weight matrices.
     public var storagePolicy = StoragePolicy.compact
+    /// Whether an import of this checkpoint includes a vision encoder, so that its layers must
+    /// handle image tokens.
+    public var includesVision = false
     /// The embedding and output head, if their values were compared to decide whether they are
     /// tied.
     private let comparedTensors: [TensorEntry]
