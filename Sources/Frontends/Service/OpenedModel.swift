@@ -66,6 +66,7 @@ extension ModelTraits {
             byteCount: manifest.pieces.reduce(0) { $0 + Int(clamping: $1.byteCount) },
             chatTemplate: chatTemplate)
         isReranker = shape?.isReranker ?? false
+        acceptsImages = manifest.visionIndex != nil
     }
 }
 

@@ -64,7 +64,12 @@ public struct Checkpoint: Sendable {
     public let metadata: Metadata
     /// All of a checkpoint's tensors, in file order.
     public let tensors: [TensorEntry]
-    public let files: [NamedRegion]
+    public internal(set) var files: [NamedRegion]
+    /// The tensors of a multimodal model's vision encoder, which `tensors` omits. They keep the
+    /// names that they have in their file, without a leading `model.`.
+    public internal(set) var visionTensors: [TensorEntry] = []
+    /// The mmproj file that holds a GGUF model's vision encoder, if one has been attached.
+    public internal(set) var projector: NamedRegion?
     /// How an import of this checkpoint stores its weight matrices.
     public var storagePolicy = StoragePolicy.compact
     /// Whether an import of this checkpoint includes a vision encoder, so that its layers must

@@ -50,6 +50,15 @@ extension TensorEntry {
         if shape.count == 3, shape[1] == 1 { shape.remove(at: 1) }
     }
 
+    /// Transposes each expert's matrix in a tensor that stacks all experts.
+    mutating func transposeExperts() {
+        let (rows, columns) = (shape[1], shape[2])
+        arrangement = Arrangement(
+            rows: Places(digits: [.init(count: columns, step: 1), .init(step: rows * columns)]),
+            columns: Places(unit: columns))
+        shape = [shape[0], columns, rows]
+    }
+
     /// Permutes the order in which a checkpoint matrix's rows, or a vector's elements, are read.
     mutating func reorder(_ places: Places) {
         arrangement =

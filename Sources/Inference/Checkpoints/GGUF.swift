@@ -58,7 +58,9 @@ extension Checkpoint {
     /// multimodal projector or a LoRA adapter.
     public func requireTextModel() throws(CheckpointError) {
         guard format == .gguf else { return }
-        let projector = "a multimodal projector (mmproj), which adds images or audio to a model"
+        let projector =
+            "a multimodal projector (mmproj), which adds images or audio to a model. Use that "
+            + "model's GGUF file, with this one in the same directory or named by --mmproj"
         let others = [
             "mmproj": projector, "clip": projector,
             "adapter": "an adapter (LoRA), which modifies another model",

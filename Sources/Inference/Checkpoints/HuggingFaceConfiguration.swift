@@ -7,8 +7,8 @@ struct HuggingFaceConfiguration {
     let family: any ModelFamily
     /// The text model's part of `config.json`, with the model family's defaults filled in.
     let json: JSONValue
-    /// Whether the text model is part of a multimodal model.
-    let isPart: Bool
+    /// All of `config.json` if the text model is part of a multimodal model, and nil otherwise.
+    let multimodal: JSONValue?
     var metadata = Metadata(file: "config.json")
     /// Whether the embedding and output head are tied, or nil to infer it from the tensors.
     var isTied: Bool?
@@ -25,6 +25,8 @@ struct HuggingFaceConfiguration {
     private(set) var scaledBlock: [Int]?
 
     var architecture: String { family.architecture }
+    /// Whether the text model is part of a multimodal model.
+    var isPart: Bool { multimodal != nil }
 
     init(_ files: HuggingFaceFiles, name: String) throws(CheckpointError) {
         guard let whole = try files.json("config.json") else {
@@ -40,7 +42,7 @@ struct HuggingFaceConfiguration {
         self.files = files
         family = ModelFamilies.family(of: type) ?? UnknownFamily(type: type)
         json = Self.completing(text, family)
-        isPart = part != nil
+        multimodal = part == nil ? nil : whole
         for place in [json, whole] {
             guard let tool = Self.quantizer(place) else { continue }
             guard family.quantizations.contains(tool) else {
@@ -114,7 +116,7 @@ struct HuggingFaceConfiguration {
     init(vocabularyOf files: HuggingFaceFiles, name: String) throws(CheckpointError) {
         self.files = files
         json = try files.json("config.json") ?? .null
-        isPart = false
+        multimodal = nil
         family = UnknownFamily(type: json["model_type"]?.string ?? "none")
         metadata.add(.string(name), for: "general.name")
         try readTokens()
@@ -226,6 +228,11 @@ struct HuggingFaceConfiguration {
         let processor = try files.json("chat_template.json")
         if own == nil, !named.contains(where: { $0.name == "default" }) {
             named += try Self.templates(in: processor, of: "chat_template.json")
+        }
+        if own == nil, isPart, family.prefersProcessorTemplate {
+            for file in ["processor_config.json", "chat_template.json"] {
+                named += try Self.templates(in: try files.json(file), of: file)
+            }
         }
         for (name, text) in named where name != "default" {
             metadata.add(.string(text), for: "tokenizer.chat_template.\(name)")

@@ -48,6 +48,7 @@ public enum SafetensorsDirectory {
             try folder.joinScales(block: configuration.scaledBlock)
         }
         try requireNoQuantization(folder.entries, files)
+        let visionTensors = folder.entries.compactMap(TensorNames.visionTensor)
         nameCanonically(&folder.entries, configuration)
         try requireAllParts(of: folder.entries, configuration, files)
         if configuration.isEncoder { folder.entries += try readDense(of: directory) }
@@ -69,10 +70,12 @@ public enum SafetensorsDirectory {
         if let isTied {
             metadata.add(.bool(isTied), for: configuration.architecture + ".tied_embeddings")
         }
-        return try Checkpoint(
+        var checkpoint = try Checkpoint(
             format: .safetensors, architecture: configuration.architecture, metadata: metadata,
             tensors: tensors, files: files,
             comparedTensors: configuration.isTied == true && ends.count > 1 ? ends : [])
+        checkpoint.visionTensors = visionTensors
+        return checkpoint
     }
 
     /// Reads a tokenizer's files without a model, as a checkpoint with no tensors.

@@ -26,12 +26,23 @@ enum TensorNames {
         return expert(module, layer: layer, suffix: suffix) ?? name
     }
 
-    /// The tensor name prefixes of a multimodal model's vision and audio components, which are not
-    /// imported.
-    private static let notText = [
-        "vision_tower.", "multi_modal_projector.", "visual.", "audio_tower.", "embed_vision.",
-        "embed_audio.", "vision_adapter.", "vision_projection.",
+    /// Returns a Hugging Face tensor without the leading `model.` of its name if it belongs to a
+    /// vision encoder, and nil otherwise.
+    static func visionTensor(_ tensor: TensorEntry) -> TensorEntry? {
+        var tensor = tensor
+        tensor.name = tensor.name.without("model.")
+        return vision.contains(where: tensor.name.hasPrefix) ? tensor : nil
+    }
+
+    /// The tensor name prefixes of a multimodal model's vision encoder, including its projection to
+    /// the text model's width.
+    private static let vision = [
+        "vision_tower.", "multi_modal_projector.", "visual.", "embed_vision.", "vision_adapter.",
+        "vision_projection.", "vision_model.", "connector.", "vision_embedder.",
     ]
+
+    /// The tensor name prefixes of a multimodal model's vision and audio components.
+    private static let notText = vision + ["audio_tower.", "embed_audio."]
 
     private static let ends = [
         "embed_tokens.weight": "token_embd.weight", "norm.weight": "output_norm.weight",

@@ -123,6 +123,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var isEncoder: Bool
     /// Whether the model only scores the relevance of documents to a query.
     public var isReranker = false
+    /// Whether the model has a vision encoder, so that its prompts may contain images.
+    public var acceptsImages = false
     public var byteCount: Int
     /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?

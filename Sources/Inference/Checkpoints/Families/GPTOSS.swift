@@ -56,7 +56,7 @@ struct GPTOSS: ModelFamily {
                 entry.name = entry.name.replacingEnd(".blocks", by: ".weight")
             } else if entry.name.hasSuffix("_exps.transposed") {
                 guard entry.shape.count == 3 else { throw tensors.wrong(entry, "3 dimensions") }
-                entry.transpose()
+                entry.transposeExperts()
                 entry.name = entry.name.replacingEnd(".transposed", by: ".weight")
             }
             arranged +=
@@ -95,14 +95,5 @@ extension TensorEntry {
     fileprivate func isMXFP4(scales: TensorEntry) -> Bool {
         type == .u8 && scales.type == .u8 && shape.count == 4 && shape[3] == 16
             && Array(shape[..<3]) == scales.shape
-    }
-
-    /// Transposes each expert's matrix in a tensor that stacks all experts.
-    fileprivate mutating func transpose() {
-        let (rows, columns) = (shape[1], shape[2])
-        arrangement = Arrangement(
-            rows: Places(digits: [.init(count: columns, step: 1), .init(step: rows * columns)]),
-            columns: Places(unit: columns))
-        shape = [shape[0], columns, rows]
     }
 }

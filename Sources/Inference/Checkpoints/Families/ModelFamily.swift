@@ -39,6 +39,9 @@ protocol ModelFamily: Sendable {
     var hasLayerNorm: Bool { get }
     /// Whether the model uses RoPE.
     var isRotated: Bool { get }
+    /// Whether the chat template of a multimodal model's processor overrides the tokenizer's, which
+    /// may be the text model's original and know nothing of images.
+    var prefersProcessorTemplate: Bool { get }
 
     /// A model family's additions and overrides to the mapping from Hugging Face tensor names to
     /// GGUF names. A key is a layer's module (`self_attn.q_a_proj`), a whole tensor in a layer
@@ -64,6 +67,7 @@ extension ModelFamily {
     var activation: String? { "silu" }
     var hasLayerNorm: Bool { false }
     var isRotated: Bool { true }
+    var prefersProcessorTemplate: Bool { false }
     var names: [String: String] { [:] }
     func plainName(_ name: String, layerCount: Int) -> String? { name }
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {}

@@ -44,6 +44,7 @@ struct Qwen2: ModelFamily {
     private var hasExperts: Bool { type == "qwen3_moe" }
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
+        if Qwen3VL.isDescribed(by: configuration) { try Qwen3VL.read(&configuration) }
         if hasExperts { try configuration.readExperts() }
         guard configuration.json["use_sliding_window"]?.bool == true else { return }
         try configuration.addWindow()
@@ -53,5 +54,9 @@ struct Qwen2: ModelFamily {
         let count = try configuration.layerCount()
         configuration.addWindowedLayers(
             configuration.windowedLayers ?? (0..<count).map { $0 >= first })
+    }
+
+    func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
+        if Qwen3VL.isDescribed(by: tensors.configuration) { try Qwen3VL.arrange(&tensors) }
     }
 }
