@@ -31,6 +31,13 @@ struct HeaderReader {
         return try SafetensorsDirectory.open(regions, name: String(name))
     }
 
+    /// Fetches the header of a remote mmproj file, and returns the file with zeros for its weights.
+    /// An invalid header is left for the parser to report.
+    mutating func projector(_ file: RemoteModel.File) throws(DownloadError) -> NamedRegion {
+        let start = try ggufHeader(of: file, firstByteCount: Limits.headerRequestByteCount)
+        return try sparse(file, start).region()
+    }
+
     private mutating func sparse(_ file: RemoteModel.File, _ start: [UInt8]) -> SparseFile {
         headers[file.name] = start.indices
         return SparseFile(name: file.name, byteCount: file.byteCount, parts: [(0, start)])

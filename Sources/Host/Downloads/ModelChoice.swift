@@ -10,6 +10,8 @@ public struct ModelChoice: Hashable, Sendable {
     /// A message that tells the user which quantization will be downloaded, if they named none and
     /// the repository has several.
     public var note: String?
+    /// The mmproj file to download with a GGUF model, which is not among its `files`.
+    public private(set) var projector: RepositoryFile?
 
     public var byteCount: Int { files.reduce(0) { $0 + max(0, $1.byteCount) } }
 
@@ -66,6 +68,27 @@ public struct ModelChoice: Hashable, Sendable {
         case .file(let path):
             self = try Self.file(path, of: listing, models)
         }
+    }
+
+    /// Adds to the selected files of a GGUF model the repository's mmproj file for it, if any.
+    public func with(_ choice: ProjectorChoice, from listing: RepositoryListing)
+        throws(DownloadError) -> ModelChoice
+    {
+        guard !isFolder, let first = files.first else { return self }
+        var result = self
+        let file = try choice.file(for: first, in: listing)
+        result.projector = files.contains { $0.name == file?.name } ? nil : file
+        return result
+    }
+
+    /// Every file to download for a model, with the mmproj file last.
+    var allFiles: [RepositoryFile] { files + (projector.map { [$0] } ?? []) }
+
+    /// The path of one of a model's files in a download directory. An mmproj file goes beside the
+    /// model's first file, wherever the repository has it.
+    func path(of file: RepositoryFile, in place: String) -> String {
+        guard file.path == projector?.path else { return "\(place)/\(file.path)" }
+        return Disk.folder(of: "\(place)/\(files[0].path)") + "/" + file.name
     }
 
     init(files: [RepositoryFile], isFolder: Bool) {

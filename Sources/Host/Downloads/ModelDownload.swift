@@ -34,6 +34,8 @@ public enum DownloadEvent: Hashable, Sendable {
 public struct DownloadedModel: Sendable {
     /// The path from which to import a downloaded model: a GGUF file or a safetensors directory.
     public let path: String
+    /// The path of the mmproj file that was downloaded with a GGUF model, if any.
+    public fileprivate(set) var projectorPath: String?
     fileprivate let paths: [String]
     fileprivate let folder: String
 
@@ -49,6 +51,8 @@ public struct DownloadedModel: Sendable {
 
 /// Downloads all files of a model, given its name or URL.
 public final class ModelDownload {
+    /// Which mmproj file is downloaded with a GGUF model from a repository.
+    public var projectorChoice = ProjectorChoice.best
     let hub: Hub
     private let copies: LocalCopies
     let folder: String
@@ -68,6 +72,8 @@ public final class ModelDownload {
     /// each file's header.
     private(set) var inspected:
         (model: RemoteModel, outline: Checkpoint, headers: [String: Range<Int>])?
+    /// The remote mmproj file whose header was read last, which a model's quantizations share.
+    private var lastProjector: (file: RemoteModel.File, region: NamedRegion, header: Range<Int>?)?
 
     /// Prepares a model download, with the Hugging Face and proxy settings from the environment.
     ///
@@ -149,6 +155,19 @@ public final class ModelDownload {
         return outline
     }
 
+    /// Reads the header of the mmproj file of the remote model that was opened last, and returns
+    /// the file with zeros for its weights. Returns nil if the model has none.
+    public func openProjector() throws(DownloadError) -> NamedRegion? {
+        guard let model = inspected?.model, let file = model.projector else { return nil }
+        if lastProjector?.file != file {
+            var reader = HeaderReader(hub: hub, model: model, note: note, firstRequestByteCount: 0)
+            let region = try reader.projector(file)
+            lastProjector = (file, region, reader.headers[file.name])
+        }
+        inspected?.headers[file.name] = lastProjector?.header
+        return lastProjector?.region
+    }
+
     /// The download speed that remote models' headers arrived at over one connection, in bytes per
     /// second; nil if they were too small to tell.
     public var headerBytesPerSecond: Double? { hub.bytesPerSecond }
@@ -158,7 +177,8 @@ public final class ModelDownload {
         _ listing: RepositoryListing
     ) throws(DownloadError) -> RemoteModel {
         let endpoint = address.endpoint ?? hub.settings.endpoint
-        let files = try sized(choice.files, in: listing, at: endpoint).map {
+        let choice = try choice.with(projectorChoice, from: listing)
+        var files = try sized(choice.allFiles, in: listing, at: endpoint).map {
             file throws(DownloadError) in
             let copy = copies.candidates(for: file, of: listing.name).first
             let isLocal = copy != nil && listing.isFromCache
@@ -166,8 +186,10 @@ public final class ModelDownload {
                 name: choice.isFolder ? file.path : file.name, byteCount: file.byteCount,
                 url: isLocal ? nil : try url(of: file, in: listing, at: endpoint), copy: copy)
         }
+        let projector = choice.projector == nil ? nil : files.popLast()
         return RemoteModel(
-            source: source, repository: listing.name, files: files, isFolder: choice.isFolder)
+            source: source, repository: listing.name, files: files, isFolder: choice.isFolder,
+            projector: projector)
     }
 
     // MARK: repositories
@@ -176,27 +198,29 @@ public final class ModelDownload {
         let endpoint = address.endpoint ?? hub.settings.endpoint
         let listing = try listing(of: address, at: endpoint)
         let choice = try ModelChoice(address.choice, from: listing)
+            .with(projectorChoice, from: listing)
         if let note = choice.note { self.note(note) }
         let place = place(of: listing)
         if choice.isFolder { tidy(place, for: choice.files) }
-        let files = try sized(choice.files, in: listing, at: endpoint)
+        let files = try sized(choice.allFiles, in: listing, at: endpoint)
         totalByteCount = files.reduce(0) { $0 + $1.byteCount }
         var paths: [String] = []
         for file in files {
-            let path = "\(place)/\(file.path)"
+            let path = choice.path(of: file, in: place)
             try Disk.makeFolder(Disk.folder(of: path))
             if try !isHere(file, at: path, of: listing.name) {
                 try checkRoom(at: path)
                 let order = try order(for: file, in: listing, at: endpoint, to: path)
                 try fetch(
                     order, hub.explanation(of: listing.name, at: order.url, isRepository: true),
-                    isAlone: files.count == 1)
+                    isAlone: choice.files.count == 1 && paths.isEmpty)
             }
             doneByteCount += file.byteCount
             paths.append(path)
         }
         return DownloadedModel(
-            path: choice.isFolder ? place : paths[0], paths: paths, folder: folder)
+            path: choice.isFolder ? place : paths[0],
+            projectorPath: choice.projector == nil ? nil : paths.last, paths: paths, folder: folder)
     }
 
     /// The directory into which a repository's files are downloaded as a whole.

@@ -17,12 +17,28 @@ public struct RemoteModel: Hashable, Sendable {
     let files: [File]
     /// Whether the model is a safetensors directory rather than one or more GGUF files.
     let isFolder: Bool
+    /// The mmproj file to download with a GGUF model, which is not among its `files`.
+    var projector: File?
 
-    /// The total size of the model's files.
+    /// Whether the names of a remote model's files suggest that it has a vision encoder.
+    public var mayHaveEncoder: Bool {
+        projector != nil || files.contains { $0.name.hasSuffix("processor_config.json") }
+    }
+
+    /// A remote GGUF model without its mmproj file.
+    public var withoutProjector: RemoteModel {
+        var model = self
+        model.projector = nil
+        return model
+    }
+
+    /// The total size of the model's files, without an mmproj file.
     public var byteCount: Int { files.reduce(0) { $0 + $1.byteCount } }
 
     /// The size of the model's files that no other tool on this machine has a copy of.
     public var missingByteCount: Int {
-        files.reduce(0) { $0 + ($1.copy == nil ? $1.byteCount : 0) }
+        (files + (projector.map { [$0] } ?? [])).reduce(0) {
+            $0 + ($1.copy == nil ? $1.byteCount : 0)
+        }
     }
 }

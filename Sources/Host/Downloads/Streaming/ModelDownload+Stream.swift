@@ -28,12 +28,14 @@ extension ModelDownload {
             let endpoint = address.endpoint ?? hub.settings.endpoint
             let listing = try listing(of: address, at: endpoint)
             let choice = try ModelChoice(address.choice, from: listing)
-            var files = try sized(choice.files, in: listing, at: endpoint)
+                .with(projectorChoice, from: listing)
+            var files = try sized(choice.allFiles, in: listing, at: endpoint)
             // A layer that spans two shards spans neighbors.
             if choice.isFolder { files.sort { $0.path < $1.path } }
             func orders(in place: String) throws(DownloadError) -> [FileOrder] {
                 try files.map { file throws(DownloadError) in
-                    try order(for: file, in: listing, at: endpoint, to: "\(place)/\(file.path)")
+                    let path = choice.path(of: file, in: place)
+                    return try order(for: file, in: listing, at: endpoint, to: path)
                 }
             }
             guard canStream(try orders(in: place(of: listing))) else { return nil }
@@ -44,7 +46,9 @@ extension ModelDownload {
             let place = root + "/" + Disk.name(of: place(of: listing))
             let wanted = zip(try orders(in: place), files).map { Wanted($0, $1) }
             let path = choice.isFolder ? place : wanted[0].order.path
-            return try stream(wanted, at: path, in: root, of: listing.name)
+            let stream = try stream(wanted, at: path, in: root, of: listing.name)
+            stream?.projectorPath = choice.projector.map { choice.path(of: $0, in: place) }
+            return stream
         }
     }
 

@@ -11,6 +11,8 @@ import Primitives
 public final class ModelStream {
     /// The path from which to open a streamed model: a GGUF file or a safetensors directory.
     public let path: String
+    /// The path of the mmproj file that is streamed with a GGUF model, if any.
+    public internal(set) var projectorPath: String?
     private let files: StreamFiles
     private let download: ModelDownload
     private let explanation: Explanation
