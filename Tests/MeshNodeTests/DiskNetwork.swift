@@ -27,6 +27,16 @@ struct PieceModel {
         chunks = other.chunks
     }
 
+    /// Another model with a vision encoder added, under the same name.
+    init(seeing other: PieceModel, shape: [UInt8] = []) {
+        let (text, encoder) = (other.signed.manifest, PieceModel(name: "encoder", layerCount: 1))
+        let manifest = ModelManifest(
+            version: 4, name: text.name, license: "", layerCount: text.layerCount, hiddenSize: 4,
+            shape: shape, pieces: other.pieces + [encoder.pieces[0]])
+        signed = SignedManifest(manifest, keys: .seeded(98, suite: .simulated))
+        chunks = other.chunks.merging(encoder.chunks) { own, _ in own }
+    }
+
     /// Whole chunks precede the last one of `pieceByteCount` bytes.
     init(name: String, layerCount: Int, wholeChunkCount: Int = 0) {
         var chunks: [Digest: [[UInt8]]] = [:]

@@ -28,7 +28,7 @@ extension Node {
     {
         guard !request.isLocal, !request.isAuxiliary else { return nil }
         return nearbyModels().first { other in
-            guard other.digest != request.model, other.hasSameWeights(as: manifest) else {
+            guard other.digest != request.model, other.hasSameLayers(as: manifest) else {
                 return false
             }
             var renamed = request
@@ -49,7 +49,7 @@ extension Node {
             where !models.contains(where: { $0.digest == holding.model }) {
                 guard let model = pieceCore.manifest(holding.model)?.manifest else { continue }
                 let isAlias = holdings[..<position].contains {
-                    pieceCore.manifest($0.model)?.manifest.hasSameWeights(as: model) == true
+                    pieceCore.manifest($0.model)?.manifest.hasSameLayers(as: model) == true
                 }
                 if !isAlias { models.append(model) }
             }

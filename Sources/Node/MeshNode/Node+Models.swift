@@ -337,13 +337,21 @@ extension Node {
     }
 
     private func sources(of pieceIndex: Int, _ model: Digest, at now: Instant) -> [NodeID] {
-        let holders = pieceSources(at: now).nearest(of: model, pieceIndex: pieceIndex) {
-            LinkTable.distance(
-                measured: sessions.roundTrip(to: $0), from: gossip.ownState.coordinate,
-                to: gossip.known[$0]?.signed.state.coordinate)
+        func holders(of index: Int) -> [NodeID] {
+            pieceSources(at: now).nearest(of: model, pieceIndex: index) {
+                LinkTable.distance(
+                    measured: sessions.roundTrip(to: $0), from: gossip.ownState.coordinate,
+                    to: gossip.known[$0]?.signed.state.coordinate)
+            }
         }
+        var found = holders(of: pieceIndex)
         // Pieces that are on a disk but not loaded are not announced.
-        return holders + circlePeers(for: model).filter { !holders.contains($0) }
+        found += circlePeers(for: model).filter { !found.contains($0) }
+        // An importer that gave its layers away keeps the vision encoder with the embedding.
+        if pieceIndex == catalog[model]?.manifest.manifest.visionIndex {
+            found += holders(of: 0).filter { !found.contains($0) }
+        }
+        return found
     }
 
     private mutating func fetch(

@@ -4,12 +4,15 @@ internal import Wire
 
 /// The other digests under which a node serves its models. A model's name is part of its digest, so
 /// the same weights imported under two names are two models. A node that sees both announces its
-/// layers under each, and the two then complete each other's chains.
+/// layers under each, and the two then complete each other's chains. So do models that differ only
+/// in their vision encoder, if their layers have the same shape.
 struct ModelAliases: Hashable, Sendable {
     /// An alias, and the served model that it stands for.
     private struct Pair: Hashable {
         var alias: Digest
         var model: Digest
+        /// Whether an alias has a vision encoder that the served model lacks.
+        var hasOwnEncoder: Bool
     }
 
     private var pairs: [Pair] = []
@@ -19,15 +22,17 @@ struct ModelAliases: Hashable, Sendable {
     /// Finds the aliases of the models that a node serves among other known models.
     init(of served: [ModelManifest], among others: [ModelManifest]) {
         for other in others where !served.contains(where: { $0.digest == other.digest }) {
-            guard let model = served.first(where: { $0.hasSameWeights(as: other) }),
+            guard let model = served.first(where: { $0.hasSameLayers(as: other) }),
                 pairs.count < Limits.modelsPerNode
             else { continue }
-            pairs.append(Pair(alias: other.digest, model: model.digest))
+            let hasOwnEncoder = other.visionIndex != nil && other.pieces != model.pieces
+            pairs.append(
+                Pair(alias: other.digest, model: model.digest, hasOwnEncoder: hasOwnEncoder))
         }
     }
 
     static func isTwin(_ model: ModelManifest, of entries: [ModelEntry]) -> Bool {
-        entries.contains { $0.manifest.manifest.hasSameWeights(as: model) }
+        entries.contains { $0.manifest.manifest.hasSameLayers(as: model) }
     }
 
     /// The served model that a digest stands for, which is the digest itself unless it is an alias.
@@ -50,6 +55,7 @@ struct ModelAliases: Hashable, Sendable {
     func announce(in state: inout NodeState) {
         for pair in pairs {
             // The alias may be listed already, as a model that is only on disk.
+            let hasAllPieces = state.holding(of: pair.alias)?.hasAllPieces == true
             if let own = state.holdings.firstIndex(where: { $0.model == pair.alias }) {
                 state.holdings.remove(at: own)
                 state.demands.remove(at: own)
@@ -59,13 +65,31 @@ struct ModelAliases: Hashable, Sendable {
             else { continue }
             var holding = state.holdings[index]
             holding.model = pair.alias
+            if pair.hasOwnEncoder { holding.hasAllPieces = hasAllPieces }
             state.holdings.append(holding)
             state.demands.append(state.demands[index])
             guard var pending = state.pending.first(where: { $0.model == pair.model }) else {
                 continue
             }
             pending.model = pair.alias
+            pending.hasAllPieces = holding.hasAllPieces
             state.pending.append(pending)
         }
+    }
+}
+
+extension ModelManifest {
+    /// Whether the stages of two models can stand in for each other, because the models differ at
+    /// most in name, license and vision encoder.
+    func hasSameLayers(as other: ModelManifest) -> Bool {
+        guard visionIndex != nil || other.visionIndex != nil else {
+            return hasSameWeights(as: other)
+        }
+        return pieces[..<(visionIndex ?? pieces.count)]
+            == other.pieces[..<(other.visionIndex ?? other.pieces.count)]
+            && shape == other.shape
+            && (layerCount, hiddenSize, scheme) == (
+                other.layerCount, other.hiddenSize, other.scheme
+            )
     }
 }

@@ -100,7 +100,7 @@ package struct ModelCatalog: Sendable {
         let isServed =
             isServed
             && !servedEntries.contains {
-                $0.manifest.manifest.hasSameWeights(as: manifest.manifest)
+                $0.manifest.manifest.hasSameLayers(as: manifest.manifest)
             }
         precondition(pieces.count == manifest.manifest.pieces.count)
         guard models.count < Limits.modelsPerNode || models.contains(digest) else { return [] }
@@ -285,13 +285,17 @@ package struct ModelCatalog: Sendable {
         return [.load(model: model, layers)]
     }
 
-    /// Cancels the download of every piece of a model that neither the given layers nor the driver
-    /// needs.
+    /// Cancels the download of every piece of a model that neither the given layers, the driver nor
+    /// another model needs.
     private func abandonFetches(of entry: ModelEntry, except layers: LayerRange) -> CatalogEvent {
         let unwanted = entry.pieces.indices.filter {
             !layers.contains($0 - 1) && !entry.requestedPieces.contains($0)
         }
-        return .abandonFetches(unwanted.map(entry.piece), entry.manifest)
+        // A model shares its layers with its import without the vision encoder.
+        let digest = entry.manifest.manifest.digest
+        let shared = Set(awaitedPieces.filter { $0.model != digest }.map(\.piece.root))
+        let pieces = unwanted.map(entry.piece).filter { !shared.contains($0.root) }
+        return .abandonFetches(pieces, entry.manifest)
     }
 
     // MARK: pieces

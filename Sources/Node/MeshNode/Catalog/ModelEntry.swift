@@ -12,7 +12,8 @@ public enum PieceStatus: Hashable, Sendable {
 /// A node's state for one model: which pieces are on disk, and which layers are being downloaded,
 /// being loaded or in memory.
 ///
-/// Piece 0 holds the embedding and output head; piece `n + 1` holds layer `n`.
+/// Piece 0 holds the embedding and output head; piece `n + 1` holds layer `n`. An MTP layer and a
+/// vision encoder come last, and are downloaded only when the driver requests them.
 struct ModelEntry: Sendable {
     /// The operation in progress on a model's layers.
     enum Work: Hashable, Sendable {
