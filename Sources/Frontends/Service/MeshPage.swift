@@ -21,8 +21,14 @@ extension MeshView {
         line.add("isInstalled", settings.isInstalled)
         let stored = settings.store.models().filter {
             ($0.isKept || $0.hasAllPieces) && $0.isReadable && $0.generatesText
+                && $0.supersededBy == nil
         }
         line.add("storedModels", stored.map(\.manifest.name))
+        // Of several models with one name, requests get the first.
+        let listed = stored.map { ModelTraits($0.manifest, chatTemplate: nil) } + models
+        var names: Set<String> = []
+        let seeing = listed.filter { names.insert($0.name).inserted && $0.acceptsImages }
+        line.add("visionModels", seeing.map(\.name))
         let budget = ModelBudget(
             nodes: (try? JSONValue(parsing: Array(line.text.utf8)))?["nodes"]?.array ?? [],
             localNode: settings.findNode()?.id.description,

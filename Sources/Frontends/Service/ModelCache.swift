@@ -349,6 +349,11 @@ struct ModelCache {
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
                 guard computesText || stored.sequencePurpose != nil else { continue }
                 let traits = ModelTraits(stored.manifest, chatTemplate: nil)
+                // Its name means another import of the same model.
+                guard stored.supersededBy == nil else {
+                    view.models.removeAll { $0 == traits }
+                    continue
+                }
                 if !view.models.contains(traits) { view.models.append(traits) }
                 if computesText, stored.generatesText { view.ownModels.append(traits.name) }
             }

@@ -108,7 +108,7 @@ extension ModelStore {
 
     /// The names of the stored text generation models that have all their pieces.
     public var textModelNames: [String] {
-        models().filter(\.writesText).map(\.manifest.name)
+        models().filter { $0.writesText && $0.supersededBy == nil }.map(\.manifest.name)
     }
 }
 

@@ -77,7 +77,7 @@ extension ModelStore {
 
     private func sourceMark(_ digest: Digest) -> String { "\(path)/manifests/\(digest).kept" }
 
-    private func source(of model: StoredModel) -> ModelFiles.Source? {
+    func source(of model: StoredModel) -> ModelFiles.Source? {
         let limit = Limits.modelNameByteCount + 512
         guard let bytes = try? Files.read(sourceMark(model.manifest.digest), limit: limit) else {
             return nil
@@ -93,7 +93,8 @@ extension ModelStore {
         let imported = models().compactMap { model in
             model.isReadable ? source(of: model).map { (model: model, name: $0.name) } : nil
         }
-        return ModelName.find(plain, among: imported) { $0.name }.map(\.model)
+        return Self.withoutSuperseded(
+            ModelName.find(plain, among: imported) { $0.name }.map(\.model))
     }
 
     /// The canonical spelling of a typed model name if it matches a stored or embedded model;
@@ -105,8 +106,19 @@ extension ModelStore {
 
     /// The stored model that was imported from the given source files; nil if there is none or the
     /// files have changed since.
-    public func model(from source: ModelFiles.Source) -> StoredModel? {
-        models().first { $0.isReadable && $0.hasAllPieces && self.source(of: $0) == source }
+    ///
+    /// - Parameter needsVision: whether only a model with a vision encoder counts.
+    public func model(from source: ModelFiles.Source, needsVision: Bool = false) -> StoredModel? {
+        let found = models().filter {
+            $0.isReadable && $0.hasAllPieces && self.source(of: $0) == source
+                && (!needsVision || $0.manifest.visionIndex != nil)
+        }
+        return Self.withoutSuperseded(found).first
+    }
+
+    /// Drops the stored models that another one in the list supersedes.
+    private static func withoutSuperseded(_ models: [StoredModel]) -> [StoredModel] {
+        models.filter { model in !models.contains { $0.manifest.digest == model.supersededBy } }
     }
 }
 

@@ -16,9 +16,13 @@ public struct StoredModel: Sendable {
     public let isKept: Bool
     /// When the model's manifest was written to the store, in seconds since 1970.
     public let storedAt: Int
+    /// The stored model that this one's name means instead, which differs only in its vision
+    /// encoder. Set only in lists of the store's models.
+    public internal(set) var supersededBy: Digest?
 
     public var manifest: ModelManifest { signed.manifest }
-    /// Whether every piece needed for inference is present. The MTP layer is optional.
+    /// Whether every piece needed to generate from text is present. The MTP layer and the vision
+    /// encoder are optional.
     public var hasAllPieces: Bool { isComplete[...manifest.layerCount].allSatisfy { $0 } }
     /// Whether this version of the program can decode the model's shape.
     public var isReadable: Bool { (try? ModelShape(decoding: manifest.shape)) != nil }
@@ -48,7 +52,7 @@ public final class ModelStore: Sendable {
     let path: String
     let files: PieceFiles
     /// A second, read-only model store whose models are available through this one.
-    private let lender: ModelStore?
+    let lender: ModelStore?
     private var manifestsPath: String { path + "/manifests" }
     /// The path of the file that marks a stored model as manually imported, which protects it from
     /// eviction.
@@ -83,11 +87,11 @@ public final class ModelStore: Sendable {
         let own = Files.list(manifestsPath).compactMap { name in
             Bytes32(hexadecimal: name).flatMap { ownModel(Digest($0)) }
         }
-        guard let lender else { return own }
+        guard let lender else { return markingSuperseded(own) }
         let lent = lender.models().filter { model in
             model.hasAllPieces && !own.contains { $0.manifest.digest == model.manifest.digest }
         }
-        return (own + lent).sorted { $0.manifest.digest < $1.manifest.digest }
+        return markingSuperseded((own + lent).sorted { $0.manifest.digest < $1.manifest.digest })
     }
 
     /// Looks up a stored model by its digest; nil if the store has no valid manifest for it.
@@ -115,7 +119,8 @@ public final class ModelStore: Sendable {
     /// least eight digits).
     public func models(matching text: String) -> [StoredModel] {
         let all = models()
-        let named = ModelName.find(text, among: all) { $0.manifest.name }
+        let current = all.filter { $0.supersededBy == nil }
+        let named = ModelName.find(text, among: current) { $0.manifest.name }
         let readable = named.filter(\.isReadable)
         guard named.isEmpty else {
             return Self.withoutNamesakes(readable.isEmpty ? named : readable)
@@ -159,6 +164,7 @@ public final class ModelStore: Sendable {
             try Files.remove(manifestsPath + "/\(digest)")
             try Files.remove(keptMark(digest))
             try Files.remove(programMark(digest))
+            try Files.remove(turnMark(digest))
             try Files.remove(manifestsPath + "/\(digest).sampling")
         }
         try removeUnused()

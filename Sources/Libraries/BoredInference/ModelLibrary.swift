@@ -37,6 +37,7 @@ public struct ModelLibrary: Sendable {
         let signed = try BoredError.catching {
             if let stored = source.flatMap(store.model(from:)) { return stored.signed }
             var checkpoint = try ModelFiles.open(path)
+            _ = try ModelFiles.addVision(from: .automatic, to: &checkpoint, at: path)
             if store.hasCompatibleImport(of: checkpoint, name: nil) {
                 checkpoint.storagePolicy = .compatible
             }

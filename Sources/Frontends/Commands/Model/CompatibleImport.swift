@@ -4,7 +4,8 @@ import Store
 
 extension OptionSpecification {
     static let compatible = OptionSpecification(
-        "compatible", .flag, "expand newer quantizations so that older nodes can serve the model")
+        "compatible", .flag,
+        "expand newer quantizations so that older nodes can serve the model; implies --text-only")
 }
 
 extension ModelOutline {

@@ -73,9 +73,10 @@ extension ModelSource {
         do {
             switch self {
             case .stored(let model, let store):
+                let pieces = model.manifest.pieces[...model.manifest.layerCount]
                 return try Encoder(
                     shape: try ModelShape(decoding: model.manifest.shape),
-                    pieces: try model.manifest.pieces.map { try store.readPiece($0) },
+                    pieces: try pieces.map { try store.readPiece($0) },
                     kernels: kernels)
             case .checkpoint(let checkpoint, _):
                 return try Encoder(

@@ -24,13 +24,18 @@ enum InfoCommand: Command {
             }
             throw error
         }
+        show(outline, named: source.name, settings)
+        return 0
+    }
+
+    private static func show(_ outline: ModelOutline, named name: String, _ settings: Settings) {
         let shape = outline.shape
         let layerByteCounts = Array(outline.pieceByteCounts.dropFirst())
         let cacheByteCount = RequestKVCache.byteCount(
             shape: shape, layers: shape.layers, positionCount: 1_024)
         if settings.wantsJSON {
             var line = JSONLine()
-            line.add("name", source.name)
+            line.add("name", name)
             line.add("architecture", shape.architecture.name)
             line.add("parameters", outline.parameterCount)
             line.add("quantisation", outline.quantisation)
@@ -50,14 +55,17 @@ enum InfoCommand: Command {
             line.add("endsBytes", outline.pieceByteCounts[0])
             line.add("layerBytes", layerByteCounts)
             if outline.mtpByteCount > 0 { line.add("mtpLayerBytes", outline.mtpByteCount) }
+            line.add("acceptsImages", outline.visionByteCount > 0)
+            if outline.visionByteCount > 0 {
+                line.add("visionEncoderBytes", outline.visionByteCount)
+            }
             line.add("cacheBytesPer1kPositions", cacheByteCount)
             line.add("license", outline.license)
             line.add("advisedSampling", JSONLine(outline.advisedSampling))
-            Console.line(line.text)
-            return 0
+            return Console.line(line.text)
         }
         let rows = [
-            ["name", source.name],
+            ["name", name],
             ["architecture", shape.architecture.name],
             ["parameters", "\(outline.parameterCount)"],
             ["quantization", outline.quantisation],
@@ -71,13 +79,13 @@ enum InfoCommand: Command {
             ["context", context(shape)],
             ["embedding and head memory", size(UInt64(outline.pieceByteCounts[0]))],
             ["memory per layer", range(of: layerByteCounts)],
-            ["MTP layer memory", mtpLayer(outline)],
+            ["MTP layer memory", optionalSize(outline.mtpByteCount)],
+            ["vision encoder memory", optionalSize(outline.visionByteCount)],
             ["KV cache per 1024 tokens", size(UInt64(cacheByteCount))],
             ["license", outline.license.isEmpty ? "-" : outline.license],
             ["recommended sampling", sampling(outline.advisedSampling)],
         ]
         for line in columns(rows) { Console.line(line) }
-        return 0
     }
 }
 
@@ -140,8 +148,8 @@ private func sampling(_ advice: SamplingDefaults) -> String {
     return parts.isEmpty ? "-" : parts.joined(separator: ", ")
 }
 
-private func mtpLayer(_ outline: ModelOutline) -> String {
-    outline.mtpByteCount > 0 ? size(UInt64(outline.mtpByteCount)) : "none"
+private func optionalSize(_ byteCount: Int) -> String {
+    byteCount > 0 ? size(UInt64(byteCount)) : "none"
 }
 
 /// Describes a model's context length, as in `4096 tokens; 3 of 6 layers use a sliding window of
@@ -171,8 +179,11 @@ extension ModelSource {
     /// cannot run the model.
     fileprivate func outline() throws -> ModelOutline {
         switch self {
-        case .stored(let model, let store): try ModelOutline(model, store: store)
-        case .checkpoint(let checkpoint, _): try ModelOutline(checkpoint)
+        case .stored(let model, let store): return try ModelOutline(model, store: store)
+        case .checkpoint(var checkpoint, let path):
+            let vision: VisionSource = ModelFiles.isThere(path) ? .automatic : .none
+            _ = try ModelFiles.addVision(from: vision, to: &checkpoint, at: path)
+            return try ModelOutline(checkpoint)
         }
     }
 }

@@ -1,5 +1,6 @@
 import Checkpoints
 import Circle
+import Downloads
 import Gateway
 import Identity
 import JSON
@@ -17,10 +18,11 @@ enum ImportCommand: Command {
         operands: "PATH", operandCount: 1...1,
         options: [
             .init("name", .value("NAME"), "model name (default: the name in the file)"),
-            .compatible, .spread, .data, .service, .config, .json,
+            .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model import my-model.gguf --service",
+            "A model that can see is imported with its vision encoder, if that is supported.",
             "With --service, which requires sudo, the installed service starts serving the model.",
         ])
 
@@ -31,11 +33,13 @@ enum ImportCommand: Command {
 
     /// Imports the model at `path` into a data directory's store and prints a summary.
     ///
-    /// - Parameter isDownloaded: whether `bored model get` has downloaded the files at `path`.
+    /// - Parameter download: the files at `path`, if `bored model get` has downloaded them.
     static func bring(
         _ path: String, into folder: TargetDirectory, _ settings: Settings,
-        isDownloaded: Bool = false
+        download: DownloadedModel? = nil
     ) throws -> Int32 {
+        let isDownloaded = download != nil
+        let vision = try VisionOptions(settings).source(downloaded: download?.projectorPath)
         if let name = settings.string("name"), !ModelStore.isUsableName(name) {
             throw UsageError(
                 "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
@@ -43,7 +47,7 @@ enum ImportCommand: Command {
                     + ".model.")
         }
         let (opened, source) = try folder.read {
-            (try ModelFiles.open(path), ModelFiles.Source(path))
+            (try ModelFiles.open(path, vision: vision), ModelFiles.Source(path))
         }
         let checkpoint = try folder.change { ModelStore(in: $0).prepared(opened, settings) }
         let start = SystemClock.now()
@@ -85,9 +89,15 @@ enum ImportCommand: Command {
             line.add("layers", manifest.layerCount)
             line.add("bytes", Int(byteCount))
             line.add("conversions", conversions.map(object))
+            line.add("acceptsImages", manifest.visionIndex != nil)
             Console.line(line.text)
         } else {
             for conversion in conversions { Console.line(sentence(conversion)) }
+            if let index = manifest.visionIndex {
+                let file = checkpoint.projector.map { " from \(TerminalText.shown($0.name))" } ?? ""
+                Console.line(
+                    "vision encoder included\(file), \(size(manifest.pieces[index].byteCount))")
+            }
             Console.line(
                 "\(manifest.name) \(manifest.digest): \(manifest.layerCount) layers, "
                     + "\(size(byteCount)), in \(time) s"
@@ -96,13 +106,21 @@ enum ImportCommand: Command {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
             }
         }
+        for variant in try folder.change({ ModelStore(in: $0).variants(of: manifest) }) {
+            Console.note(
+                "(The name now means this model. The earlier import, \(variant.short), shares its "
+                    + "layers and stays available by that digest. Restart bored node and bored "
+                    + "serve to switch.)")
+        }
         if folder.isOfService {
             try folder.serve(manifest)
         } else if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere
         {
-            let name = settings.string("name").map { ["--name", $0] } ?? []
-            let flags = (settings.flag("compatible") ? ["--compatible"] : []) + ["--service"]
-            let words = ["model", command, settings.operands[0]] + name + flags
+            let values = ["name", "mmproj"].flatMap { option in
+                settings.string(option).map { ["--" + option, $0] } ?? []
+            }
+            let flags = ["compatible", "text-only"].filter(settings.flag).map { "--" + $0 }
+            let words = ["model", command, settings.operands[0]] + values + flags + ["--service"]
             Console.note(
                 "Only your own commands, such as bored chat, can use this model. To add it to the "
                     + "web UI, run: \(TargetDirectory.commandForRoot(words))")
@@ -193,11 +211,15 @@ enum ListCommand: Command {
                 line.add("pieces", manifest.pieces.count)
                 line.add("piecesHere", model.isComplete.count { $0 })
                 line.add("kind", ModelTraits(manifest, chatTemplate: nil).kind)
+                line.add("acceptsImages", manifest.visionIndex != nil)
+                if let other = model.supersededBy { line.add("supersededBy", other.description) }
                 Console.line(line.text)
             }
             return 0
         }
-        let header = [["name", "digest", "layers", "size", "local pieces", "license", "kind"]]
+        let header = [
+            ["name", "digest", "layers", "size", "local pieces", "license", "kind", "images"]
+        ]
         let rows = models.map { model in
             let manifest = model.manifest
             return [
@@ -206,9 +228,16 @@ enum ListCommand: Command {
                 "\(model.isComplete.count { $0 }) of \(manifest.pieces.count)",
                 manifest.license.isEmpty ? "-" : manifest.license,
                 ModelTraits(manifest, chatTemplate: nil).kind,
+                manifest.visionIndex == nil ? "no" : "yes",
             ]
         }
         for line in columns(header + rows) { Console.line(line) }
+        for model in models {
+            guard let other = model.supersededBy else { continue }
+            Console.note(
+                "(The name \(model.manifest.name) means \(other.short). "
+                    + "\(model.manifest.digest.short) shares its layers.)")
+        }
         if settings.string("data") == nil, !settings.flag("service"), TargetDirectory.isServiceHere
         {
             Console.note("(For the installed service's models, run: bored model list --service)")
@@ -233,22 +262,32 @@ enum RemoveCommand: Command {
             }
             return model
         }
-        try folder.stopServing(model.manifest.digest)
-        try folder.change { try ModelStore(in: $0).remove(model.manifest.digest) }
-        let shared = try folder.change { $0.sharedModels().entries }
-        if shared.contains(where: { $0.model == model.manifest.digest && $0.isServed }) {
-            Console.note(
-                "(The node serves this model for your circle, and may download it again. To stop "
-                    + "that, run: bored model unload \(model.manifest.digest))"
-            )
-        }
+        // A name stands for all imports of a model, with and without a vision encoder.
+        let digits = ModelName.folded(name)
+        let isDigest = digits.count >= 8 && model.manifest.digest.description.hasPrefix(digits)
+        let variants = try folder.change { ModelStore(in: $0).variants(of: model.manifest) }
+        let digests = [model.manifest.digest] + (isDigest ? [] : variants)
+        for digest in digests { try remove(digest, from: folder) }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("removed", model.manifest.digest.description)
+            if digests.count > 1 { line.add("alsoRemoved", variants.map(\.description)) }
             Console.line(line.text)
         } else {
-            Console.line("removed \(model.manifest.name) \(model.manifest.digest)")
+            for digest in digests { Console.line("removed \(model.manifest.name) \(digest)") }
         }
         return 0
+    }
+
+    private static func remove(_ digest: Digest, from folder: TargetDirectory) throws {
+        try folder.stopServing(digest)
+        try folder.change { try ModelStore(in: $0).remove(digest) }
+        let shared = try folder.change { $0.sharedModels().entries }
+        if shared.contains(where: { $0.model == digest && $0.isServed }) {
+            Console.note(
+                "(The node serves this model for your circle, and may download it again. To stop "
+                    + "that, run: bored model unload \(digest))"
+            )
+        }
     }
 }

@@ -16,7 +16,7 @@ enum GetCommand: Command {
         options: [
             .init("name", .value("NAME"), "local model name (default: the name in the file)"),
             .init("progress", .flag, "with --json, print progress objects before the result"),
-            .compatible, .spread, .data, .service, .config, .json,
+            .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model get Qwen/Qwen3-4B-GGUF:Q4_K_M --service",
@@ -26,7 +26,8 @@ enum GetCommand: Command {
             "it. Downloads honor HF_ENDPOINT (default: \(HubSettings.standardEndpoint)), HF_TOKEN,",
             "HF_HOME, HF_HUB_CACHE, HF_HUB_OFFLINE and https_proxy. To resume an interrupted",
             "download, run the command again. An unsupported model is refused before its weights",
-            "are downloaded, and one that does not fit the mesh gets a warning.",
+            "are downloaded, and one that does not fit the mesh gets a warning. A model that can",
+            "see comes with its vision encoder. --mmproj may name a file in the repository.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -43,10 +44,10 @@ enum GetCommand: Command {
                 "(This model is for your own commands. For the installed service, run: sudo bored "
                     + "model get \(name) --service)")
         }
-        try folder.change { try checkName(settings, for: ModelStore(in: $0)) }
+        let namesake = try folder.change { try self.namesake(settings, in: ModelStore(in: $0)) }
         let desk = try folder.desk()
         let start = SystemClock.now()
-        let outcome = try download(name, to: desk, for: folder, settings)
+        let outcome = try download(name, to: desk, for: folder, beside: namesake, settings)
         Interruption.ignore()
         switch outcome {
         case .imported(let checkpoint, let manifest):
@@ -70,7 +71,7 @@ enum GetCommand: Command {
     ) throws -> Int32 {
         let code: Int32
         do {
-            code = try ImportCommand.bring(model.path, into: folder, settings, isDownloaded: true)
+            code = try ImportCommand.bring(model.path, into: folder, settings, download: model)
         } catch {
             if refusal(of: model.path) != nil {
                 model.remove()
@@ -90,10 +91,14 @@ enum GetCommand: Command {
             || word.split(separator: "/").count < 2 && ModelFiles.isThere(word)
     }
 
+    /// Downloads a model, and imports it along the way if it can be streamed.
+    ///
+    /// - Parameter namesake: the stored model that already has the name from `--name`.
     private static func download(
         _ name: String, to desk: TargetDirectory.Desk, for folder: TargetDirectory,
-        _ settings: Settings
+        beside namesake: ModelManifest?, _ settings: Settings
     ) throws -> Outcome {
+        let vision = try VisionOptions(settings)
         let display = DownloadDisplay(
             wantsBar: !settings.wantsJSON, printsJSON: settings.flag("progress"))
         defer { display.finish() }
@@ -110,7 +115,9 @@ enum GetCommand: Command {
                 }
             }
             let model = try desk.user.act {
-                try DownloadCheck.inspect(name, with: download, settings)
+                download.projectorChoice = vision.projectorChoice
+                if let namesake { try requireVariant(of: namesake, name, download, vision) }
+                return try DownloadCheck.inspect(name, with: download, settings)
             }
             if let model { try DownloadCheck.warnUnlessFitting(model, folder) }
             let streaming = StreamingImport(
@@ -132,18 +139,37 @@ enum GetCommand: Command {
         }
     }
 
-    /// Rejects an invalid or duplicate `--name` before the download starts.
-    private static func checkName(_ settings: Settings, for store: ModelStore) throws {
-        guard let name = settings.string("name") else { return }
+    /// Returns the stored model that already has the name from `--name`. Throws if that name is
+    /// invalid.
+    private static func namesake(_ settings: Settings, in store: ModelStore) throws
+        -> ModelManifest?
+    {
+        guard let name = settings.string("name") else { return nil }
         guard ModelStore.isUsableName(name) else {
             throw UsageError(
                 "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/', and must not "
                     + "look like an option or a file name.")
         }
-        guard !store.models(matching: name).contains(where: { $0.manifest.name == name }) else {
+        return store.models(matching: name).map(\.manifest).first { $0.name == name }
+    }
+
+    /// Refuses a download under the name of a stored model, unless it may add, replace or drop that
+    /// model's vision encoder.
+    private static func requireVariant(
+        of stored: ModelManifest, _ name: String, _ download: ModelDownload, _ vision: VisionOptions
+    ) throws {
+        let isVariant =
+            switch vision.source {
+            case .none: stored.visionIndex != nil
+            case .projector: true
+            case .automatic:
+                stored.visionIndex == nil
+                    && (try? download.find(name))?.first?.mayHaveEncoder == true
+            }
+        guard isVariant else {
             throw CommandError(
-                "Model '\(name)' is already in the store. Remove it with bored model remove, or "
-                    + "choose another --name.")
+                "Model '\(stored.name)' is already in the store. Remove it with bored model "
+                    + "remove, or choose another --name.")
         }
     }
 

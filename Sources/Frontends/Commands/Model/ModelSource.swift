@@ -125,7 +125,10 @@ extension ModelStore {
     /// Normalizes the value of `--model` so that the store and peers can look it up. A model name
     /// resolves to its exact spelling. A path resolves to the model's digest, and is imported first
     /// if necessary.
-    func nameOfModel(_ word: String, keys: NodeKeys) throws -> String {
+    ///
+    /// - Parameter needsVision: whether to add the vision encoder to a model whose files were
+    ///   imported without it. Otherwise that import stays in use, since nodes may be serving it.
+    func nameOfModel(_ word: String, keys: NodeKeys, needsVision: Bool = false) throws -> String {
         let isName =
             try !ModelSource.isPath(word)
             && (model(named: word) != nil || !ModelFiles.isThere(word))
@@ -136,9 +139,14 @@ extension ModelStore {
             }
             return stored.manifest.digest.description
         }
-        if let stored = model(from: source) { return stored.manifest.digest.description }
-        let checkpoint = prepared(try ModelFiles.open(word), name: nil, isCompatible: false)
-        let signed = try importFiles(checkpoint, from: source, keys: keys)
+        if let stored = model(from: source, needsVision: needsVision) {
+            return stored.manifest.digest.description
+        }
+        let stored = model(from: source)?.manifest
+        let opened = try ModelFiles.open(word, vision: .automatic)
+        if let stored, !opened.includesVision { return stored.digest.description }
+        let checkpoint = prepared(opened, name: stored?.name, isCompatible: false)
+        let signed = try importFiles(checkpoint, from: source, name: stored?.name, keys: keys)
         checkpoint.warnAboutTokenizer()
         return signed.manifest.digest.description
     }

@@ -77,7 +77,7 @@ final class PieceSpreader {
     }
 
     private func findHolder(of piece: PieceEntry, at index: Int) throws -> Bool {
-        // Every client needs the embedding, the output head and the MTP layer, so they stay here.
+        // Only clients use the embedding, head, MTP layer and vision encoder, so they stay here.
         let isLayer = (1...plan.layerCount).contains(index)
         guard isLayer || localNode == nil else { return false }
         for node in shares.candidates(forLayer: isLayer ? index - 1 : 0)

@@ -35,7 +35,9 @@ struct StreamingImport {
         do {
             try desk.user.act { try stream.fetchHeaders() }
             let (opened, source) = try desk.user.act {
-                (try ModelFiles.open(stream.path), ModelFiles.Source(stream.path))
+                let vision = try VisionOptions(settings).source(downloaded: stream.projectorPath)
+                let opened = try ModelFiles.open(stream.path, vision: vision)
+                return (opened, ModelFiles.Source(stream.path))
             }
             isUsable = true
             let checkpoint = try folder.change { ModelStore(in: $0).prepared(opened, settings) }
@@ -69,7 +71,12 @@ struct StreamingImport {
     private func convert(_ stream: ModelStream, of checkpoint: Checkpoint, with job: PieceImport)
         throws -> PieceSpreader?
     {
-        let resumed = try folder.change { _ in try job.resume(stream.receipts) }
+        var receipts = stream.receipts
+        // A local mmproj file may not be the one that an earlier run converted.
+        if let index = job.visionIndex, checkpoint.projector != nil, stream.projectorPath == nil {
+            receipts[index] = nil
+        }
+        let resumed = try folder.change { _ in try job.resume(receipts) }
         try desk.user.act { try stream.schedule(job.remainingTensors, of: checkpoint) }
         let device = try desk.user.act { Self.device(of: stream.folder) }
         let spreader = try folder.change { directory in

@@ -45,12 +45,18 @@ extension Ollama {
             line.add("template", model.chatTemplate ?? "")
             line.add("details", OllamaModels.details)
             line.add("model_info", information)
-            let abilities = ["completion", "tools"] + (model.thinks ? ["thinking"] : [])
-            let other = model.isReranker ? "rerank" : "embedding"
-            line.add("capabilities", model.generatesText ? abilities : [other])
+            line.add("capabilities", capabilities(of: model))
             line.add("modified_at", time)
             return GatewayReply(body: line.text)
         }
+    }
+
+    /// What a model can do, in the words of Ollama's API. Reasoning is known only once the chat
+    /// template has been loaded, which lists of models don't do.
+    private static func capabilities(of model: ModelTraits) -> [String] {
+        guard model.generatesText else { return [model.isReranker ? "rerank" : "embedding"] }
+        return ["completion", "tools"] + (model.thinks ? ["thinking"] : [])
+            + (model.acceptsImages ? ["vision"] : [])
     }
 
     private static func list(
@@ -64,6 +70,7 @@ extension Ollama {
             line.add("digest", model.digest)
             line.add("context_length", model.contextLength)
             line.add("details", OllamaModels.details)
+            line.add("capabilities", capabilities(of: model))
             fill(&line)
             return line
         }

@@ -41,6 +41,9 @@ extension OpenAI {
         line.add("context_length", model.contextLength)
         line.add("meta", meta)
         line.add("kind", model.kind)
+        line.add("accepts_images", model.acceptsImages)
+        // Anthropic's equivalent.
+        line.add("capabilities", raw: #"{"image_input":{"supported":\#(model.acceptsImages)}}"#)
         return line
     }
 }

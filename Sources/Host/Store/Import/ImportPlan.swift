@@ -12,7 +12,7 @@ public struct ImportPlan: Hashable, Sendable {
     public let name: String
     public let layerCount: Int
     /// The size of each of a model's pieces in manifest order: the embedding and output head, the
-    /// layers, and the multi-token prediction layer if there is one.
+    /// layers, and the multi-token prediction layer and vision encoder if it has them.
     public let pieceByteCounts: [UInt64]
     /// The total size of a model's pieces that are not on the store's disk yet.
     public let missingByteCount: UInt64
@@ -20,14 +20,17 @@ public struct ImportPlan: Hashable, Sendable {
     public let downloadByteCount: UInt64
     /// The free space on the store's disk; nil if it is unknown.
     public let freeByteCount: UInt64?
+    /// Whether the last piece of the model being imported is a vision encoder.
+    var hasEncoder = false
 
     /// Whether the store's disk has room for a model import that keeps every piece.
     public var hasRoomForAll: Bool { neededByteCount(isHandingOff: false) <= freeByteCount ?? .max }
 
     /// The free disk space that a model import needs. One that hands pieces to other computers
-    /// needs room only for the first piece and two of the largest others.
+    /// needs room only for the first piece, the vision encoder and two of the largest others.
     public func neededByteCount(isHandingOff: Bool) -> UInt64 {
-        let few = (pieceByteCounts.first ?? 0) + 2 * (pieceByteCounts.dropFirst().max() ?? 0)
+        let others = pieceByteCounts.dropFirst().dropLast(hasEncoder ? 1 : 0)
+        let few = pieceByteCounts.reduce(0, +) - others.reduce(0, +) + 2 * (others.max() ?? 0)
         return downloadByteCount + (isHandingOff ? min(few, missingByteCount) : missingByteCount)
     }
 }

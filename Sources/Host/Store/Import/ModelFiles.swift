@@ -55,7 +55,7 @@ public enum ModelFiles {
     private static func isGGUF(_ name: String) -> Bool { name.lowercased().hasSuffix(".gguf") }
 
     /// The file names in a model directory, excluding sidecar metadata files.
-    private static func modelFiles(in folder: String) -> [String] {
+    static func modelFiles(in folder: String) -> [String] {
         Files.list(folder).filter { !$0.hasPrefix(SafetensorsDirectory.companionStart) }
     }
 
@@ -112,7 +112,7 @@ public enum ModelFiles {
     private static func onlyGGUF(in folder: String) throws -> String? {
         let files = modelFiles(in: folder).filter { name in
             // `mmproj` files hold a model's vision projector, not a model.
-            isGGUF(name) && !name.contains("mmproj")
+            isGGUF(name) && ProjectorName(name) == nil
                 && (PartName(name).map { $0.number == 1 } ?? true)
         }
         guard files.count > 1 else { return files.first.map { folder + "/" + $0 } }

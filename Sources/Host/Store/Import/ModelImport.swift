@@ -29,7 +29,8 @@ extension ModelStore {
     /// - Parameters:
     ///   - isDurable: syncs everything to disk; not needed for a model that can be imported again.
     ///   - isNameUnique: throws if a different model has the name, before converting anything if
-    ///     the sizes already differ.
+    ///     the sizes already differ. A model that differs only in its vision encoder stays, but
+    ///     gives up the name.
     ///   - source: the source files, by which the model can be looked up later.
     ///   - progress: called after each block and each piece.
     public func importModel(
@@ -59,6 +60,7 @@ extension ModelStore {
         let job = try PieceImport(
             checkpoint, name: name, into: self, isDurable: isDurable, isNameUnique: isNameUnique)
         do {
+            if let source { try job.reusePieces(importedFrom: source) }
             let plan = job.plan()
             let handOff = try handOff(plan)
             try job.requireRoom(for: plan, isHandingOff: handOff != nil)
@@ -78,22 +80,23 @@ extension ModelStore {
         func isStored(_ policy: StoragePolicy) -> Bool {
             var checkpoint = checkpoint
             checkpoint.storagePolicy = policy
-            guard let builder = try? Self.builder(of: checkpoint),
-                let planned = try? Self.plannedManifest(
-                    of: checkpoint, name: name, builder: builder)
+            guard let builder = try? ModelBuilder(checkpoint),
+                let planned = try? builder.plannedManifest(name: name)
             else { return false }
-            return (try? Namesakes(of: planned, in: stored).requireOne()) != nil
+            return (try? Namesakes(of: planned, from: checkpoint, in: stored).requireOne()) != nil
         }
         return !stored.isEmpty && !isStored(.compact) && isStored(.compatible)
     }
 
     /// Converts a checkpoint into model pieces in memory, without writing them to the store.
     public static func pieces(of checkpoint: Checkpoint) throws(DataError) -> [[UInt8]] {
-        let builder = try builder(of: checkpoint)
+        let builder = try ModelBuilder(checkpoint)
         var pieces: [[UInt8]] = []
-        for index in 0..<builder.pieceCount {
-            pieces.append(
-                try explained { () throws(ModelError) in try builder.build(index) })
+        for (index, byteCount) in builder.pieceByteCounts.enumerated() {
+            var piece: [UInt8] = []
+            piece.reserveCapacity(byteCount)
+            try explained { () throws(ModelError) in try builder.build(index) { piece += $0 } }
+            pieces.append(piece)
         }
         return pieces
     }
@@ -115,56 +118,12 @@ extension ModelStore {
     public static func manifest(
         of checkpoint: Checkpoint, name: String? = nil, pieces: [[UInt8]]
     ) throws(DataError) -> ModelManifest {
-        try manifest(
-            of: checkpoint, name: name, builder: try builder(of: checkpoint),
-            pieces: pieces.map { PieceEntry.digests(of: $0).entry })
+        try ModelBuilder(checkpoint)
+            .manifest(name: name, pieces: pieces.map { PieceEntry.digests(of: $0).entry })
     }
 }
 
 // MARK: steps
-
-/// Detects name conflicts during an import. A stored model may share the imported model's name only
-/// if the two turn out to be identical.
-struct Namesakes {
-    private let name: String
-    /// The first stored model that has the same name as the one being imported. A name conflict
-    /// error cites it.
-    private let first: ModelManifest?
-    /// The stored models that have the imported model's name and match all of it that has been
-    /// converted so far.
-    private var alike: [StoredModel]
-
-    /// Finds the stored models that have the same name as one about to be imported.
-    ///
-    /// - Parameter planned: the new model's manifest, complete except for the piece hashes.
-    init(of planned: ModelManifest, in models: [StoredModel]) {
-        name = planned.name
-        let all = models.filter { $0.manifest.name == planned.name }
-        first = all.first?.manifest
-        alike = all.filter { model in
-            let other = model.manifest
-            return other.license == planned.license && other.shape == planned.shape
-                && other.pieces.map(\.byteCount) == planned.pieces.map(\.byteCount)
-        }
-    }
-
-    /// Whether a piece is on disk for a stored model that may be identical to the imported one.
-    func hasPiece(_ index: Int) -> Bool { alike.contains { $0.isComplete[index] } }
-
-    mutating func compare(_ entry: PieceEntry, at index: Int) throws(DataError) {
-        alike.removeAll { $0.manifest.pieces[index] != entry }
-        try requireOne()
-    }
-
-    /// Throws if the name of the model being imported is taken and no stored model of that name is
-    /// identical to it.
-    func requireOne() throws(DataError) {
-        guard let first, alike.isEmpty else { return }
-        throw DataError(
-            "A different model named '\(name)' already exists (\(first.digest.short)). Choose "
-                + "another name with --name, or remove that model with bored model remove.")
-    }
-}
 
 extension ModelStore {
     /// Reads the checkpoint's parameters and tokenizer. Throws if the model can't be run.
@@ -227,44 +186,15 @@ extension ModelStore {
     static func name(of checkpoint: Checkpoint) -> String {
         usableName(((try? checkpoint.metadata.string("general.name")) ?? nil) ?? "unnamed")
     }
-
-    /// Builds the manifest that importing a checkpoint will produce, with zeros for the hashes.
-    static func plannedManifest(of checkpoint: Checkpoint, name: String?, builder: PieceBuilder)
-        throws(DataError) -> ModelManifest
-    {
-        let pieces = (0..<builder.pieceCount).map { index in
-            PieceEntry(byteCount: UInt64(builder.layout(of: index).byteCount), root: Digest(.zero))
-        }
-        return try manifest(of: checkpoint, name: name, builder: builder, pieces: pieces)
-    }
-
-    static func manifest(
-        of checkpoint: Checkpoint, name: String?, builder: PieceBuilder, pieces: [PieceEntry]
-    ) throws(DataError) -> ModelManifest {
-        let license = (try? checkpoint.metadata.string("general.license")) ?? nil
-        let (name, shape) = (name ?? self.name(of: checkpoint), builder.shape)
-        guard isUsableName(name) else {
-            throw DataError("The model needs a valid name. Set one with --name.")
-        }
-        let manifest = ModelManifest(
-            version: builder.manifestVersion, name: name, license: cut(plain(license ?? "")),
-            layerCount: shape.layerCount,
-            hiddenSize: shape.rowSize, shape: shape.encoded, pieces: pieces)
-        guard manifest.encoded.count <= Limits.manifestByteCount else {
-            throw DataError("The model has too many layers for a manifest.")
-        }
-        return manifest
-    }
 }
 
 extension ImportProgress {
     /// Creates the initial progress of a model import: the totals are known and nothing is
     /// finished.
-    init(_ builder: PieceBuilder) {
-        let layouts = (0..<builder.pieceCount).map { builder.layout(of: $0) }
-        pieceCount = layouts.count
-        tensorCount = layouts.reduce(0) { $0 + $1.tensorCount }
-        totalByteCount = layouts.reduce(0) { $0 + UInt64($1.byteCount) }
+    init(_ builder: ModelBuilder) {
+        pieceCount = builder.pieceByteCounts.count
+        tensorCount = (0..<pieceCount).reduce(0) { $0 + builder.tensorCount(of: $1) }
+        totalByteCount = UInt64(builder.pieceByteCounts.reduce(0, +))
         finishedPieceCount = 0
         finishedTensorCount = 0
         byteCount = 0

@@ -12,13 +12,15 @@ public struct ModelOutline: Sendable {
     /// The tensor layout of each of a model's pieces: first the piece with the embedding and output
     /// head, then one per layer.
     public let layouts: [PieceLayout]
-    /// The size of each of a model's pieces other than the MTP layer. Unlike the layouts, these are
-    /// right for pieces that are not on disk.
+    /// The size of each of a model's pieces other than the MTP layer and the vision encoder.
+    /// Unlike the layouts, these are right for pieces that are not on disk.
     public let pieceByteCounts: [Int]
     /// The version of a model's manifest, which tells which nodes can run it.
     public let manifestVersion: UInt8
     /// The size in bytes of the model's multi-token prediction (MTP) layer; 0 if it has none.
     public let mtpByteCount: Int
+    /// The size in bytes of the model's vision encoder; 0 if it has none.
+    public let visionByteCount: Int
     /// The license named in the model's files, or empty.
     public let license: String
     public let advisedSampling: SamplingDefaults
@@ -52,6 +54,8 @@ public struct ModelOutline: Sendable {
         pieceByteCounts = model.manifest.pieces.prefix(layouts.count).map {
             Int(clamping: $0.byteCount)
         }
+        visionByteCount =
+            model.manifest.visionIndex.map { Int(model.manifest.pieces[$0].byteCount) } ?? 0
         manifestVersion = model.manifest.version
         license = model.manifest.license
         advisedSampling = store.advisedSampling(of: model.manifest.digest)
@@ -60,9 +64,10 @@ public struct ModelOutline: Sendable {
     /// Reads the shape, tensor layout and metadata that a checkpoint would have after import,
     /// without converting it. Throws if it cannot be imported.
     public init(_ checkpoint: Checkpoint) throws(DataError) {
-        let builder = try ModelStore.builder(of: checkpoint)
-        shape = builder.shape
-        let all = (0..<builder.pieceCount).map { builder.layout(of: $0) }
+        let builder = try ModelBuilder(checkpoint)
+        shape = builder.text.shape
+        let all = (0..<builder.text.pieceCount).map { builder.text.layout(of: $0) }
+        visionByteCount = builder.visionIndex.map { builder.pieceByteCounts[$0] } ?? 0
         layouts = all.filter { $0.kind != .mtp }
         pieceByteCounts = layouts.map(\.byteCount)
         manifestVersion = builder.manifestVersion

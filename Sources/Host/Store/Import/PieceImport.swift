@@ -14,8 +14,7 @@ public import Wire
 /// an interruption, and holds the lock only while it moves pieces into the store.
 public final class PieceImport {
     private let store: ModelStore
-    private let checkpoint: Checkpoint
-    private let builder: PieceBuilder
+    private let builder: ModelBuilder
     /// The manifest of the model being imported, complete except for the piece hashes.
     private let planned: ModelManifest
     private let isDurable: Bool
@@ -44,25 +43,29 @@ public final class PieceImport {
         _ checkpoint: Checkpoint, name: String?, into store: ModelStore, isDurable: Bool = true,
         isNameUnique: Bool = true, resumeKey: String? = nil
     ) throws(DataError) {
-        let builder = try ModelStore.builder(of: checkpoint)
-        let planned = try ModelStore.plannedManifest(of: checkpoint, name: name, builder: builder)
+        let builder = try ModelBuilder(checkpoint)
+        let planned = try builder.plannedManifest(name: name)
         let files = resumeKey.map(store.stagedFiles) ?? store.files
         let lock: FileLock? = resumeKey == nil ? try store.lockForChange() : nil
-        let namesakes = Namesakes(of: planned, in: isNameUnique ? store.models() : [])
+        let namesakes = Namesakes(
+            of: planned, from: checkpoint, in: isNameUnique ? store.models() : [])
         try namesakes.requireOne()
         if isNameUnique, resumeKey == nil { try store.removeUnused() }
         try store.attempt { () throws(SystemError) in
             for path in [store.files.path, files.path] { try Files.makeDirectory(path) }
         }
-        (self.store, self.checkpoint, self.builder) = (store, checkpoint, builder)
+        (self.store, self.builder) = (store, builder)
         (self.planned, self.files, self.namesakes) = (planned, files, namesakes)
         (self.isDurable, self.isNameUnique) = (isDurable, isNameUnique)
         self.lock = lock
-        entries = Array(repeating: nil, count: builder.pieceCount)
+        entries = Array(repeating: nil, count: planned.pieces.count)
         progress = ImportProgress(builder)
     }
 
     private var isResumable: Bool { files.path != store.files.path }
+
+    /// The index of the vision encoder among a model import's pieces, or nil if it has none.
+    public var visionIndex: Int? { planned.visionIndex }
 
     /// The checkpoint tensors that each piece of a model import reads, or nil for a piece that is
     /// already converted.
@@ -82,7 +85,7 @@ public final class PieceImport {
             pieceByteCounts: planned.pieces.map(\.byteCount),
             missingByteCount: missing.reduce(0) { $0 + planned.pieces[$1].byteCount },
             downloadByteCount: UInt64(downloadByteCount),
-            freeByteCount: Files.diskRoom(at: files.path)?.free)
+            freeByteCount: Files.diskRoom(at: files.path)?.free, hasEncoder: visionIndex != nil)
     }
 
     /// Throws if the store's disk has no room for a model import.
@@ -119,26 +122,41 @@ public final class PieceImport {
         return entries.indices.filter { entries[$0] != nil }
     }
 
+    /// Takes over the text model's pieces from a stored model that was imported from the same files
+    /// with another vision encoder or without one, so that they need not be converted again.
+    func reusePieces(importedFrom source: ModelFiles.Source) throws(DataError) {
+        let variant = namesakes.alike.first { model in
+            (model.manifest.visionIndex ?? visionIndex) != nil && store.source(of: model) == source
+        }
+        for (index, entry) in (variant?.manifest.textPieces ?? []).enumerated()
+        where store.files.isUsable(entry) {
+            try add(entry, at: index)
+        }
+    }
+
     /// Converts one piece of a model import and writes it to disk.
     public func convert(_ index: Int) throws(DataError) -> PieceEntry {
         let maker = try store.attempt { () throws(SystemError) in
-            try PieceMaker(builder, pieces: index..<index + 1)
+            try PieceMaker(builder, pieces: [index])
         }
         defer { maker.finish() }
         return try keep(index, from: maker) { _ in }
     }
 
-    /// Converts all pieces of a model import in order, and offers each to `handOff` if it is given.
+    /// Converts the remaining pieces of a model import in order, and offers every piece to
+    /// `handOff` if it is given.
     ///
     /// - Parameter tell: called after each block and each piece.
     public func convertAll(handOff: PieceHandOff?, tell: (ImportProgress) -> Void) throws {
         let maker = try store.attempt { () throws(SystemError) in
-            try PieceMaker(builder, pieces: entries.indices)
+            try PieceMaker(builder, pieces: entries.indices.filter { entries[$0] == nil })
         }
         defer { maker.finish() }
         for index in entries.indices {
-            _ = try keep(index, from: maker, tell: tell)
-            tell(progress)
+            if entries[index] == nil {
+                _ = try keep(index, from: maker, tell: tell)
+                tell(progress)
+            }
             if let handOff { try offer(index, to: handOff) }
         }
     }
@@ -192,7 +210,7 @@ public final class PieceImport {
         try namesakes.compare(entry, at: index)
         entries[index] = entry
         progress.finishedPieceCount += 1
-        progress.finishedTensorCount += builder.layout(of: index).tensorCount
+        progress.finishedTensorCount += builder.tensorCount(of: index)
         progress.byteCount += entry.byteCount
     }
 
@@ -244,11 +262,11 @@ public final class PieceImport {
         if isResumable { lock = try store.lockForChange() }
         defer { lock = nil }
         if isResumable { try moveIntoStore(pieces) }
-        let manifest = try ModelStore.manifest(
-            of: checkpoint, name: planned.name, builder: builder, pieces: pieces)
+        let manifest = try builder.manifest(name: planned.name, pieces: pieces)
         let signed = SignedManifest(manifest, keys: keys)
+        try store.giveName(to: manifest, isDurable: isDurable)
         try store.add(signed, isDurable: isDurable)
-        try store.keep(SamplingDefaults(checkpoint), of: manifest.digest)
+        try store.keep(SamplingDefaults(builder.checkpoint), of: manifest.digest)
         if handedOff.isEmpty { try store.markKept(manifest.digest, source) }
         guard isResumable else { return signed }
         files.removeDirectory()
@@ -259,7 +277,8 @@ public final class PieceImport {
     /// Moves a resumable import's pieces into the store, after checking for what other commands may
     /// have changed there while the import did not hold the lock.
     private func moveIntoStore(_ pieces: [PieceEntry]) throws(DataError) {
-        var namesakes = Namesakes(of: planned, in: isNameUnique ? store.models() : [])
+        var namesakes = Namesakes(
+            of: planned, from: builder.checkpoint, in: isNameUnique ? store.models() : [])
         for (index, entry) in pieces.enumerated() {
             try namesakes.compare(entry, at: index)
             guard handedOff.contains(index) || files.isUsable(entry) || store.files.isUsable(entry)

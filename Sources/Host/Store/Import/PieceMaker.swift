@@ -48,8 +48,8 @@ final class PieceMaker: Sendable {
     private let threads: [PlainThread]
     private let takenCount = Atomic(0)
 
-    /// Starts the threads that convert and hash a range of a model's pieces for an import.
-    init(_ builder: PieceBuilder, pieces: Range<Int>) throws(SystemError) {
+    /// Starts the threads that convert and hash some of a model's pieces for an import.
+    init(_ builder: ModelBuilder, pieces: [Int]) throws(SystemError) {
         let (lanes, pool) = ((0..<Limits.importHashThreadCount).map { _ in Lane() }, pool)
         var threads: [PlainThread] = []
         do throws(SystemError) {
@@ -108,9 +108,9 @@ private struct BlockFiller: Sendable {
         self.pool = pool
     }
 
-    mutating func make(_ pieces: Range<Int>, with builder: PieceBuilder) {
+    mutating func make(_ pieces: [Int], with builder: ModelBuilder) {
         for index in pieces where !isClosed {
-            leftByteCount = builder.layout(of: index).byteCount
+            leftByteCount = builder.pieceByteCounts[index]
             do throws(ModelError) {
                 try builder.build(index) { take($0) }
             } catch {

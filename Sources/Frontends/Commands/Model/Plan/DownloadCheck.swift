@@ -17,11 +17,17 @@ enum DownloadCheck {
     {
         guard let remote = try download.find(name).first, remote.missingByteCount > smallByteCount
         else { return nil }
+        let vision = try VisionOptions(settings)
         var attemptsLeft = 3
         while true {
             do {
-                let outline = try ModelOutline(try download.open(remote), settings)
-                return PlannedModel(name, outline, remote: remote)
+                let (model, reason) = try vision.plan(remote, with: download, settings)
+                // The import finds a directory's vision encoder again, and reports it then.
+                if model.remote != remote {
+                    VisionOptions.tell(reason)
+                    download.projectorChoice = .none
+                }
+                return model
             } catch let error as DownloadError {
                 if error.recovery == .downloadWholeFiles { return nil }
                 // Going on without the headers would give up streaming and its saved progress.

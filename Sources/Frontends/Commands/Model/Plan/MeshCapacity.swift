@@ -64,7 +64,8 @@ struct MeshCapacity {
         }
     }
 
-    /// The IDs of the mesh's nodes that are too old to run a model's weight formats.
+    /// The IDs of the mesh's nodes that are too old for a model's weight formats or its vision
+    /// encoder.
     func outdatedIDs(for model: PlannedModel) -> Set<String> {
         model.outline.manifestVersion < 3 ? [] : olderIDs
     }

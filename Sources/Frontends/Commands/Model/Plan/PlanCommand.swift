@@ -12,7 +12,7 @@ enum PlanCommand: Command {
         operands: "SOURCE", operandCount: 1...1,
         options: OptionSpecification.joined(
             [
-                .peers, .swarm, .data, .compatible,
+                .peers, .swarm, .data, .projector, .textOnly, .compatible,
                 .init("alone", .flag, "plan for this computer only, without a mesh"),
                 .init(
                     "memory", .value("SIZE"),
@@ -72,6 +72,7 @@ enum PlanCommand: Command {
 
     private static func candidates(_ word: String, _ settings: Settings) throws -> Candidates {
         var found = Candidates()
+        let vision = try VisionOptions(settings)
         guard word.contains("/"), !GetCommand.isFile(word), !ModelFiles.isThere(word) else {
             do {
                 found.models = [try PlannedModel(try ModelSource.open(word, settings), settings)]
@@ -85,18 +86,22 @@ enum PlanCommand: Command {
             if case .note(let sentence) = $0 { Console.note(sentence) }
             return true
         }
+        hub.projectorChoice = vision.projectorChoice
+        var firstReason: String?
         let remotes = try hub.find(word, allQuantizations: true)
         if remotes.count > 1, !settings.wantsJSON {
             Console.note("(reading the headers of \(remotes.count) quantizations)")
         }
         for remote in remotes {
             do {
-                let outline = try ModelOutline(try hub.open(remote), settings)
-                found.models.append(PlannedModel(remote.source, outline, remote: remote))
+                let (model, reason) = try vision.plan(remote, with: hub, settings)
+                found.models.append(model)
+                firstReason = firstReason ?? reason
             } catch let error where !(error is DownloadError) {
                 found.refusals.append(Refusal(source: remote.source, reason: "\(error)"))
             }
         }
+        VisionOptions.tell(firstReason)
         found.downloadRate = hub.headerBytesPerSecond
         return found
     }

@@ -13,7 +13,7 @@ struct PlanReport {
     /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
     let speed: SpeedForecast?
     private let nodes: [PlanNode]
-    /// The number of a mesh's nodes that are too old to run the planned model's weight formats.
+    /// The number of a mesh's nodes that are too old to run the planned model.
     private let outdatedCount: Int
     private let isAlone: Bool
 
@@ -37,7 +37,7 @@ struct PlanReport {
     }
 
     var option: QuantizationOption {
-        let byteCount = model.remote?.byteCount ?? model.byteCount
+        let byteCount = model.remote?.byteCount ?? model.byteCount - model.outline.visionByteCount
         return QuantizationOption(
             bitsPerWeight: 8 * Double(byteCount) / Double(max(1, model.outline.parameterCount)),
             missingByteCount: plan.missingByteCount, tokensPerSecond: speed?.generation)
@@ -56,8 +56,11 @@ struct PlanReport {
     var verdict: String {
         let place = isAlone ? "on this computer alone" : "this mesh"
         let outdated =
-            " The model's weight formats are too new for \(counted(outdatedCount, "node")). "
-            + "Upgrade, or import the model with --compatible."
+            model.outline.visionByteCount > 0
+            ? " Models with a vision encoder are too new for \(counted(outdatedCount, "node")). "
+                + "Upgrade, or import the model with --text-only."
+            : " The model's weight formats are too new for \(counted(outdatedCount, "node")). "
+                + "Upgrade, or import the model with --compatible."
         var offer =
             "Its layers need \(sizeText(byteCount(of: 0..<layerCount))), and "
             + (isAlone ? "a node here would offer" : "the mesh offers")
@@ -89,6 +92,10 @@ struct PlanReport {
                 "\(sizeText(model.byteCount)), of which a client needs "
                     + "\(sizeText(model.pieceByteCounts[0])) for the embedding and head",
             ])
+        if model.outline.visionByteCount > 0 {
+            let size = sizeText(model.outline.visionByteCount)
+            rows.append(["vision encoder", "\(size), which a client needs for images"])
+        }
         if let speed {
             let prompt = "for \(ModelWorkload.promptTokenCount) tokens"
             rows.append(["prompt", "about \(Self.text(speed.prompt)) tokens/s \(prompt)"])
@@ -178,6 +185,9 @@ struct PlanReport {
         line.add("layers", layerCount)
         line.add("bytes", model.byteCount)
         line.add("endsBytes", model.pieceByteCounts[0])
+        if model.outline.visionByteCount > 0 {
+            line.add("visionEncoderBytes", model.outline.visionByteCount)
+        }
         line.add("neededBytes", byteCount(of: 0..<layerCount))
         line.add("offeredBytes", offeredByteCount)
         line.add("missingBytes", plan.missingByteCount)

@@ -1,3 +1,4 @@
+import Checkpoints
 import Downloads
 import Primitives
 import Store
@@ -23,7 +24,9 @@ struct PlannedModel {
     /// Reads the layout of a stored model, or of a model's files on this computer.
     init(_ source: ModelSource, _ settings: Settings) throws {
         switch source {
-        case .checkpoint(let checkpoint, let name):
+        case .checkpoint(var checkpoint, let name):
+            let vision = ModelFiles.isThere(name) ? try VisionOptions(settings).source : .none
+            VisionOptions.tell(try ModelFiles.addVision(from: vision, to: &checkpoint, at: name))
             self.init(name, try ModelOutline(checkpoint, settings))
         case .stored(let model, let store):
             self.init(model.manifest, try ModelOutline(model, store: store))
@@ -38,6 +41,6 @@ struct PlannedModel {
 
     /// The size of each of a model's pieces after import, starting with the embedding and head.
     var pieceByteCounts: [Int] { outline.pieceByteCounts + [outline.mtpByteCount] }
-    var byteCount: Int { pieceByteCounts.reduce(0, +) }
+    var byteCount: Int { pieceByteCounts.reduce(outline.visionByteCount, +) }
     var workload: ModelWorkload { ModelWorkload(outline, pieceByteCounts: pieceByteCounts) }
 }

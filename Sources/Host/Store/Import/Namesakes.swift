@@ -1,0 +1,58 @@
+import Checkpoints
+import Platform
+import Primitives
+import Transformers
+import Wire
+
+/// Detects name conflicts during an import. A stored model may share the imported model's name only
+/// if the two turn out to be identical, apart from their vision encoders.
+struct Namesakes {
+    private let planned: ModelManifest
+    /// The first stored model that has the same name as the one being imported. A name conflict
+    /// error cites it.
+    private let first: ModelManifest?
+    /// The stored models that have the imported model's name and match all of its text model that
+    /// has been converted so far.
+    private(set) var alike: [StoredModel]
+
+    /// Finds the stored models that have the same name as one about to be imported.
+    ///
+    /// - Parameter planned: the new model's manifest, complete except for the piece hashes.
+    init(of planned: ModelManifest, from checkpoint: Checkpoint, in models: [StoredModel]) {
+        self.planned = planned
+        let all = models.filter { $0.manifest.name == planned.name }
+        first = all.first?.manifest
+        alike = all.filter { model in
+            // Image tokens need more of the layers, so the shape depends on the encoder's presence.
+            let other = model.manifest
+            var checkpoint = checkpoint
+            checkpoint.includesVision = other.visionIndex != nil
+            return other.license == planned.license
+                && other.textPieces.map(\.byteCount) == planned.textPieces.map(\.byteCount)
+                && other.shape == (try? ModelShape(checkpoint))?.encoded
+        }
+    }
+
+    /// Whether a piece is on disk for a stored model that may be identical to the imported one.
+    func hasPiece(_ index: Int) -> Bool {
+        alike.contains { model in
+            model.manifest.pieces.dropFirst(index).first?.byteCount
+                == planned.pieces[index].byteCount && model.isComplete[index]
+        }
+    }
+
+    mutating func compare(_ entry: PieceEntry, at index: Int) throws(DataError) {
+        guard index != planned.visionIndex else { return }
+        alike.removeAll { $0.manifest.pieces[index] != entry }
+        try requireOne()
+    }
+
+    /// Throws if the name of the model being imported is taken and no stored model of that name has
+    /// the same text model.
+    func requireOne() throws(DataError) {
+        guard let first, alike.isEmpty else { return }
+        throw DataError(
+            "A different model named '\(planned.name)' already exists (\(first.digest.short)). "
+                + "Choose another name with --name, or remove that model with bored model remove.")
+    }
+}
