@@ -366,7 +366,7 @@ let package = Package(
             "Engine",
             [
                 "Primitives", "Identity", "Wire", "Pipelines", "MeshNode", "Tensors",
-                "Transformers", "Platform", "Engine", "TestModels",
+                "Transformers", "Platform", "Engine", "TestModels", "Checkpoints", "TestVectors",
             ]),
         tests(
             "Runtime",

@@ -94,7 +94,7 @@ struct FamilyFilesTests {
     /// The keys that GGUF omits and leaves its readers to infer.
     private static let extra = [
         "vocab_size", "tied_embeddings", "attention.key_length", "attention.value_length",
-        "rope.dimension_count", "rope.scaling.yarn_attn_factor",
+        "rope.dimension_count", "rope.scaling.yarn_attn_factor", "attention.within_images",
     ]
 
     /// Rounds numbers to Float32, as GGUF does.

@@ -46,6 +46,8 @@ final class EngineChain {
     var plan: [(tokenCount: Int, act: (EngineChain) -> Void)] = []
     private(set) var losses: [StageLoss] = []
     private(set) var migrationCount = 0
+    /// The sizes of the messages that each member has sent.
+    private(set) var sentByteCounts: [Int: [Int]] = [:]
 
     // The entry's request.
     private(set) var id: RequestID?
@@ -142,7 +144,7 @@ final class EngineChain {
         settings.lastStepRowCount = Limits.promptLastStepRowCount
         generation = try Generation(
             promptIDs: promptIDs, settings: settings, vocabularySize: shape.vocabularySize,
-            contextLength: shape.contextLength)
+            contextLength: shape.contextLength, shape: shape)
         self.drafter = drafter
         (inFlight, waiting) = ([], nil)
         let limit = generation.cachePositionCount
@@ -150,7 +152,8 @@ final class EngineChain {
             let id = core.client.newRequest()
             core.client.open(
                 id, model: Self.model, chain: members[1...3].map(\.assignment),
-                hiddenSize: shape.rowSize, positionLimit: limit, at: now, into: &outgoing)
+                hiddenSize: shape.rowSize, imageValueCount: imageValueCount, positionLimit: limit,
+                activations: settings.activations, at: now, into: &outgoing)
             return id
         }
         var turnCount = 0
@@ -164,6 +167,8 @@ final class EngineChain {
         for _ in 0..<100 { turn() }
         return Array(generation.answerIDs)
     }
+
+    private var imageValueCount: Int { generation.images == nil ? 0 : shape.imageValueCount }
 
     /// Delivers a message, runs a batch, or advances time.
     private func turn() {
@@ -216,6 +221,7 @@ final class EngineChain {
         let value = body(&members[number].core, now, &outgoing)
         while let message = outgoing.next() {
             letters.append((message.bytes, number, message.recipient))
+            sentByteCounts[number, default: []].append(message.bytes.count)
         }
         while let event = members[number].core.nextEvent() { take(event, of: number) }
         return value
@@ -302,8 +308,7 @@ final class EngineChain {
         while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
             waiting = nil
             let ids = generation.ids(of: rows)
-            ends.embed(ids[...], into: &hidden, kernels: Kernels(level: .detected))
-            let bytes = hidden.littleEndianBytes(numberCount: ids.count * shape.rowSize)
+            let bytes = ends.rows(of: ids, images: generation.images, start: rows.start)
             let isSent = speak(0) { core, now, outgoing in
                 core.step(
                     id, position: rows.start, rowCount: ids.count,
@@ -324,7 +329,11 @@ final class EngineChain {
         if rows.yieldingRowCount == 0 {
             generation.accept(rows)
         } else {
-            hidden.write(littleEndian: step.rows)
+            if imageValueCount == 0 {
+                hidden.write(littleEndian: step.rows)
+            } else {
+                _ = ImageValues(splitting: step.rows[...], into: &hidden, at: 0, shape: shape)
+            }
             hidden.withSpan { all in
                 ends.computeLogits(
                     of: all.extracting(0..<rows.yieldingRowCount * shape.rowSize),
@@ -342,6 +351,19 @@ final class EngineChain {
             next.act(self)
         }
         if generation.finishReason == nil { sendRows() }
+    }
+}
+
+extension EmbeddingAndHead {
+    /// The first layer's input for the tokens from position `start` on, as an entry sends it.
+    func rows(of ids: [Int], images: ImageTokens?, start: Int) -> [UInt8] {
+        var hidden = FloatBuffer(count: ids.count * shape.rowSize)
+        embed(
+            ids[...], images: images, start: start, into: &hidden,
+            kernels: Kernels(level: .detected))
+        let values = images?.values(at: start..<start + ids.count)
+        return values?.joined(to: hidden, 0..<hidden.count)
+            ?? hidden.littleEndianBytes(numberCount: hidden.count)
     }
 }
 

@@ -50,6 +50,9 @@ public struct DistributedGeneration {
     /// requested.
     public private(set) var request: RequestID?
     private let patience: Interval
+    /// The floats that each token carries after its activations to tell stages about images; 0 for
+    /// a prompt without images.
+    private let imageValueCount: Int
     /// The capacity of the chain's KV caches, in positions.
     private var openedPositionCount = 0
     /// A response's steps that are passing through its chain, oldest first, with the times they
@@ -94,7 +97,8 @@ public struct DistributedGeneration {
         pace: Interval, tell: @escaping (String) -> Void
     ) throws(AnswerError) {
         var settings = settings
-        let rowLimit = Step.rowCountMaximum(hiddenSize: model.shape.rowSize)
+        imageValueCount = settings.images.isEmpty ? 0 : model.shape.imageValueCount
+        let rowLimit = Step.rowCountMaximum(hiddenSize: model.shape.rowSize + imageValueCount)
         settings.prefillRowCount = min(
             settings.prefillRowCount, Limits.promptStepRowCount, rowLimit)
         settings.lastStepRowCount = Limits.promptLastStepRowCount
@@ -107,7 +111,7 @@ public struct DistributedGeneration {
                 vocabularySize: model.shape.vocabularySize,
                 contextLength: min(model.shape.contextLength, limit),
                 originalContextLength: model.shape.rotation.originalContextLength,
-                firstCachePositionCount: Limits.cachePositionCount)
+                firstCachePositionCount: Limits.cachePositionCount, shape: model.shape)
         } catch .promptTooLong(let tokenCount, let limit) where limit < model.shape.contextLength {
             throw .promptTooLongForNodes(tokenCount: tokenCount, limit: limit)
         } catch {
@@ -171,6 +175,7 @@ public struct DistributedGeneration {
             activations: activations, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
         load.customer = customer
+        load.imageValueCount = imageValueCount
         restartPrivateSequence(on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }
@@ -271,7 +276,24 @@ public struct DistributedGeneration {
             answer.stats.chainMicroseconds += SystemClock.now().since(sentAt).microseconds
             answer.stats.computeMicroseconds += step.stageMicroseconds.reduce(0) { $0 + UInt64($1) }
         }
-        return ReturnedRows(rows: rows, bytes: step.rows, begunAt: begunAt)
+        return ReturnedRows(rows: rows, bytes: withoutImageValues(step.rows), begunAt: begunAt)
+    }
+
+    /// The size in bytes of one token's activations in a response's steps.
+    private var rowByteCount: Int { 4 * (model.shape.rowSize + imageValueCount) }
+
+    private func withoutImageValues(_ rows: [UInt8]) -> [UInt8] {
+        guard imageValueCount > 0 else { return rows }
+        return stride(from: 0, to: rows.count, by: rowByteCount)
+            .flatMap { rows[$0..<$0 + 4 * model.shape.rowSize] }
+    }
+
+    /// Whether another step fits beside those in flight. Steps with image values can be so large
+    /// that a full window of them would overflow a session's send queue.
+    private func hasRoom(for rows: Generation.Rows) -> Bool {
+        guard imageValueCount > 0, !inFlight.isEmpty else { return true }
+        let rowCount = inFlight.reduce(rows.rowCount) { $0 + $1.rows.rowCount }
+        return rowCount * rowByteCount <= PipelineSettings.imageFlightByteCount
     }
 
     /// Samples a response's next tokens from the logits of the hidden states that its chain
@@ -307,22 +329,22 @@ public struct DistributedGeneration {
             generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: begunAt)
         }
         while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
-            waiting = nil
-            let ids = generation.ids(of: rows)
+            waiting = rows
+            guard hasRoom(for: rows) else { return }
+            let (ids, images) = (generation.ids(of: rows), generation.images)
             var step = Step(
                 request: request, index: 0, position: rows.start, rowCount: ids.count,
-                resultCount: rows.yieldingRowCount, rows: buffers.embed(ids))
+                resultCount: rows.yieldingRowCount,
+                rows: buffers.embed(ids, images: images, start: rows.start))
             if packsEmbeddings {
-                step.embeddings = buffers.packedEmbeddings(of: ids, rows: step.rows)
+                step.embeddings = buffers.packedEmbeddings(of: ids, images: images, in: step)
             }
             // Stages may have cached the prompt in an earlier chat turn, but not the per-token
             // outputs that prompt logprobs need.
             let mayBeCached =
                 !rows.foretellsPrompt && rows.start + ids.count <= generation.promptCount
-            guard send(step, mayBeCached: mayBeCached, on: &loop) else {
-                waiting = rows
-                return
-            }
+            guard send(step, mayBeCached: mayBeCached, on: &loop) else { return }
+            waiting = nil
             let sentAt = SystemClock.now()
             inFlight.append((rows, sentAt, begunAt))
             begunAt = sentAt

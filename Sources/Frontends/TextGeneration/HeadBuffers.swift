@@ -29,21 +29,35 @@ public struct HeadBuffers: ~Copyable {
         scratch = HeadScratch(shape: ends.shape, rowCountMaximum: rowCountMaximum)
     }
 
-    /// Embeds token IDs and returns the first layer's input in wire format.
-    mutating func embed(_ ids: [Int]) -> [UInt8] {
-        ends.embed(ids[...], into: &hidden, kernels: kernels)
-        return hidden.littleEndianBytes(numberCount: ids.count * ends.shape.rowSize)
+    /// Embeds the tokens from position `start` on, and returns the first layer's input in wire
+    /// format.
+    mutating func embed(_ ids: [Int], images: ImageTokens?, start: Int) -> [UInt8] {
+        let count = ids.count * ends.shape.rowSize
+        if hidden.count < count { hidden = FloatBuffer(count: count) }
+        ends.embed(ids[...], images: images, start: start, into: &hidden, kernels: kernels)
+        let values = images?.values(at: start..<start + ids.count)
+        return values?.joined(to: hidden, 0..<count) ?? hidden.littleEndianBytes(numberCount: count)
     }
 
     /// Returns tokens' embeddings in the model's storage format, for sending to the first stage;
     /// empty if that format is unavailable.
-    func packedEmbeddings(of ids: [Int], rows: [UInt8]) -> [PackedRow] {
+    func packedEmbeddings(of ids: [Int], images: ImageTokens?, in step: Step) -> [PackedRow] {
+        let (rows, shape) = (step.rows, ends.shape)
         let width = rows.count / ids.count
         var packed: [PackedRow] = []
         for (index, id) in ids.enumerated() {
             guard let stored = ends.storedEmbedding(of: id) else { return [] }
             let row = rows.span.extracting(index * width..<(index + 1) * width)
-            packed.append(PackedRow(row, embedding: stored, scale: ends.shape.embeddingScale))
+            if images?.contains(step.position + index) == true {
+                packed.append(PackedRow(row, roundedTo: .f32))
+            } else if width > 4 * shape.rowSize {
+                packed.append(
+                    PackedRow(trimming: row, keptCount: shape.hiddenSize) {
+                        PackedRow($0, embedding: stored, scale: shape.embeddingScale)
+                    })
+            } else {
+                packed.append(PackedRow(row, embedding: stored, scale: shape.embeddingScale))
+            }
         }
         return packed
     }

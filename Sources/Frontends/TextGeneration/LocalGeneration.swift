@@ -33,7 +33,7 @@ public enum LocalGeneration {
         var generation = try Generation(
             promptIDs: promptIDs, settings: settings, vocabularySize: model.shape.vocabularySize,
             contextLength: model.shape.contextLength,
-            originalContextLength: model.shape.rotation.originalContextLength)
+            originalContextLength: model.shape.rotation.originalContextLength, shape: model.shape)
         var writer = AnswerText(
             model, promptIDs: promptIDs, stopStrings: settings.stopStrings, tell: tell)
         var answer = Answer(

@@ -138,7 +138,7 @@ final class PrivateSequence {
             // If the KV cache can't be allocated, the step reports the error.
             if step.position == 0 {
                 try? stage.begin(
-                    number, positionLimit: positionLimit, activations: activations,
+                    number, first: step, positionLimit: positionLimit, activations: activations,
                     customer: customer)
             }
             var output = step

@@ -12,6 +12,7 @@ public struct LocalStage: Sendable {
     private let engine: StageEngine
     private let model: ModelManifest
     private let layers: LayerRange
+    private let imageValueCount: Int
 
     /// Loads a range of a model's layers from the store to run in this process. Throws if one of
     /// them is missing.
@@ -22,19 +23,23 @@ public struct LocalStage: Sendable {
         (self.model, self.layers) = (model, layers)
         engine = StageEngine(kernels: kernels, pool: pool, cacheByteLimit: cacheByteLimit)
         let pieces = try layers.range.map { try store.readPiece(model.piece(ofLayer: $0)) }
-        _ = try engine.load(
-            model.digest, shape: try ModelShape(decoding: model.shape), layers: layers,
-            pieces: pieces)
+        let shape = try ModelShape(decoding: model.shape)
+        imageValueCount = shape.imageValueCount
+        _ = try engine.load(model.digest, shape: shape, layers: layers, pieces: pieces)
     }
 
     /// Allocates the KV cache of a new token sequence, discarding an earlier one with that number.
+    ///
+    /// - Parameter first: the sequence's first step, which shows whether it has image values.
     public func begin(
-        _ sequence: UInt64 = 0, positionLimit: Int, activations: ActivationFormat,
+        _ sequence: UInt64 = 0, first: Step?, positionLimit: Int, activations: ActivationFormat,
         customer: CustomerID = .owner
     ) throws(StageRefusal) {
         end(sequence)
+        let isWide = first.map { $0.rows.count > $0.rowCount * model.hiddenSize * 4 } ?? false
         try engine.open(
-            request(sequence), model: model.digest, layers: layers, hiddenSize: model.hiddenSize,
+            request(sequence), model: model.digest, layers: layers,
+            hiddenSize: model.hiddenSize + (isWide ? imageValueCount : 0),
             positionLimit: positionLimit, allowsPrefixCache: false, activations: activations,
             customer: customer)
     }

@@ -178,17 +178,21 @@ struct RowPrefix {
     /// Starts the chain of prefix cache keys for a request, seeded with its client, that client's
     /// customer, the model and the layers.
     ///
-    /// - Parameter isLong: whether the long-context RoPE factors apply, which give different
-    ///   results for the same activations.
+    /// - Parameters:
+    ///   - isLong: whether the long-context RoPE factors apply, which give different results for
+    ///     the same activations.
+    ///   - hasImageValues: whether the request's tokens carry image values, which makes their cached
+    ///     outputs wider.
     init(
         _ request: RequestID, model: Digest, layers: LayerRange, activations: ActivationFormat,
-        isLong: Bool, customer: CustomerID
+        isLong: Bool, hasImageValues: Bool, customer: CustomerID
     ) {
         hashes = PrefixHashes(
             entry: request.entry, model: model, layer: layers.lower, activations: activations)
         var scope = ByteWriter()
         scope.write(Digest.of(hashes.origin, layers.upper, for: .prefix))
         scope.write(customer.rawValue)
+        if hasImageValues { scope.write(UInt8(1)) }
         let end = Digest.of(scope.bytes, for: .prefix)
         origin = isLong ? Digest.of(end, 1, for: .prefix) : end
     }
@@ -202,6 +206,25 @@ struct RowPrefix {
         for hash in hashes.digests[step.position...] {
             // Mix in the origin, so that no client can look up pages with another client's hashes.
             digests.append(Digest.of(origin.bytes + hash.bytes, for: .prefix))
+        }
+        return Array(digests[step.position...])
+    }
+
+    /// Computes and returns the prefix cache keys for a step in which some tokens attend to the
+    /// next one (`joins`). Each key covers all activations up to the end of its token's image.
+    mutating func add(_ step: Step, joins: [Bool]) -> [Digest] {
+        guard step.position <= digests.count else { return [] }
+        truncate(to: step.position)
+        hashes.add(step)
+        var last = -1
+        for row in joins.indices {
+            if last < row { last = joins[row...].firstIndex(of: false) ?? joins.count - 1 }
+            var key = ByteWriter()
+            // Chain the keys, because a step may overwrite the end of an earlier step's image.
+            key.write(digests.last ?? origin)
+            key.write(hashes.digests[step.position + last])
+            key.writeVarint(last - row)
+            digests.append(Digest.of(key.bytes, for: .prefix))
         }
         return Array(digests[step.position...])
     }

@@ -85,6 +85,8 @@ public final class StageEngine: Sendable {
         let forward: Forward
         let workspace: Workspace
         let kvCache: RequestKVCache
+        /// The size in bytes of one token's activations, with its image values if it has any.
+        let rowByteCount: Int
         var prefix: RowPrefix
         var recent: RecentOutput
         /// The input activations of the latest tokens that a prefix cache hit skipped and that the
@@ -107,18 +109,17 @@ public final class StageEngine: Sendable {
         init(
             _ loaded: LoadedLayers, _ forward: Forward, model: Digest, workspace: Workspace,
             kvCache: RequestKVCache, request: RequestID, customer: CustomerID, number: UInt64,
-            place: Place
+            place: Place, hiddenSize: Int
         ) {
             self.place = place
+            rowByteCount = hiddenSize * 4
             files = loaded.files
             self.number = number
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
                 activations: kvCache.activations, isLong: forward.isLong(kvCache),
-                customer: customer)
-            recent = RecentOutput(
-                rowByteCount: forward.shape.rowSize * 4,
-                pageSize: kvCache.pagePositionCount)
+                hasImageValues: hiddenSize > forward.shape.rowSize, customer: customer)
+            recent = RecentOutput(rowByteCount: rowByteCount, pageSize: kvCache.pagePositionCount)
             self.workspace = workspace
             self.model = model
             self.kvCache = kvCache
@@ -127,8 +128,8 @@ public final class StageEngine: Sendable {
             weights = Array(loaded.weights[first..<first + kvCache.layers.count])
         }
 
-        /// The size in bytes of one token's hidden state.
-        var rowByteCount: Int { forward.shape.rowSize * 4 }
+        /// Whether each of the request's tokens carries values that tell layers about images.
+        var hasImageValues: Bool { rowByteCount > forward.shape.rowSize * 4 }
     }
 
     /// Buffers of a forward pass, shared by all requests of a model.
@@ -139,6 +140,13 @@ public final class StageEngine: Sendable {
         init(_ shape: ModelShape) {
             hidden = FloatBuffer(count: EngineSettings.batchRowCount * shape.rowSize)
             scratch = ForwardScratch(shape: shape, rowCountMaximum: EngineSettings.batchRowCount)
+        }
+
+        /// Enlarges the buffers of a forward pass for an image that has to run as one batch.
+        func reserve(rowCount: Int, _ shape: ModelShape) {
+            guard rowCount > scratch.rowCountMaximum else { return }
+            hidden = FloatBuffer(count: rowCount * shape.rowSize)
+            scratch = ForwardScratch(shape: shape, rowCountMaximum: rowCount)
         }
     }
 
@@ -320,7 +328,9 @@ extension StageEngine {
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
-                loaded.layers.contains(layers), loaded.forward.shape.rowSize == hiddenSize
+                loaded.layers.contains(layers),
+                [0, loaded.forward.shape.imageValueCount].contains(
+                    hiddenSize - loaded.forward.shape.rowSize)
             else { throw .layersNotLoaded }
             let limit = min(positionCountMaximum, loaded.forward.shape.contextLength)
             guard (1...limit).contains(positionLimit) else {
@@ -338,7 +348,7 @@ extension StageEngine {
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
                     request: id, customer: customer, number: state.openedCount,
-                    place: Place(of: party, at: SystemClock.now()))
+                    place: Place(of: party, at: SystemClock.now()), hiddenSize: hiddenSize)
                 cache.allowsPrefixCache = allowsPrefixCache
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
@@ -486,7 +496,8 @@ extension StageEngine {
         guard let cache = state.caches[step.request],
             step.position <= cache.kvCache.positionCount,
             step.position + step.rowCount <= cache.kvCache.capacity,
-            step.isHashed || step.rows.count == step.rowCount * cache.forward.shape.rowSize * 4
+            step.isHashed || step.rows.count == step.rowCount * cache.rowByteCount,
+            case let joins = cache.joins(of: step), joins?.last != true
         else { return .computed(step, output: nil, microseconds: 0) }
         // The step may overwrite rejected draft tokens.
         guard state.takeBack(step.request, to: step.position) else {
@@ -497,7 +508,9 @@ extension StageEngine {
         state.scheduler.came(
             step.request, rowCount: step.rowCount, group: group, at: cameAt)
         state.queue.add(
-            step, group: group, network: cache.place.party.network, digests: cache.prefix.add(step))
+            step, group: group, network: cache.place.party.network,
+            digests: cache.addKeys(of: step, joins: joins, in: state.pool),
+            isIndivisible: joins?.contains(true) == true)
         return nil
     }
 
@@ -513,19 +526,26 @@ extension StageEngine {
         guard let lead = caches.first else { return [] }
         precondition(caches.count == parts.count, "closing a request removes its steps")
         let workspace = lead.workspace
+        let rowCount = parts.reduce(0) { $0 + $1.rowCount }
+        workspace.reserve(rowCount: rowCount, lead.forward.shape)
         let start = SystemClock.now()
         var batch: [Segment] = []
         var offset = 0
         for (part, cache) in zip(parts, caches) {
             let entry = state.queue.entries[part.index]
-            let rowByteCount = lead.forward.shape.rowSize * 4
-            let bytes = entry.nextRows(part.rowCount, rowByteCount: rowByteCount)
-            workspace.hidden.write(littleEndian: bytes, at: offset)
-            offset += bytes.count / 4
-            batch.append(
-                Segment(
-                    cache: cache.kvCache, rowCount: part.rowCount,
-                    outputRowCount: entry.nextOutputCount(part.rowCount)))
+            let bytes = entry.nextRows(part.rowCount, rowByteCount: cache.rowByteCount)
+            var segment = Segment(
+                cache: cache.kvCache, rowCount: part.rowCount,
+                outputRowCount: entry.nextOutputCount(part.rowCount))
+            if cache.hasImageValues {
+                segment.imageValues = ImageValues(
+                    splitting: bytes, into: &workspace.hidden, at: offset, shape: lead.forward.shape
+                )
+            } else {
+                workspace.hidden.write(littleEndian: bytes, at: offset)
+            }
+            offset += part.rowCount * lead.forward.shape.rowSize
+            batch.append(segment)
         }
         // The longest RoPE tables serve all requests, because the tables agree where they overlap.
         let forward = caches.map(\.forward).max {
@@ -540,12 +560,13 @@ extension StageEngine {
         offset = 0
         for segment in batch {
             let end = offset + segment.outputRowCount * lead.forward.shape.rowSize
-            outputs.append(workspace.hidden.littleEndianBytes(of: offset..<end))
+            let joined = segment.imageValues?.joined(
+                to: workspace.hidden, offset..<end, after: segment.cache.layers)
+            outputs.append(joined ?? workspace.hidden.littleEndianBytes(of: offset..<end))
             offset = end
         }
         let end = SystemClock.now()
         state.queue.note(parts, outputs: outputs, microseconds: end.since(start).microseconds)
-        let rowCount = parts.reduce(0) { $0 + $1.rowCount }
         state.counters.batchesRun += 1
         state.counters.rowsRun += UInt64(rowCount)
         if rowCount == 1, batch[0].outputRowCount == 1 {

@@ -17,6 +17,8 @@ struct StepQueue: Sendable {
         /// The prefix cache key for each token of a waiting step: the hash of the request's
         /// activations up to that token. Empty if unknown.
         var digests: [Digest] = []
+        /// Whether a waiting step must run as one batch, because its tokens attend to later ones.
+        var isIndivisible = false
         /// How many of a waiting step's tokens have already been computed or found in the prefix
         /// cache.
         var rowCount = 0
@@ -84,8 +86,13 @@ struct StepQueue: Sendable {
     /// network may have in a batch.
     private var stepShare = Int.max
 
-    mutating func add(_ step: Step, group: StepGroup, network: UInt64, digests: [Digest]) {
-        entries.append(Entry(step: step, group: group, network: network, digests: digests))
+    mutating func add(
+        _ step: Step, group: StepGroup, network: UInt64, digests: [Digest], isIndivisible: Bool
+    ) {
+        entries.append(
+            Entry(
+                step: step, group: group, network: network, digests: digests,
+                isIndivisible: isIndivisible))
     }
 
     mutating func share(among networkCount: Int) {
@@ -141,7 +148,7 @@ struct StepQueue: Sendable {
     func nextBatch(shortLimit: Int = .max) -> [Part] {
         let admitted = admitted
         guard let lead = lead(among: admitted) else { return [] }
-        var parts = [part(lead, room: EngineSettings.batchRowCount)]
+        var parts = [part(lead, room: .max)]
         var rowCount = parts[0].rowCount
         var shortCount = entries[lead].isShort ? 1 : 0
         for isShort in [true, false] {
@@ -173,6 +180,9 @@ struct StepQueue: Sendable {
     private func part(_ index: Int, room: Int) -> Part {
         let entry = entries[index]
         let leftCount = entry.earlierRowCount > 0 ? entry.earlierRowCount : entry.leftCount
+        if entry.isIndivisible {
+            return Part(index: index, rowCount: leftCount <= room ? leftCount : 0)
+        }
         return Part(
             index: index, rowCount: min(leftCount, room, EngineSettings.batchFillRowCount),
             isEarlier: entry.earlierRowCount > 0)

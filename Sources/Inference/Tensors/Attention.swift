@@ -12,6 +12,9 @@ public struct AttentionRule: Sendable, Hashable {
     public var cap: Float?
     /// Whether attention is bidirectional rather than causal (BERT).
     public var seesAll: Bool
+    /// Whether causal attention is extended to the last cached position, as among the tokens of an
+    /// image (Gemma 3). A sliding window then limits only how far back a token attends.
+    public var seesAhead = false
 
     /// Creates a layer's attention mask and score scaling. Traps if the sliding window or the soft
     /// cap is not positive, or if a bidirectional window has an even size.
@@ -142,6 +145,13 @@ private struct RowView {
     let rowCountMaximum: Int
 
     init(_ rule: AttentionRule, position: Int, of positionCount: Int) {
+        if rule.seesAhead {
+            // Tokens attend to the same positions until the window leaves the first one behind.
+            let commonCount = rule.window.map { $0 - position } ?? .max
+            (end, isCommon, rowCountMaximum) = (positionCount, true, max(1, commonCount))
+            window = commonCount > 0 ? 0 : positionCount + commonCount - 1
+            return
+        }
         guard rule.seesAll else {
             (end, window, isCommon) = (position + 1, rule.window ?? 0, false)
             rowCountMaximum = .max

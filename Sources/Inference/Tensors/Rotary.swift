@@ -48,6 +48,22 @@ public struct RotaryTable: Sendable {
         self.entries = entries
     }
 
+    /// Creates a RoPE table for `rowCount` tokens whose dimension pairs may be at different
+    /// positions of another table, as in multi-axis RoPE.
+    public init(_ table: RotaryTable, rowCount: Int, position: (_ row: Int, _ pair: Int) -> Int) {
+        (style, pairCount, positionCount) = (table.style, table.pairCount, rowCount)
+        var entries: [Float] = []
+        entries.reserveCapacity(2 * table.pairCount * rowCount)
+        for row in 0..<rowCount {
+            for pair in 0..<table.pairCount {
+                let index = 2 * (position(row, pair) * table.pairCount + pair)
+                entries.append(table.entries[index])
+                entries.append(table.entries[index + 1])
+            }
+        }
+        self.entries = entries
+    }
+
     /// Returns the RoPE cosines and sines for `positions`, as (position, pair, [cosine, sine]).
     public func angles(at positions: Range<Int>) -> ArraySlice<Float> {
         entries[2 * pairCount * positions.lowerBound..<2 * pairCount * positions.upperBound]

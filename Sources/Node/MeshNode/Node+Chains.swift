@@ -45,7 +45,8 @@ extension Node {
             router.stagesChosen(for: id)
             pipelines.client.open(
                 id, model: request.model, chain: stages,
-                hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit,
+                hiddenSize: manifest.hiddenSize, imageValueCount: request.load.imageValueCount,
+                positionLimit: request.positionLimit,
                 activations: request.load.activations, isLocal: request.isLocal,
                 customer: request.load.customer, at: now, into: &outgoing)
         case .missing(let missing):

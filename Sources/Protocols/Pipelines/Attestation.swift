@@ -161,7 +161,8 @@ public struct Evidence: Hashable, Sendable {
         testimony = try Attestation(decoding: try reader.readBlob(limit: Limits.datagramByteCount))
         var steps: [Step] = []
         for _ in 0..<testimony.transcript.stepCount {
-            var part = ByteReader(try reader.readBlob(limit: Limits.messageByteCount))
+            // A step with an image may have been sent as two messages.
+            var part = ByteReader(try reader.readBlob(limit: 2 * Limits.messageByteCount))
             guard try part.readUInt8() == MessageKind.step.rawValue else { throw .invalid }
             var step = try Step(from: &part, .step)
             step.isLast = true

@@ -74,7 +74,9 @@ public struct ChainClient: ~Copyable {
         guard acceptsStep(id), var request = requests[id.number] else { return false }
         precondition(rows.count == rowCount * request.hiddenSize * 4)
         precondition(rowCount > 0 && (0...rowCount).contains(resultCount))
-        precondition(rowCount <= Step.rowCountMaximum(hiddenSize: request.hiddenSize))
+        let rowLimit = Step.rowCountMaximum(
+            hiddenSize: request.hiddenSize, hasImageValues: request.hasImageValues)
+        precondition(rowCount <= rowLimit)
         precondition(embeddings.isEmpty || embeddings.count == rowCount)
         var step = Step(
             request: id, index: request.nextStepIndex, position: position, rowCount: rowCount,
@@ -208,10 +210,15 @@ public struct ChainClient: ~Copyable {
     mutating func receivePacked(_ packed: PackedStep, from peer: NodeID, at now: Instant)
         throws(WireError)
     {
-        guard let request = requests[packed.step.request.number], request.stages.last?.node == peer
+        let number = packed.step.request.number
+        guard var request = requests[number], request.stages.last?.node == peer
         else { return receiveDone(packed.step, from: peer, at: now) }
-        guard let step = try packed.unpack(width: request.hiddenSize) else { throw .invalid }
-        receiveDone(step, from: peer, at: now)
+        guard packed.rows.allSatisfy({ if case .literal = $0 { true } else { false } }) else {
+            throw .invalid
+        }
+        let steps = try request.unpacker.take(packed, width: request.hiddenSize)
+        if packed.half != nil { requests[number] = request }
+        for step in steps { receiveDone(step, from: peer, at: now) }
     }
 
     private mutating func receiveReport(_ report: HopReport) {
@@ -461,6 +468,8 @@ struct ClientRequest: Sendable {
     var hiddenSize: Int
     var positionLimit: Int
     var activations: ActivationFormat
+    /// Expands the compactly encoded results of a request's steps.
+    var unpacker: RowUnpacker
     var customer = CustomerID.owner
     var stages: [AssignedStage] = []
     var nextSeat = 1
@@ -523,6 +532,8 @@ struct ClientRequest: Sendable {
                 && step.rows.count == resultCount * hiddenSize * 4
         }
     }
+
+    var hasImageValues: Bool { unpacker.hasImageValues }
 
     func index(ofSeat seat: Int) -> Int? { stages.firstIndex { $0.seat == seat } }
 

@@ -14,17 +14,23 @@ extension ChainClient {
     /// - Parameters:
     ///   - chain: Stages that cover all layers, in order.
     ///   - positionLimit: The maximum number of token positions in the request.
+    ///   - imageValueCount: The floats that each token carries after the model's `hiddenSize`, to
+    ///     tell layers about images.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
-        positionLimit: Int, activations: ActivationFormat = .f32, isLocal: Bool = false,
-        customer: CustomerID = .owner, at now: Instant, into outgoing: inout MessageQueue
+        imageValueCount: Int = 0, positionLimit: Int, activations: ActivationFormat = .f32,
+        isLocal: Bool = false, customer: CustomerID = .owner, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         precondition(!chain.isEmpty && chain.count <= Limits.chainStageCount)
         senders[id.number] = HopSender(
-            id, seat: 0, hop: StageHop(record: chain[0].record, seat: 1), activations: activations)
+            id, seat: 0, hop: StageHop(record: chain[0].record, seat: 1), activations: activations,
+            hasImageValues: imageValueCount > 0)
         var request = ClientRequest(
-            id: id, model: model, hiddenSize: hiddenSize, positionLimit: positionLimit,
-            activations: activations, askAt: now,
+            id: id, model: model, hiddenSize: hiddenSize + imageValueCount,
+            positionLimit: positionLimit, activations: activations,
+            unpacker: RowUnpacker(grantedByteCount: nil, hasImageValues: imageValueCount > 0),
+            askAt: now,
             idleDeadline: now + PipelineSettings.requestIdleTimeout)
         request.isLocal = isLocal
         request.customer = customer
@@ -73,6 +79,7 @@ extension ChainClient {
             allowsPrefixCache: allowsPrefixCache && hasOwnCache)
         if hasOwnCache { offer.customer = request.customer }
         offer.activations = request.activations
+        offer.hasImageValues = request.hasImageValues
         let bytes = offer.encode(keys: keys)
         stage.offerDigest = StageAnswer.digest(ofOffer: bytes)
         stage.toldPrevious = offer.previousSeat

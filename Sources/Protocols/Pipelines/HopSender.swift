@@ -22,11 +22,14 @@ struct HopSender: Sendable {
     /// for the activations.
     private(set) var cachedRowCount = 0
 
-    init(_ request: RequestID, seat: Int, hop: StageHop, activations: ActivationFormat) {
-        packer = RowPacker(activations)
+    init(
+        _ request: RequestID, seat: Int, hop: StageHop, activations: ActivationFormat,
+        hasImageValues: Bool
+    ) {
+        packer = RowPacker(activations, hasImageValues: hasImageValues)
         self.request = request
         self.seat = seat
-        kept = ReplayBuffer(hop: hop)
+        kept = ReplayBuffer(hop: hop, keepsStepsWhole: hasImageValues)
     }
 
     var hop: StageHop { kept.hop }
@@ -140,9 +143,11 @@ struct HopSender: Sendable {
 
     private mutating func put(_ step: Step, into outgoing: inout MessageQueue) {
         let isDone = hop.record == nil
-        outgoing.send(
-            packer.encode(step, isDone: isDone), to: hop.record?.id ?? request.entry,
-            priority: .activation, isUrgent: step.resultCount > 0)
+        for message in packer.encode(step, isDone: isDone) {
+            outgoing.send(
+                message, to: hop.record?.id ?? request.entry, priority: .activation,
+                isUrgent: step.resultCount > 0)
+        }
     }
 }
 
@@ -200,8 +205,14 @@ struct ReplayBuffer: Sendable {
     /// The end position of each message of replayed activations that the replacement stage has not
     /// confirmed yet, oldest first.
     private var replayEnds: [Int] = []
+    /// The token position up to which a replacement stage has confirmed replayed activations.
+    private var confirmedPosition = 0
+    /// Whether replayed activations are divided only where steps end, and so never within an image.
+    private let keepsStepsWhole: Bool
 
-    init(hop: StageHop) { self.hop = hop }
+    init(hop: StageHop, keepsStepsWhole: Bool) {
+        (self.hop, self.keepsStepsWhole) = (hop, keepsStepsWhole)
+    }
 
     private var end: Int { parts.last?.end ?? forgottenPosition }
 
@@ -281,7 +292,7 @@ struct ReplayBuffer: Sendable {
     /// position 0.
     mutating func aim(at hop: StageHop) {
         self.hop = hop
-        cursor = 0
+        (cursor, confirmedPosition) = (0, 0)
         replayEnds = []
     }
 
@@ -321,9 +332,19 @@ struct ReplayBuffer: Sendable {
         let rowLimit = min(
             Limits.rowsPerStep, max(1, PipelineSettings.replayByteCount / rowByteCount))
         let start = cursor
+        var stop = min(limit, start + rowLimit)
+        if keepsStepsWhole {
+            let ends = parts[first...].lazy.map(\.end).prefix { [stop] in $0 <= stop }
+            stop = min(limit, ends.max() ?? parts[first].end)
+            // Whole steps may be large, so their bytes count against the window too.
+            let windowByteCount =
+                PipelineSettings.replayWindowCount * PipelineSettings.replayByteCount
+            guard replayEnds.isEmpty || (stop - confirmedPosition) * rowByteCount <= windowByteCount
+            else { return nil }
+        }
         var (rows, embeddings) = ([UInt8](), [PackedRow]())
         for part in parts[first...] {
-            let wanted = min(part.end, limit, start + rowLimit)
+            let wanted = min(part.end, stop)
             guard wanted > cursor else { break }
             let lower = (cursor - part.position) * rowByteCount
             rows += part.rows[lower..<(wanted - part.position) * rowByteCount]
@@ -340,7 +361,10 @@ struct ReplayBuffer: Sendable {
 
     /// Records that a replacement stage has rebuilt its KV cache for all positions below
     /// `position`.
-    mutating func confirm(upTo position: Int) { replayEnds.removeAll { $0 <= position } }
+    mutating func confirm(upTo position: Int) {
+        confirmedPosition = replayEnds.last { $0 <= position } ?? confirmedPosition
+        replayEnds.removeAll { $0 <= position }
+    }
 
     private func partIndex(at position: Int) -> Int? {
         var (low, high) = (0, parts.count)

@@ -15,7 +15,17 @@ public struct PackedRow: Hashable, Sendable {
         case quantized = 4
     }
 
+    /// The flag in a packed activation vector's first byte which says that it ends early, and that
+    /// the missing values are zeros.
+    private static let shortFlag: UInt8 = 0x80
+
     public let bytes: [UInt8]
+
+    /// Whether the packed activations are a token's embedding in the model's storage format.
+    var isStoredEmbedding: Bool {
+        [.float16, .quantized].contains(
+            bytes.first.flatMap { Form(rawValue: $0 & ~Self.shortFlag) })
+    }
 
     public func hash(into hasher: inout Hasher) {
         // The buffer is only read during the call. An array would hash one byte at a time.
@@ -54,6 +64,18 @@ public struct PackedRow: Hashable, Sendable {
             Self.packQuantized(quants, scales: scales, minimums: minimums, into: &writer)
             self.init(.quantized, count: quants.count, writer.bytes, of: row)
         }
+    }
+
+    /// Losslessly packs one token's activations in a request with image values, without their
+    /// trailing zeros. `pack` packs the other values, of which there are at least `keptCount`.
+    public init(
+        trimming row: Span<UInt8>, keptCount: Int = 0, pack: (Span<UInt8>) -> PackedRow
+    ) {
+        var count = row.count / 4
+        while count > keptCount, row.number(at: count - 1).bitPattern == 0 { count -= 1 }
+        var bytes = pack(row.extracting(0..<4 * count)).bytes
+        bytes[0] |= Self.shortFlag
+        self.bytes = bytes
     }
 
     private init(_ form: Form, count: Int, _ body: [UInt8], of row: Span<UInt8>) {
@@ -145,7 +167,8 @@ public struct PackedRow: Hashable, Sendable {
     /// encoding is invalid.
     public func unpack(width: Int) throws(WireError) -> [UInt8] {
         var reader = ByteReader(bytes)
-        guard let form = Form(rawValue: try reader.readUInt8()) else { throw .invalid }
+        let first = try reader.readUInt8()
+        guard let form = Form(rawValue: first & ~Self.shortFlag) else { throw .invalid }
         let count = try reader.readCount(limit: form == .float32 ? 0 : width)
         var row = [UInt8](repeating: 0, count: 4 * count)
         var target = row.mutableSpan
@@ -167,9 +190,12 @@ public struct PackedRow: Hashable, Sendable {
             }
         case .quantized: try Self.unpackQuantized(&reader, into: &target)
         }
-        let rest = try reader.readBytes(4 * (width - count))
+        var restCount = width - count
+        if first & Self.shortFlag != 0 { restCount = min(restCount, reader.remaining / 4) }
+        let rest = try reader.readBytes(4 * restCount)
         try reader.finish()
-        return rest.isEmpty ? row : row + rest
+        return count == width
+            ? row : row + rest + repeatElement(0, count: 4 * (width - count - restCount))
     }
 
     /// Converts the bits of a Float16 to a Float32 exactly, avoiding a library call on CPUs whose

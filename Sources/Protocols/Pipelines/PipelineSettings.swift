@@ -7,6 +7,11 @@ public enum PipelineSettings {
     /// unconfirmed, and the maximum size of each.
     static let replayWindowCount = 4
     static let replayByteCount = 1_024 * 1_024
+    /// The most bytes of activations that a request with image values has in flight, unless they
+    /// are a single step. Together with a replay, they fit in a session's send queue.
+    public static let imageFlightByteCount = 8 * 1_024 * 1_024
+    /// The most halves of a request's large steps that wait for their other half.
+    static let waitingHalfCount = 4
     /// A node that is alive but leaves the entry's offer to run a stage unanswered for this long
     /// counts as lost.
     static let openTimeout = Interval.seconds(10)

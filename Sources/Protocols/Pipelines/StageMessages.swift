@@ -81,8 +81,12 @@ public struct StageOffer: Hashable, Sendable {
     /// order of the entry's offers. If a node gets two offers for one request, the higher number
     /// wins.
     public var seat: Int
-    /// The model's hidden size: the number of floats in each token's activation vector.
+    /// The number of floats in each token's activation vector: the model's hidden size, plus any
+    /// image values.
     public var hiddenSize: Int
+    /// Whether each of a request's tokens carries values that tell layers about images, such as its
+    /// coordinates. Only models with a vision encoder have such requests.
+    public var hasImageValues = false
     /// The number of token positions that a stage's KV cache must be able to hold for a request.
     public var positionLimit: Int
     /// The index of the first step of a request that a newly joining stage will receive.
@@ -110,6 +114,12 @@ public struct StageOffer: Hashable, Sendable {
     /// it is not on the wire.
     public var party: Party?
 
+    /// The most tokens that a stage accepts in one step of the request.
+    var stepRowLimit: Int {
+        guard hasImageValues else { return Limits.rowsPerStep }
+        return Step.rowCountMaximum(hiddenSize: hiddenSize, hasImageValues: true)
+    }
+
     func encode(keys: NodeKeys) -> [UInt8] {
         var writer = ByteWriter(reserving: 900)
         writer.write(MessageKind.openStage.rawValue)
@@ -126,7 +136,8 @@ public struct StageOffer: Hashable, Sendable {
         writer.write(previous)
         writer.writeVarint(previousSeat)
         next.write(into: &writer)
-        let options: UInt8 = (source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0)
+        var options: UInt8 = (source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0)
+        if hasImageValues { options |= 32 }
         writer.write(options | activations.rawValue << 2 | (customer == .owner ? 0 : 16))
         if let source { writer.write(source) }
         if customer != .owner { writer.write(customer.rawValue) }
@@ -153,10 +164,11 @@ public struct StageOffer: Hashable, Sendable {
         previousSeat = try reader.readCount(limit: Limits.seatNumber)
         next = try StageHop(from: &reader)
         let options = try reader.readUInt8()
-        guard let format = ActivationFormat(rawValue: (options & ~16) >> 2) else { throw .invalid }
+        guard let format = ActivationFormat(rawValue: (options & ~48) >> 2) else { throw .invalid }
         activations = format
         source = options & 1 == 0 ? nil : try reader.read32(NodeID.self)
         allowsPrefixCache = options & 2 != 0
+        hasImageValues = options & 32 != 0
         if options & 16 != 0 {
             customer = CustomerID(rawValue: try reader.readUInt64())
             guard customer != .owner else { throw .invalid }
@@ -679,7 +691,7 @@ extension EndMigration {
         for _ in 0..<(try reader.readCount(limit: Limits.stepsInFlight)) {
             let index = try reader.readCount(limit: Limits.stepIndex)
             let start = try reader.readCount(limit: Limits.positionCount)
-            let rowCount = try reader.readCount(limit: Limits.rowsPerStep)
+            let rowCount = try reader.readCount(limit: 2 * Limits.rowsPerStep)
             let resultCount = try reader.readCount(limit: rowCount)
             var times: [UInt32] = []
             for _ in 0..<(try reader.readCount(limit: Limits.chainStageCount)) {

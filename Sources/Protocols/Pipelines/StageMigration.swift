@@ -274,7 +274,8 @@ extension StageServer {
         var (sender, budget) = (
             HopSender(
                 id, seat: request.seat, hop: request.offer.next,
-                activations: request.offer.activations), budget
+                activations: request.offer.activations,
+                hasImageValues: request.offer.hasImageValues), budget
         )
         let first = end.results.first
         sender.begin(

@@ -63,7 +63,8 @@ struct StageRequest: Sendable {
 
     init(_ offer: StageOffer, digest: Digest, place: Place, tableByteCount: Int?, deadline: Instant)
     {
-        unpacker = RowUnpacker(grantedByteCount: tableByteCount)
+        unpacker = RowUnpacker(
+            grantedByteCount: tableByteCount, hasImageValues: offer.hasImageValues)
         self.place = place
         self.offer = offer
         offerDigest = digest

@@ -206,7 +206,8 @@ public struct StageServer: ~Copyable {
             tableByteCount: tableGrant(for: offer),
             deadline: now + PipelineSettings.stageIdleTimeout)
         var sender = HopSender(
-            offer.request, seat: offer.seat, hop: offer.next, activations: offer.activations)
+            offer.request, seat: offer.seat, hop: offer.next, activations: offer.activations,
+            hasImageValues: offer.hasImageValues)
         sender.beginHashing(
             PrefixHashes(
                 entry: entry.id, model: offer.model, layer: offer.layers.upper,
@@ -304,7 +305,7 @@ public struct StageServer: ~Copyable {
             return
         }
         guard step.isHashed || step.rows.count == step.rowCount * request.offer.hiddenSize * 4,
-            step.end <= request.offer.positionLimit
+            step.rowCount <= request.offer.stepRowLimit, step.end <= request.offer.positionLimit
         else {
             counters.malformed += 1
             return

@@ -65,6 +65,13 @@ public struct Step: Hashable, Sendable {
         return max(1, min(Limits.rowsPerStep, room / (4 * hiddenSize)))
     }
 
+    /// The most tokens in one pipeline step. In a request with image values, a step may be sent in
+    /// two halves, each of which leaves room for the tags of its packed rows.
+    static func rowCountMaximum(hiddenSize: Int, hasImageValues: Bool) -> Int {
+        let count = rowCountMaximum(hiddenSize: hiddenSize)
+        return hasImageValues ? 2 * (count - 1) : count
+    }
+
     /// Encodes a step's activations as a message for the next stage or, if `isDone`, as a result
     /// for the entry.
     func encode(isDone: Bool) -> [UInt8] {
@@ -137,7 +144,8 @@ public struct Step: Hashable, Sendable {
         seat = try reader.readCount(limit: Limits.seatNumber)
         index = try reader.readCount(limit: Limits.stepIndex)
         position = try reader.readCount(limit: Limits.positionCount)
-        rowCount = try reader.readCount(limit: Limits.rowsPerStep)
+        // Only a step with an image may exceed `rowsPerStep`, which its receiver checks.
+        rowCount = try reader.readCount(limit: 2 * Limits.rowsPerStep)
         resultCount = try reader.readCount(limit: rowCount)
         var times: [UInt32] = []
         for _ in 0..<(try reader.readCount(limit: Limits.chainStageCount)) {

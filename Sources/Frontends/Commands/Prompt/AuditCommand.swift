@@ -134,7 +134,9 @@ enum AuditCommand: Command {
             testimony.layers, of: model.manifest, in: store,
             kernels: try settings.kernels(),
             pool: try ThreadPool(threadCount: try settings.threadCount()))
-        try stage.begin(positionLimit: testimony.positionLimit, activations: testimony.activations)
+        try stage.begin(
+            first: evidence.steps.first, positionLimit: testimony.positionLimit,
+            activations: testimony.activations)
         var outputs: [[UInt8]] = []
         for step in evidence.steps {
             guard let output = stage.run(step) else { return .unrelated }

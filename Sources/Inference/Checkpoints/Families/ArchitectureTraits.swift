@@ -58,6 +58,13 @@ public struct ArchitectureTraits: Sendable {
     /// Whether Gated DeltaNet's value head i uses key head i modulo the number of key heads.
     public var takesKeysInTurn = true
 
+    // MARK: images
+
+    /// The layers in which an image's tokens may attend to the later tokens of that image.
+    public enum ImageAttention: Sendable { case causal, windowedLayers, allLayers }
+
+    public var imageAttention = ImageAttention.causal
+
     // MARK: encoders
 
     /// Whether the model has bidirectional attention and does not generate text.

@@ -14,6 +14,7 @@ struct Gemma3: ModelFamily {
             $0.scalesEmbedding = true
             ($0.windowPeriod, $0.hasLocalBase) = (6, true)
             $0.largestLayerCount = 62
+            $0.imageAttention = .allLayers
         },
         "gemma-embedding": ArchitectureTraits {
             $0.sameAs = "gemma3"

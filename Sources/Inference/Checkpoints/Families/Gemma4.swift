@@ -12,7 +12,10 @@ struct Gemma4: ModelFamily {
             ] + sizes),
         Gemma4(
             type: "gemma4_unified_text", seeingTypes: ["gemma4_unified"],
-            defaults: ["max_position_embeddings": 262_144, "sliding_window": 1_024] + sizes),
+            defaults: [
+                "max_position_embeddings": 262_144, "sliding_window": 1_024,
+                "use_bidirectional_attention": "vision",
+            ] + sizes),
     ]
 
     private static let sizes: ConfigurationFields = [
@@ -31,6 +34,7 @@ struct Gemma4: ModelFamily {
             $0.scalesEmbedding = true
             $0.attentionScale = 1
             ($0.normsValues, $0.expertsHaveNorms) = (true, true)
+            $0.imageAttention = .windowedLayers
         }
     ]
     let activationField = "hidden_activation"
@@ -66,6 +70,9 @@ struct Gemma4: ModelFamily {
             absent: { ($0 + 1) % 6 != 0 })
         let width = try configuration.integer("hidden_size_per_layer_input") ?? 0
         configuration.add(width, for: "embedding_length_per_layer_input")
+        configuration.metadata.add(
+            .bool(json["use_bidirectional_attention"]?.string == "vision"),
+            for: architecture + ".attention.within_images")
         try readHeads(&configuration)
         try readSharing(&configuration)
         try configuration.readExperts()

@@ -58,7 +58,7 @@ struct Qwen35: ModelFamily {
         try GatedDeltaNet(configuration).addMetadata(to: &configuration)
         // The M-RoPE sections assign dimensions to image coordinates. For text, all coordinates are
         // equal.
-        let given = configuration.json["rope_parameters"]?["mrope_section"]?.array
+        let given = configuration.usualRotation["mrope_section"]?.array
         let sections = given?.compactMap(\.integer) ?? [11, 11, 10]
         configuration.metadata.add(
             .integers((sections + [0, 0, 0, 0]).prefix(4).map { Int64($0) }),

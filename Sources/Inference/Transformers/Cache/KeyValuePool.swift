@@ -193,6 +193,9 @@ public final class KeyValuePool {
 
     // MARK: prefix sharing
 
+    /// Whether the prefix cache has the KV page in which a token prefix ends, given its hash.
+    public func hasPage(of digest: Digest) -> Bool { prefixes.pageKey(of: digest) != nil }
+
     /// Returns the prefix cache key of the KV page in which a token prefix ends, given the prefix's
     /// hash.
     func pageKey(of digest: Digest) -> Digest? { prefixes.pageKey(of: digest) }

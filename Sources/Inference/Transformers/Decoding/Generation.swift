@@ -45,6 +45,8 @@ public struct Generation: Sendable {
     /// The token IDs of the prompt and the response so far, which are enough to resume the request.
     public private(set) var ids: [Int]
     public let promptCount: Int
+    /// The prompt's image tokens, which the caller needs to embed a step, or nil if it has none.
+    public private(set) var images: ImageTokens?
     public private(set) var finishReason: FinishReason?
     /// The error that ended a response instead of a finish reason: logits that are NaN or infinite.
     /// Callers must check it once there are no more forward passes to run.
@@ -82,18 +84,26 @@ public struct Generation: Sendable {
     ///     for all of its positions, or 0 if the model has only one set.
     ///   - firstCachePositionCount: the initial KV cache capacity. Caches grow only if the sequence
     ///     exceeds it.
+    ///   - shape: the model's hyperparameters, which a prompt with images needs.
     public init(
         promptIDs: [Int], settings: GenerationSettings, vocabularySize: Int, contextLength: Int,
-        originalContextLength: Int = 0, firstCachePositionCount: Int = .max
+        originalContextLength: Int = 0, firstCachePositionCount: Int = .max,
+        shape: ModelShape? = nil
     ) throws(GenerationError) {
         try settings.validate()
         guard !promptIDs.isEmpty else { throw .emptyPrompt }
         guard promptIDs.count < contextLength else {
             throw .promptTooLong(tokenCount: promptIDs.count, contextLength: contextLength)
         }
-        for id in promptIDs where !(0..<vocabularySize).contains(id) { throw .unknownToken(id) }
-        self.settings = settings
+        let images = try settings.imageTokens(promptCount: promptIDs.count, shape: shape)
         ids = promptIDs
+        for (position, id) in promptIDs.enumerated() where !(0..<vocabularySize).contains(id) {
+            // Gemma 3's image token has no embedding, so drafters and penalties must not see it.
+            guard images?.contains(position) == true else { throw .unknownToken(id) }
+            ids[position] = 0
+        }
+        self.images = images
+        self.settings = settings
         promptCount = promptIDs.count
         self.contextLength = contextLength
         self.originalContextLength = originalContextLength
@@ -136,6 +146,7 @@ public struct Generation: Sendable {
             && promptLikelihoods.count < promptCount - 1
         // Callers only have room for this many positions' logits.
         if foretellsPrompt { count = min(count, 1 + settings.draftCountMaximum) }
+        if let images { count = images.stepCount(from: start, wanted: count) }
         issuedCount += count
         return Rows(
             start: start, count: count, yieldsToken: issuedCount == ids.count,

@@ -29,6 +29,8 @@ public struct GenerationSettings: Hashable, Sendable {
     /// The grammar that constrains the response from its first token, or nil for unconstrained
     /// text.
     public var grammar: GrammarMatcher?
+    /// The prompt's images in order, whose embeddings replace those of their tokens.
+    public var images: [PromptImage] = []
 
     public init(
         sampling: SamplingSettings = .greedy, maximumTokenCount: Int = 256, stopIDs: [Int] = [],
@@ -56,6 +58,18 @@ public struct GenerationSettings: Hashable, Sendable {
         let wanted = max(least, left / Limits.promptStepDivisor + Limits.promptStepAddedRowCount)
         let pass = Limits.promptPassRowCount
         return min(most, left, max(1, wanted / pass) * pass)
+    }
+
+    /// Places a request's images in its prompt, or returns nil if it has none. Throws if they don't
+    /// suit the model or the other settings.
+    func imageTokens(promptCount: Int, shape: ModelShape?) throws(GenerationError) -> ImageTokens? {
+        guard !images.isEmpty else { return nil }
+        guard let shape else { throw .invalidImage("this command takes only text") }
+        guard !keepsPromptLikelihoods || shape.images.attention == .causal else {
+            throw .invalidImage(
+                "this model gives no prompt logprobs with images. Ask for those of the response")
+        }
+        return try ImageTokens(images, promptCount: promptCount, shape: shape)
     }
 
     func validate() throws(GenerationError) {
@@ -183,6 +197,10 @@ public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible 
     case promptTooLong(tokenCount: Int, contextLength: Int)
     /// The prompt contains a token ID that is not in the vocabulary.
     case unknownToken(Int)
+    /// An encoded image does not suit the prompt or the model, for the given reason.
+    case invalidImage(String)
+    /// An image has more tokens than the model can attend to in one step.
+    case imageTooLarge(tokenCount: Int, limit: Int)
     /// A forward pass produced NaN or infinity. `nodes` names the peers that may have caused it,
     /// and is empty if this computer did.
     case notFinite(nodes: [String])
@@ -195,6 +213,10 @@ public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible 
             "The prompt has \(tokenCount) tokens, which leaves no room for a response in the "
                 + "model's context of \(contextLength); shorten it."
         case .unknownToken(let id): "The prompt's token ID \(id) is not in the vocabulary."
+        case .invalidImage(let reason): "Cannot use an image: \(reason)."
+        case .imageTooLarge(let tokenCount, let limit):
+            "An image has \(tokenCount) tokens, but this model can take at most \(limit) for each "
+                + "image. Use a smaller image or another model."
         case .notFinite([]):
             "Generation failed: the model produced NaN or infinity on this computer. Its weights "
                 + "may be damaged, or it overflows on this prompt. Try again, or get another copy "

@@ -1,5 +1,5 @@
 /// The output of a vision encoder for one image, which takes the place of token embeddings.
-public struct ImageEmbedding: Sendable {
+public struct ImageEmbedding: Hashable, Sendable {
     /// The number of image tokens in each line of an image. Multi-axis RoPE derives the tokens'
     /// coordinates from it.
     public let columnCount: Int
@@ -20,7 +20,7 @@ public struct ImageEmbedding: Sendable {
 }
 
 /// An encoded image and its place in a tokenized prompt.
-public struct PromptImage: Sendable {
+public struct PromptImage: Hashable, Sendable {
     /// The position of each of an image's tokens in the prompt, in ascending order. Some models put
     /// separator tokens between them.
     public let positions: [Int]

@@ -56,9 +56,22 @@ public struct EmbeddingAndHead: Sendable {
             outputCount: head.outputCount, inputCount: head.inputCount, format: head.format)
     }
 
-    /// Embeds the tokens `ids` as the first layer's input. Every ID must be in the vocabulary.
-    public func embed(_ ids: ArraySlice<Int>, into hidden: inout FloatBuffer, kernels: Kernels) {
-        let stride = shape.rowSize
+    /// Embeds the tokens `ids` as the first layer's input. Every ID, except for those of image
+    /// tokens, must be in the vocabulary.
+    ///
+    /// - Parameters:
+    ///   - images: the prompt's images, whose embeddings replace those of their tokens.
+    ///   - start: the position of the first token in the sequence.
+    public func embed(
+        _ ids: ArraySlice<Int>, images: ImageTokens? = nil, start: Int = 0,
+        into hidden: inout FloatBuffer, kernels: Kernels
+    ) {
+        let (stride, positions) = (shape.rowSize, start..<start + ids.count)
+        // Room for shared keys and values is hashed for the prefix cache, so it must not vary.
+        if stride > shape.hiddenSize { hidden.clear(count: ids.count * stride) }
+        // Image tokens get the per-layer embeddings of Gemma's padding token, whose ID is 0.
+        let ids =
+            images.map { all in zip(ids, positions).map { all.contains($1) ? 0 : $0 }[...] } ?? ids
         for (row, id) in ids.enumerated() {
             kernels.copyRow(id, of: embedding, into: &hidden, at: row * stride)
             if shape.embeddingScale != 1 {
@@ -67,12 +80,14 @@ public struct EmbeddingAndHead: Sendable {
                     by: shape.embeddingScale)
             }
         }
+        images?.writeEmbeddings(at: positions, into: &hidden)
         layerInputs?.write(ids, into: &hidden, shape: shape, kernels: kernels)
         if let embeddingNorm {
             kernels.norm(
                 heads: &hidden, layout: RowLayout(stride: stride), rowCount: ids.count,
                 headCount: 1, weight: embeddingNorm.weight, bias: nil,
                 epsilon: shape.norms.epsilon)
+            images?.writeEmbeddings(at: positions, into: &hidden)
         }
     }
 

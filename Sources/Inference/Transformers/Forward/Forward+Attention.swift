@@ -98,14 +98,12 @@ extension Forward {
         let lender = shape.lender(ofLayer: modelLayer)
         let cacheLayer = shape.cacheLayer(ofLayer: modelLayer, in: cache.layers)
         // BERT uses learned position embeddings instead of RoPE.
-        if shape.isRotated,
-            let table = rotations.table(layer: modelLayer, isLong: isLong(cache))
-        {
+        if shape.isRotated, let (table, first) = rotation(of: part, modelLayer: modelLayer) {
             // Keys follow queries in memory, so one call applies RoPE to both.
             kernels.rotate(
                 &scratch.wide, layout: plain, rowCount: rowCount,
                 headCount: heads.queryCount + (lender == nil ? heads.cachedCount : 0),
-                headSize: heads.size, firstPosition: cache.positionCount, table: table, pool: pool)
+                headSize: heads.size, firstPosition: first, table: table, pool: pool)
         }
         lend(row, modelLayer, part, &scratch)
         if let lender, cacheLayer == modelLayer { borrow(row, from: lender, part, &scratch) }
@@ -138,19 +136,36 @@ extension Forward {
                 kernels: kernels, pool: pool)
         }
         guard part.outputCount > 0 else { return }
-        kernels.attend(
-            query: scratch.wide, queryLayout: query.advanced(by: part.firstKeptRow),
-            rowCount: part.outputCount, queryHeadCount: heads.queryCount, cache: cache.keyValues,
-            layer: cacheLayer - cache.layers.lower,
-            positionCount: cache.positionCount + rowCount,
-            rule: rules.rule(layer: modelLayer), sinks: weights.sinks,
-            biases: weights.positionBiases, scratch: &scratch.attention, into: &scratch.inner,
-            outputLayout: output, pool: pool)
+        readCache(weights, modelLayer, part, query: query, output: output, &scratch, pool)
         if isPaired {
             kernels.addPairs(
                 &scratch.inner, pairs: output,
                 into: RowLayout(stride: heads.querySize).advanced(by: part.firstOutput),
                 rowCount: part.outputCount, headCount: heads.queryCount, headSize: heads.size)
+        }
+    }
+
+    /// Computes the attention of a request's tokens that need an output, once its KV cache holds
+    /// all of their keys and values.
+    private func readCache(
+        _ weights: AttentionWeights, _ modelLayer: Int, _ part: Batch.Part, query: RowLayout,
+        output: RowLayout, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+    ) {
+        let cache = part.cache
+        let cacheLayer = shape.cacheLayer(ofLayer: modelLayer, in: cache.layers)
+        var (rule, first) = (rules.rule(layer: modelLayer), part.skippedCount)
+        while first < part.rowCount {
+            let run = attentionRun(of: part, from: first, modelLayer: modelLayer)
+            let doneCount = first - part.skippedCount
+            rule.seesAhead = run.seesAhead
+            kernels.attend(
+                query: scratch.wide, queryLayout: query.advanced(by: part.firstKeptRow + doneCount),
+                rowCount: run.end - first, queryHeadCount: shape.attention.headCount,
+                cache: cache.keyValues, layer: cacheLayer - cache.layers.lower,
+                positionCount: cache.positionCount + run.end, rule: rule, sinks: weights.sinks,
+                biases: weights.positionBiases, scratch: &scratch.attention, into: &scratch.inner,
+                outputLayout: output.advanced(by: doneCount), pool: pool)
+            first = run.end
         }
     }
 

@@ -18,9 +18,10 @@ extension Forward {
             !shape.isEncoder, !shape.isParallel
         else { return first }
         var block = first
-        // Activations are rounded on the CPU, so they have to be read back after each layer.
-        let isRounded = batch.contains { $0.cache.activations != .f32 }
-        let end = isRounded ? first / 2 * 2 + 2 : 2 * layers.count
+        // Rounding and DeepStack run on the CPU, so activations have to be read back after a layer.
+        let isReadBack =
+            batch.contains { $0.cache.activations != .f32 } || addsFeatures(first / 2, to: batch)
+        let end = isReadBack ? first / 2 * 2 + 2 : 2 * layers.count
         let count = kernels.runOnDevice(
             &hidden, rowCount: rowCount, width: shape.hiddenSize, pool: pool
         ) {
@@ -44,9 +45,9 @@ extension Forward {
         let hasGrown = batch.segments.contains {
             shape.attention.growth?.factor(at: $0.cache.positionCount + $0.rowCount) ?? 1 != 1
         }
-        guard own.input.reduce(0, { $0 + $1.outputCount }) == row.width, !hasGrown else {
-            return nil
-        }
+        guard own.input.reduce(0, { $0 + $1.outputCount }) == row.width, !hasGrown,
+            !seesAhead(in: batch, modelLayer: modelLayer)
+        else { return nil }
         let wide = DeviceRows(.wide, width: row.width)
         let inner = DeviceRows(.inner, width: heads.querySize)
         let queries = wide.part(at: 0, width: heads.querySize)
@@ -62,9 +63,8 @@ extension Forward {
         var (angles, parts) = ([Float](), [DeviceAttention.Part]())
         for part in batch.parts where part.rowCount > 0 {
             let cache = part.cache
-            if let table = rotations.table(layer: modelLayer, isLong: isLong(cache)) {
-                angles += table.angles(
-                    at: cache.positionCount..<cache.positionCount + part.rowCount)
+            if let (table, first) = rotation(of: part, modelLayer: modelLayer) {
+                angles += table.angles(at: first..<first + part.rowCount)
             }
             parts.append(
                 DeviceAttention.Part(

@@ -4,9 +4,9 @@ public import Tensors
 /// The forward pass through a range of layers. Its operations and their order define the bits of
 /// the `exact-1` scheme.
 ///
-/// A token's output bits depend only on its position and on the sequence up to it. They do not
-/// depend on how tokens are batched into steps, how layers are split across stages, or how a thread
-/// pool divides the work.
+/// A token's output bits depend only on its position and on the sequence up to it, or in some
+/// models up to the end of its image. They do not depend on how tokens are batched into steps, how
+/// layers are split across stages, or how a thread pool divides the work.
 public struct Forward: Sendable {
     public let shape: ModelShape
     public let kernels: Kernels
@@ -137,7 +137,11 @@ public struct Forward: Sendable {
                 addFed(layers[block / 2], block / 2, to: &hidden, batch, rowCount, &scratch, pool)
             }
             block = max(end, block + 1)
-            if block % 2 == 0 { round(&hidden, batch, isNarrow: isNarrow && block > lastMixing) }
+            guard block % 2 == 0 else { continue }
+            let outputs = Batch(
+                segments: batch, rowCount: rowCount, isNarrow: isNarrow && block > lastMixing)
+            addFeatures(block / 2 - 1, to: &hidden, outputs)
+            round(&hidden, batch, isNarrow: outputs.isNarrow)
         }
     }
 
@@ -303,6 +307,9 @@ public struct Segment {
     /// Whether a request needs the outputs of its first tokens instead of its last. This is valid
     /// only for an encoder layer without a sliding window or position biases.
     var keepsFirstRows = false
+    /// What layers must know about each token in a request with images, or nil for plain text.
+    /// Tokens that attend to each other must not continue in a later batch.
+    public var imageValues: ImageValues?
 
     /// Describes one request's part of a batch. If `outputRowCount` is nil, output activations are
     /// computed for every token.
@@ -338,6 +345,7 @@ struct Batch {
         /// The index, within a request's step, of the first token that gets this layer's output.
         let firstKeptRow: Int
         let firstOutput: Int
+        let imageValues: ImageValues?
 
         var outputCount: Int { rowCount - skippedCount }
     }
@@ -358,7 +366,8 @@ struct Batch {
             let part = Part(
                 cache: segment.cache, rowCount: segment.rowCount, firstRow: firstRow,
                 skippedCount: batch.isNarrow ? segment.skippedCount : 0,
-                firstKeptRow: batch.isNarrow ? segment.firstKeptRow : 0, firstOutput: firstOutput)
+                firstKeptRow: batch.isNarrow ? segment.firstKeptRow : 0, firstOutput: firstOutput,
+                imageValues: segment.imageValues)
             index += 1
             firstRow += part.rowCount
             firstOutput += part.outputCount

@@ -55,7 +55,7 @@ public struct LocalRun: ~Copyable {
     public let model: LocalModel
     public let forward: Forward
     private let cache: RequestKVCache
-    private let rowCountMaximum: Int
+    private var rowCountMaximum: Int
     private var hidden: FloatBuffer
     private var scratch: ForwardScratch
     private var endsScratch: HeadScratch
@@ -84,16 +84,24 @@ public struct LocalRun: ~Copyable {
 
     /// Embeds `ids` and runs them through all layers, continuing the sequence.
     ///
-    /// - Parameter outputRowCount: the number of trailing tokens whose outputs are kept, or nil for
-    ///   all.
+    /// - Parameters:
+    ///   - images: the prompt's images. If their tokens attend to each other, `ids` must not end
+    ///     within one.
+    ///   - outputRowCount: the number of trailing tokens whose outputs are kept, or nil for all.
     public mutating func append(
-        _ ids: ArraySlice<Int>, outputRowCount: Int? = nil, pool: some ParallelFor = SerialFor()
+        _ ids: ArraySlice<Int>, images: ImageTokens? = nil, outputRowCount: Int? = nil,
+        pool: some ParallelFor = SerialFor()
     ) {
-        model.ends.embed(ids, into: &hidden, kernels: forward.kernels)
-        forward.run(
-            model.layers, hidden: &hidden, startPosition: cache.positionCount,
-            rowCount: ids.count, outputRowCount: outputRowCount, cache: cache, scratch: &scratch,
-            pool: pool)
+        if ids.count > rowCountMaximum {
+            rowCountMaximum = ids.count
+            hidden = FloatBuffer(count: ids.count * model.shape.rowSize)
+            scratch = ForwardScratch(shape: model.shape, rowCountMaximum: ids.count)
+        }
+        let start = cache.positionCount
+        model.ends.embed(ids, images: images, start: start, into: &hidden, kernels: forward.kernels)
+        var segment = Segment(cache: cache, rowCount: ids.count, outputRowCount: outputRowCount)
+        segment.imageValues = images?.values(at: start..<start + ids.count)
+        forward.run(model.layers, hidden: &hidden, batch: [segment], scratch: &scratch, pool: pool)
     }
 
     /// Returns the last layer's hidden states from the most recent forward pass, (rowCount,
@@ -143,7 +151,8 @@ public struct LocalRun: ~Copyable {
             defer { start = drafting?.microseconds() ?? 0 }
             truncate(to: rows.start)
             append(
-                generation.ids(of: rows)[...], outputRowCount: rows.yieldingRowCount, pool: pool)
+                generation.ids(of: rows)[...], images: generation.images,
+                outputRowCount: rows.yieldingRowCount, pool: pool)
             guard rows.yieldingRowCount > 0 else {
                 generation.accept(rows)
                 continue

@@ -200,6 +200,7 @@ extension ModelShape {
         try validateRecurrence()
         try validateEncoder()
         try validateReranker()
+        try validateImages()
         try validatePieces()
     }
 
@@ -430,13 +431,11 @@ extension ModelShape {
         if let cap { try require(cap > 0 && cap <= 1e6, what) }
     }
 
-    private func require(_ condition: Bool, _ what: String) throws(ModelError) {
+    func require(_ condition: Bool, _ what: String) throws(ModelError) {
         guard condition else { throw .invalidShape(what) }
     }
 
-    private func require(_ value: Int, in allowed: ClosedRange<Int>, _ what: String)
-        throws(ModelError)
-    {
+    func require(_ value: Int, in allowed: ClosedRange<Int>, _ what: String) throws(ModelError) {
         guard allowed.contains(value) else {
             throw .invalidShape(
                 "\(what) is \(value), but must be \(allowed.lowerBound) to \(allowed.upperBound)")
@@ -450,7 +449,7 @@ extension ModelShape {
     /// Returns the shape of the MTP layer alone: one full-attention layer, with experts if the
     /// model has any. Throws if a model of this shape cannot have an MTP layer.
     public func mtpShape() throws(ModelError) -> ModelShape {
-        guard codingVersion > 1, rowSize == hiddenSize, generatesText else {
+        guard textCodingVersion > 1, rowSize == hiddenSize, generatesText else {
             throw .unsupported("it has no MTP layer")
         }
         var own = parts
@@ -465,6 +464,7 @@ extension ModelShape {
         own.recurrence = nil
         own.scalesLayers = false
         own.pooling = nil
+        own.images = ImageParts()
         return try ModelShape(own)
     }
 }

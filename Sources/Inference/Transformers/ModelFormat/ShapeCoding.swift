@@ -8,10 +8,15 @@ extension ModelShape {
     /// The supported versions of the encoding of a model's hyperparameters. Version 2 adds the
     /// features of models from 2025 on. A model without them uses version 1, so that older nodes
     /// can read it; they ignore version 2 models. Newer architectures always use version 2, since
-    /// no node that is limited to version 1 supports them.
-    fileprivate static let codingVersions: ClosedRange<UInt8> = 1...2
+    /// no node that is limited to version 1 supports them. Version 3 adds what layers must know
+    /// about image tokens.
+    fileprivate static let codingVersions: ClosedRange<UInt8> = 1...3
 
-    public var codingVersion: UInt8 {
+    public var codingVersion: UInt8 { images == ImageParts() ? textCodingVersion : 3 }
+
+    /// The version that would encode a model's hyperparameters without those about images. Weights
+    /// are stored by this version, so that they are the same with and without a vision encoder.
+    var textCodingVersion: UInt8 {
         let isLate = architecture.rawValue > Architecture.lastOfFirstVersion.rawValue
         return isLate || !SecondVersionParts(self).isEmpty ? 2 : 1
     }
@@ -50,6 +55,7 @@ extension ModelShape {
             writer.write(layers: experts.denseLayers)
         }
         if codingVersion > 1 { writer.write(parts, of: self) }
+        if codingVersion > 2 { writer.write(images) }
         return writer.bytes
     }
 
@@ -182,7 +188,8 @@ struct ShapeFields {
             shape.feedForward.experts.denseSize = try reader.readCount(limit: Limits.layerWidth)
             shape.feedForward.experts.denseLayers = try reader.readLayers(shape.layerCount)
         }
-        if version == 2 { try readParts(&reader) }
+        if version > 1 { try readParts(&reader) }
+        if version > 2 { shape.images = try ModelShape.ImageParts(from: &reader) }
         try reader.finish()
         applyOptions()
     }

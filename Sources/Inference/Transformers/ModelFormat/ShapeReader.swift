@@ -61,6 +61,7 @@ struct ShapeReader {
         try readFeedForward()
         try readHead()
         try readScales()
+        try readImageParts()
         shape.isParallel =
             !shape.isEncoder && !firstLayerHas("ffn_norm.weight")
             && !firstLayerHas("post_attention_norm.weight")

@@ -47,7 +47,7 @@ struct TensorSources {
     /// Whether an import keeps MXFP4 weights in that format. Older nodes do not support MXFP4, so
     /// it is limited to models whose hyperparameters use version 2 encoding, which those nodes
     /// ignore.
-    var keepsMXFP4: Bool { shape.codingVersion > 1 }
+    var keepsMXFP4: Bool { shape.textCodingVersion > 1 }
 
     func source(of section: PieceLayout.Section, piece: Int) -> TensorSource {
         let prefix = piece == 0 ? "" : "blk.\(firstLayer + piece - 1)."

@@ -38,6 +38,8 @@ public struct UncheckedShape: Hashable, Sendable {
     /// Whether the model uses two-term mode for extra precision. It stores the inputs of quantized
     /// matmuls, and cached keys and values, as a rounded value plus its rounding error.
     public var usesTwoTerms = false
+    /// The ways in which the model's layers treat image tokens differently from text.
+    public var images = ModelShape.ImageParts()
 
     /// Whether the model is an encoder, with bidirectional attention and no output head.
     var isEncoder: Bool { pooling == .mean || pooling == .firstRow }

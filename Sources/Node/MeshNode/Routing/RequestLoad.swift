@@ -8,6 +8,9 @@ public struct RequestLoad: Hashable, Sendable {
     public var responseTokenCount: Int
     /// The customer that a request's work is billed to.
     public var customer = CustomerID.owner
+    /// The floats that each token of a request with images carries after its activations. They are
+    /// few or mostly zeros, so link costs ignore them.
+    public var imageValueCount = 0
 
     public init(
         activations: ActivationFormat = .f32, promptTokenCount: Int = 0, responseTokenCount: Int = 1
