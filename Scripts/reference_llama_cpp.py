@@ -51,6 +51,14 @@ def convert(
         changed(directory, file_type, target, eager=True).write()
 
 
+def convert_projector(directory: Path, target: Path, kind: str = "F16") -> None:
+    """Converts a model's vision encoder to an mmproj file of type F32, F16, BF16 or Q8_0."""
+    fields = conversion.ModelBase.load_hparams(directory, False)
+    name = conversion.get_model_architecture(fields, conversion.ModelType.MMPROJ)
+    file_type = gguf.LlamaFileType["ALL_F32" if kind == "F32" else f"MOSTLY_{kind}"]
+    conversion.get_model_class(name, mmproj=True)(directory, file_type, target, eager=True).write()
+
+
 def quantize(source: Path, target: Path, kind: str, *options: str) -> None:
     """Runs llama-quantize on one thread."""
     subprocess.run([TOOLS / "bin/llama-quantize", *options, source, target, kind, "1"], check=True)

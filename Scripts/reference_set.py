@@ -8,6 +8,7 @@ usage: reference_set.py DIRECTORY
     reference      the results of transformers, tokenizers, SentencePiece, llama.cpp and gguf-py
     architectures  the models of reference_models.py, each with its results
     rerankers      the models of reference_rerankers.py, each with its results
+    vision         the models of reference_vision.py, each with its results
 """
 
 # mypy: disable-error-code="import-not-found"
@@ -24,6 +25,7 @@ import reference_families as families
 import reference_llama_cpp as llama_cpp
 import reference_rerankers as rerankers
 import reference_tokenizers as vocabularies
+import reference_vision as vision
 import torch
 import transformers
 
@@ -263,6 +265,7 @@ def main() -> None:
     for name, expected in vocabularies.published_vocabularies(root / "vocabs").items():
         write_json(root / f"reference/tokenizers/{name}.json", expected)
     rerankers.write(root / "rerankers", corpus)
+    vision.write(root / "vision", corpus)
     write_architectures(root / "architectures")
 
 

@@ -27,12 +27,12 @@ public enum ReferenceModels {
         FileManager.default.fileExists(atPath: folder + "/" + path)
     }
 
-    /// The sorted, relative paths of the reference models' GGUF files. Those of `architectures`
-    /// and `rerankers` are separate sets, and are left out.
+    /// The sorted, relative paths of the reference models' GGUF files. Those of `architectures`,
+    /// `rerankers` and `vision` are separate sets, and are left out.
     public static func ggufFiles() throws -> [String] {
         try FileManager.default.subpathsOfDirectory(atPath: folder + "/")
             .filter { $0.hasSuffix(".gguf") && !$0.hasPrefix("architectures/") }
-            .filter { !$0.hasPrefix("rerankers/") }.sorted()
+            .filter { !$0.hasPrefix("rerankers/") && !$0.hasPrefix("vision/") }.sorted()
     }
 
     /// Reads a file of the reference models.
