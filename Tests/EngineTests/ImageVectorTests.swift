@@ -44,7 +44,8 @@ import Wire
             layerCount: 6, hasEnds: false)
         core.server.setHoldings([holding], acceptsStages: true)
         let entry = NodeID(Bytes32(Array(try vectors["firstHalf"][4..<36])))
-        var (outgoing, rows) = (MessageQueue(), [[UInt8]]())
+        var outgoing = MessageQueue()
+        var rows: [[UInt8]] = []
         for message in try [offer] + names.map({ try vectors[$0] }) {
             core.receive(message, from: entry, at: .origin, into: &outgoing)
             while let event = core.nextEvent() {
