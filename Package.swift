@@ -123,7 +123,7 @@ let package = Package(
             "Inference/Tokenizers",
             ["Primitives", "JSON", "Checkpoints", "Templates", "CSodium", "CPCRE2", "CUTF8Proc"]),
         module("Inference/Grammars", ["Primitives", "JSON"]),
-        module("Inference/Images", ["Primitives", "Tensors"]),
+        module("Inference/Images", ["Primitives", "CResample"]),
         module(
             "Inference/Transformers",
             ["Primitives", "Tensors", "Checkpoints", "Tokenizers", "Grammars"]),
@@ -178,6 +178,7 @@ let package = Package(
             "Host/Devices",
             ["Primitives", "Tensors", "Transformers", "Platform", "Sensors", "CDevice"]),
         module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
+        module("Host/ImageDecoding", ["Images", "CImage"]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
         module(
@@ -258,6 +259,11 @@ let package = Package(
         cModule("CCurl"),
         // Loads zlib or libzstd when the first compressed request arrives.
         cModule("CDecompress"),
+        // Loads libjpeg-turbo, libpng or libwebp when the first such image arrives.
+        cModule("CImage", settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))]),
+        cModule(
+            "CResample", ["CKernels"],
+            settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))]),
         // Loads libOpenCL in a child process when a GPU is requested.
         cModule("CDevice", settings: [.define("_GNU_SOURCE")]),
         // Replaces malloc to count allocations in tests and benchmarks.
@@ -325,6 +331,8 @@ let package = Package(
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
+        tests(
+            "ImageDecoding", ["Primitives", "Identity", "Images", "ImageDecoding", "TestVectors"]),
         tests("Checkpoints", ["Primitives", "JSON", "Checkpoints", "ModelFiles", "TestModels"]),
         tests("Templates", ["Primitives", "JSON", "Templates"]),
         tests(

@@ -66,7 +66,7 @@ private func closingLine(from start: Int, in code: [String]) -> Int? {
 let cores: Set<String> = [
     "Primitives", "Identity", "Wire", "Discovery", "Sessions", "Reachability", "Kademlia", "Gossip",
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
-    "Accounting", "Policies", "Tasks", "Tensors", "JSON",
+    "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
 ]
 
@@ -119,6 +119,7 @@ private let wrappers: [String: Set<String>] = [
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
     "CPage": ["Gateway"], "CMulticast": ["Networking"], "CRouter": ["Networking"],
     "CQRCode": ["Commands"], "CDecompress": ["HTTP"], "CSQLite": ["Database"],
+    "CImage": ["ImageDecoding"], "CResample": ["Images"],
 ]
 
 /// Checks that each C module is imported only by the Swift modules allowed to wrap it, and that C

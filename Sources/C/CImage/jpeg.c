@@ -1,0 +1,128 @@
+#include "canvas.h"
+
+#include <setjmp.h>
+#include <stdio.h>
+
+#include <jpeglib.h>
+
+#include <jerror.h>
+
+static struct {
+    __typeof__(jpeg_std_error) *jpeg_std_error;
+    __typeof__(jpeg_CreateDecompress) *jpeg_CreateDecompress;
+    __typeof__(jpeg_mem_src) *jpeg_mem_src;
+    __typeof__(jpeg_read_header) *jpeg_read_header;
+    __typeof__(jpeg_start_decompress) *jpeg_start_decompress;
+    __typeof__(jpeg_read_scanlines) *jpeg_read_scanlines;
+    __typeof__(jpeg_finish_decompress) *jpeg_finish_decompress;
+    __typeof__(jpeg_destroy_decompress) *jpeg_destroy_decompress;
+    bool is_loaded;
+} jpeg;
+
+static void load(void) {
+    // Debian and Ubuntu build libjpeg-turbo with different ABIs.
+    const char *name = JPEG_LIB_VERSION == 62 ? "libjpeg.so.62" : "libjpeg.so.8";
+    void *library = dlopen(name, RTLD_NOW | RTLD_LOCAL);
+    // The original libjpeg has the same file name and other pixels. It lacks `jpeg_skip_scanlines`.
+    jpeg.is_loaded = library && dlsym(library, "jpeg_skip_scanlines")
+        && FIND(jpeg, library, jpeg_std_error) && FIND(jpeg, library, jpeg_CreateDecompress)
+        && FIND(jpeg, library, jpeg_mem_src) && FIND(jpeg, library, jpeg_read_header)
+        && FIND(jpeg, library, jpeg_start_decompress) && FIND(jpeg, library, jpeg_read_scanlines)
+        && FIND(jpeg, library, jpeg_finish_decompress)
+        && FIND(jpeg, library, jpeg_destroy_decompress);
+}
+
+// The library's callbacks get a pointer to the first member.
+struct decoder {
+    struct jpeg_decompress_struct info;
+    struct jpeg_error_mgr errors;
+    jmp_buf on_error;
+    const uint8_t *bytes;
+};
+
+static void fail(j_common_ptr common) { longjmp(((struct decoder *)common)->on_error, 1); }
+
+// Whether the bytes that the library has just skipped before a marker are padding, which some
+// cameras write. Otherwise they are the rest of a scan that ended early because it is damaged.
+static bool skipped_padding(const struct decoder *decoder) {
+    // The library's count may include this many bytes that it had read ahead.
+    enum { slack = 8 };
+    if (decoder->info.input_scan_number == 0) return true;
+    const uint8_t *next = decoder->info.src->next_input_byte;
+    for (int left = decoder->errors.msg_parm.i[0]; left > slack && next > decoder->bytes; left--)
+        if (*--next != 0) return false;
+    return true;
+}
+
+// After most warnings the library would go on and make up pixels, so they count as errors.
+static void warn(j_common_ptr common, int level) {
+    if (level >= 0) return;
+    switch (common->err->msg_code) {
+    case JWRN_JFIF_MAJOR:
+    case JWRN_ADOBE_XFORM:
+    case JWRN_NOT_SEQUENTIAL: return;
+    case JWRN_EXTRANEOUS_DATA:
+        if (skipped_padding((struct decoder *)common)) return;
+    }
+    fail(common);
+}
+
+static int decode(
+    j_decompress_ptr info, struct bored_image_layout layout, uint8_t *pixels, char *reason) {
+    jpeg.jpeg_read_header(info, TRUE);
+    if (info->image_width != layout.width || info->image_height != layout.height)
+        return bored_image_reject(reason, OTHER_DIMENSIONS);
+    bool is_cmyk = info->jpeg_color_space == JCS_CMYK || info->jpeg_color_space == JCS_YCCK;
+    info->out_color_space = is_cmyk ? JCS_CMYK : JCS_EXT_RGB;
+    info->dct_method = JDCT_ISLOW;
+    // Smoothing applies to progressive files that omit coefficients, and differs between versions.
+    info->do_block_smoothing = FALSE;
+    // The library takes a limit from the environment variable JPEGMEM otherwise.
+    info->mem->max_memory_to_use = 0;
+    // This reads the whole file if it has several scans.
+    jpeg.jpeg_start_decompress(info);
+    for (int c = 0; c < info->num_components; c++)
+        if (!info->comp_info[c].quant_table)
+            return bored_image_reject(reason, "a color channel is missing");
+    struct canvas canvas = bored_canvas(layout, pixels);
+    JSAMPARRAY row =
+        info->mem->alloc_sarray((j_common_ptr)info, JPOOL_IMAGE, 4 * info->output_width, 1);
+    for (size_t y = 0; y < layout.height; y++) {
+        // A source in memory never suspends, so each call yields a row.
+        jpeg.jpeg_read_scanlines(info, row, 1);
+        bored_canvas_put(
+            canvas, 0, y, 1, row[0], layout.width, is_cmyk ? channels_adobe_cmyk : channels_rgb);
+    }
+    jpeg.jpeg_finish_decompress(info);
+    return bored_image_decoded;
+}
+
+// `decoder` belongs to the caller, because `longjmp` may undo changes to local variables here.
+static int decode_or_catch(
+    struct decoder *decoder, size_t count, struct bored_image_layout layout, uint8_t *pixels,
+    char *reason) {
+    if (setjmp(decoder->on_error)) {
+        if (decoder->errors.msg_code == JERR_OUT_OF_MEMORY) return bored_image_out_of_memory;
+        char text[JMSG_LENGTH_MAX];
+        decoder->errors.format_message((j_common_ptr)&decoder->info, text);
+        return bored_image_reject(reason, text);
+    }
+    jpeg.jpeg_CreateDecompress(&decoder->info, JPEG_LIB_VERSION, sizeof decoder->info);
+    jpeg.jpeg_mem_src(&decoder->info, decoder->bytes, count);
+    return decode(&decoder->info, layout, pixels, reason);
+}
+
+int bored_decode_jpeg(
+    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
+    char *reason) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, load);
+    if (!jpeg.is_loaded) return bored_image_missing_library;
+    struct decoder decoder = {.bytes = bytes};
+    decoder.info.err = jpeg.jpeg_std_error(&decoder.errors);
+    decoder.errors.error_exit = fail;
+    decoder.errors.emit_message = warn;
+    int status = decode_or_catch(&decoder, count, layout, pixels, reason);
+    jpeg.jpeg_destroy_decompress(&decoder.info);
+    return status;
+}

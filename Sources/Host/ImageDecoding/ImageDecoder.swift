@@ -1,0 +1,50 @@
+import CImage
+public import Images
+
+/// Decodes image files with the system's libjpeg-turbo, libpng and libwebp, on any thread.
+public enum ImageDecoder {
+    /// Decodes an image file, or the first frame of an animation. The result is upright, and
+    /// transparent pixels are composited on white.
+    public static func decode(_ file: ImageFile) throws(ImageError) -> Bitmap {
+        let byteCount = 3 * file.size.pixelCount
+        guard bored_can_allocate(byteCount) else { throw .outOfMemory(file.size) }
+        var status = bored_image_decoded
+        var reason = [CChar](repeating: 0, count: bored_image_reason_size)
+        // Uninitialized pages take no memory, so a corrupt file costs only the rows that it has.
+        // The decoders write every byte when they succeed.
+        let pixels = unsafe [UInt8](unsafeUninitializedCapacity: byteCount) { buffer, count in
+            status = unsafe decode(file, into: buffer.baseAddress, reason: &reason)
+            count = status == bored_image_decoded ? byteCount : 0
+        }
+        switch status {
+        case bored_image_decoded: return Bitmap(size: file.size, pixels: pixels)
+        case bored_image_missing_library: throw .missingLibrary(file.format)
+        case bored_image_out_of_memory: throw .outOfMemory(file.size)
+        default:
+            let text = reason.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }
+            let prefix = "Corrupt JPEG data: ".utf8
+            let cause = text.dropFirst(text.starts(with: prefix) ? prefix.count : 0)
+            throw .corrupt(file.format, String(decoding: cause, as: UTF8.self))
+        }
+    }
+
+    /// Runs the C decoder for an image file's format, and returns its status.
+    private static func decode(
+        _ file: ImageFile, into pixels: UnsafeMutablePointer<UInt8>?, reason: inout [CChar]
+    ) -> Int {
+        let (size, frame) = (file.layout.storedSize, file.layout.firstFrame)
+        let layout = bored_image_layout(
+            width: size.width, height: size.height, orientation: Int32(file.layout.orientation),
+            left: frame?.left ?? 0, top: frame?.top ?? 0,
+            frame_width: (frame?.size ?? size).width, frame_height: (frame?.size ?? size).height)
+        let bytes = frame.map { Array(file.bytes[$0.byteRange]) } ?? file.bytes
+        // `pixels` has room for the layout's dimensions, which the decoders never exceed.
+        let status =
+            switch file.format {
+            case .jpeg: unsafe bored_decode_jpeg(bytes, bytes.count, layout, pixels, &reason)
+            case .png: unsafe bored_decode_png(bytes, bytes.count, layout, pixels, &reason)
+            case .webP: unsafe bored_decode_webp(bytes, bytes.count, layout, pixels, &reason)
+            }
+        return Int(status)
+    }
+}
