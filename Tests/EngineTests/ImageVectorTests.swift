@@ -6,11 +6,11 @@ import Testing
 import Transformers
 import Wire
 
-/// `Tests/Vectors/images.py` wrote these bytes from the text of Protocol.md.
+/// `Tests/Vectors/image-tokens.py` wrote these bytes from the text of Protocol.md.
 @Suite struct ImageVectorTests {
     private let vectors: ByteVectors
 
-    init() throws { vectors = try ByteVectors("images.json") }
+    init() throws { vectors = try ByteVectors("image-tokens.json") }
 
     @Test func `shapes of version 3 and manifests of version 4 are read`() throws {
         let axes = try ModelShape(decoding: vectors["shapeWithAxes"])
