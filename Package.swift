@@ -144,7 +144,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Pipelines",
                 "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
-                "Platform", "Networking", "CModel",
+                "Platform", "Networking", "CModel", "Vision",
             ]),
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
