@@ -127,6 +127,9 @@ let package = Package(
         module(
             "Inference/Transformers",
             ["Primitives", "Tensors", "Checkpoints", "Tokenizers", "Grammars"]),
+        module(
+            "Inference/Vision",
+            ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
 
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
@@ -346,6 +349,12 @@ let package = Package(
             [
                 "Primitives", "Tensors", "JSON", "Checkpoints", "Tokenizers", "Grammars",
                 "Transformers", "CModel", "CAllocations", "ModelFiles", "TestModels", "TestVectors",
+            ]),
+        tests(
+            "Vision",
+            [
+                "Identity", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Images",
+                "Transformers", "Vision", "TestModels",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),

@@ -66,7 +66,7 @@ private func closingLine(from start: Int, in code: [String]) -> Int? {
 let cores: Set<String> = [
     "Primitives", "Identity", "Wire", "Discovery", "Sessions", "Reachability", "Kademlia", "Gossip",
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
-    "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images",
+    "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images", "Vision",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
 ]
 
