@@ -167,7 +167,7 @@ let package = Package(
             "Host/Workloads",
             [
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Transformers", "Mailboxes",
-                "Platform", "Store", "Sandbox",
+                "Platform", "Store", "Sandbox", "Images", "Vision",
             ]),
         module(
             "Host/Runtime",
@@ -194,7 +194,7 @@ let package = Package(
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
         module(
             "Frontends/Gateway",
-            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "CPage"]),
+            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Images", "CPage"]),
         module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent", "CDecompress"]),
         module(
             "Frontends/Service",
@@ -203,7 +203,7 @@ let package = Package(
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
-                "Tasks", "Workloads", "Checkpoints",
+                "Tasks", "Workloads", "Checkpoints", "Images", "ImageDecoding", "Vision",
             ]),
         module(
             "Frontends/Commands",
@@ -214,6 +214,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
+                "Images",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -400,7 +401,8 @@ let package = Package(
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
-                "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests",
+                "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests", "Images",
+                "Vision",
             ]),
     ]
 )

@@ -176,7 +176,7 @@ final class Asked: Sendable {
                 told.endedCount += 1
                 if case .stopString(let text) = end.reason { told.stopString = text }
             case .failed(let error): told.failure = error
-            case .prompt, .repaired, .notice: break
+            case .prompt, .repaired, .notice, .encoding: break
             }
         }
     }

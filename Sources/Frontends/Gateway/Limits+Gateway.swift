@@ -7,6 +7,13 @@ extension Limits {
     public static let namedModelCount = 20
     /// The maximum number of messages or input items in one chat request. More are rejected.
     public static let messageCount = 10_000
+    /// The maximum number of images in one chat request. More are rejected.
+    public static let imageCount = 200
+    /// The most tokens that an image takes if its request asks for `detail: low`, as at OpenAI.
+    public static let lowDetailTokenCount = 85
+    /// The maximum size of an API request's body apart from its images. Larger ones are rejected,
+    /// as no model's context is that long.
+    public static let textBodyByteCount = 16 * 1_024 * 1_024
     /// A chat request that could fit the model's context only at more than this many bytes per
     /// token is too long, and is not tokenized. Typical text has four, and runs of spaces somewhat
     /// more.

@@ -140,7 +140,7 @@ public enum Gateway {
             throw GatewayError(
                 .wrongMethod(allowed: route.method), "\(call.path) only accepts \(route.method).")
         }
-        return try parse(call)
+        return try LargeBody.parse(call, with: parse)
     }
 
     /// The server's own endpoint (web UI, health, metrics or mesh status) that handles a request,

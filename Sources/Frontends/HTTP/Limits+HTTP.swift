@@ -7,9 +7,9 @@ extension Limits {
     public static let httpProbeByteCount = 64 * 1_024
     /// The maximum size of an HTTP request line and its headers. Larger ones are rejected.
     public static let httpHeaderByteCount = 64 * 1_024
-    /// The maximum size of an HTTP request body. Larger ones are rejected, as no model's context is
-    /// that long.
-    public static let httpBodyByteCount = 16 * 1_024 * 1_024
+    /// The maximum size of an HTTP request body. It leaves room for a photo of 48 MiB in base64.
+    /// Larger ones are rejected.
+    public static let httpBodyByteCount = 64 * 1_024 * 1_024
     /// The maximum total size of all partly received HTTP request bodies, and separately of all
     /// bodies waiting to be parsed. Beyond it, the largest body is rejected.
     public static let httpBodiesByteCount = 128 * 1_024 * 1_024
@@ -22,7 +22,7 @@ extension Limits {
     public static let httpIdleTime = Interval.seconds(75)
     /// The timeout for receiving an HTTP request line and its headers.
     public static let httpHeadTime = Interval.seconds(10)
-    /// The timeout for receiving an HTTP request body. The largest, 16 MiB, needs half a megabit
+    /// The timeout for receiving an HTTP request body. The largest, 64 MiB, needs two megabits
     /// per second to arrive in time.
     public static let httpRequestTime = Interval.minutes(5)
     /// How long an HTTP client may go without reading any of its response.

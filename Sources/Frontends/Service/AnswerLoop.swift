@@ -10,6 +10,7 @@ import Runtime
 import TextGeneration
 import Transformers
 import Trust
+import Vision
 import Wire
 
 /// The event loop of the mesh client, `AnswerService`. It drives the client's node and advances
@@ -34,6 +35,9 @@ struct AnswerLoop: ~Copyable {
     private let messages: Mailbox<Message>
     private let settings: ServiceSettings
     private var models: ModelCache
+    private var encoders: EncoderCache
+    /// The queue and cache of images. Its threads start with the first request that has one.
+    private var images: ImageQueue?
     /// A worker thread that tokenizes long prompts, taking turns between API clients, so that short
     /// prompts are not delayed.
     private let longReader: CallReader
@@ -74,6 +78,7 @@ struct AnswerLoop: ~Copyable {
         self.settings = settings
         self.messages = messages
         readers = ReaderNotices(settings)
+        encoders = EncoderCache(settings, messages)
         models = ModelCache(
             ModelOpener(settings: settings, pool: loop.engine.pool), messages, reader)
         let firstLook = settings.contacts.isEmpty ? .zero : ServiceSettings.peerLookInterval
@@ -102,6 +107,8 @@ struct AnswerLoop: ~Copyable {
             advance(events)
             for (id, name) in defaults.takeDecided(loop.node) { want(name, for: id) }
             for (id, outcome) in models.advance(&loop) { read(id, outcome) }
+            for (id, outcome) in encoders.advance(events, &loop) { read(id, outcome) }
+            for (id, outcome) in images?.takeOutcomes() ?? [] { read(id, outcome) }
             startWaiting()
             advanceJobs()
             closing = closing.compactMap { answer in
@@ -109,13 +116,18 @@ struct AnswerLoop: ~Copyable {
                 return answer.take(events) ? nil : answer
             }
             for tell in observers.takeReady(events, loop.node) {
-                models.look(&loop, tell)
+                models.look(&loop) { [counters = images?.counters] view in
+                    var view = view
+                    view.images = counters ?? view.images
+                    tell(view)
+                }
             }
         }
     }
 
     private var nextDeadline: Instant {
         var deadline = min(models.nextDeadline, observers.deadline, defaults.deadline, nextPeerLook)
+        deadline = min(deadline, encoders.nextDeadline)
         for answer in closing { deadline = min(deadline, answer.deadline) }
         for place in polled {
             let generation = requests[place.request]?.answers[place.answer].generation
@@ -142,6 +154,7 @@ struct AnswerLoop: ~Copyable {
         if !settings.isAlone { try? loop.leave() }
         guard waitsForWorkers else { return }
         longReader.finish()
+        images?.workers.finish()
         models.finish()
         loop.finish()
     }
@@ -170,7 +183,7 @@ struct AnswerLoop: ~Copyable {
 
     mutating func begin(_ request: RunningRequest) {
         requests[request.id] = request
-        guard requests.count <= Limits.openRequestCount else {
+        guard requests.count <= Limits.openRequestCount, hasRoomForImages(of: request) else {
             return fail(request.id, .rejected(.tooManyRequests))
         }
         want(request.modelName, for: request.id)
@@ -218,9 +231,10 @@ struct AnswerLoop: ~Copyable {
     mutating func withJobs(_ body: (inout OpenJobs, inout NodeLoop) -> Void) { body(&jobs, &loop) }
 
     private mutating func advanceJobs() {
-        let others = jobs.advance(&loop).filter { !settings.loop.node.trust.trusted.contains($0) }
-        guard !others.isEmpty else { return }
-        readers.announce(others, as: "job", loop.node.names, savingOn: models.reader)
+        for (nodes, subject) in jobs.advance(&loop) {
+            let others = nodes.filter { !settings.loop.node.trust.trusted.contains($0) }
+            readers.announce(others, as: subject, loop.node.names, savingOn: models.reader)
+        }
     }
 
     mutating func look(_ tell: @escaping @Sendable (MeshView) -> Void) {
@@ -254,13 +268,18 @@ struct AnswerLoop: ~Copyable {
                 return fail(id, .rejected(error))
             }
             request.model = model
-            switch request.task {
-            case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
-            case .generate(_, let prompt, _): enqueue(id, .success([prompt]), model.residence)
-            case .open(_, let watch):
-                requests[id] = nil
-                watch(.modelOpened(model))
-            }
+            if request.hasImages { wantEncoder(for: request, model) } else { use(model, request) }
+        }
+    }
+
+    /// Continues a request whose model is ready, with its vision encoder if that is needed.
+    private mutating func use(_ model: OpenedModel, _ request: RunningRequest) {
+        switch request.task {
+        case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
+        case .generate(_, let prompt, _): enqueue(request.id, .success([prompt]), model.residence)
+        case .open(_, _, let watch):
+            requests[request.id] = nil
+            watch(.modelOpened(model))
         }
     }
 
@@ -311,6 +330,20 @@ struct AnswerLoop: ~Copyable {
             request.tellNotice(
                 "leaving out the oldest \(left) to fit \(model.traits.name)'s context")
         }
+        guard prompts.first?.images.isEmpty == false else {
+            return queue(prompts, of: request, model, residence)
+        }
+        do throws(RequestError) { try encode(prompts, of: request, model, residence) } catch {
+            fail(id, error)
+        }
+    }
+
+    /// Puts a request's responses in the queue of those that wait to start.
+    private mutating func queue(
+        _ prompts: [TokenPrompt], of request: RunningRequest, _ model: OpenedModel,
+        _ residence: Residence?
+    ) {
+        let id = request.id
         request.localNode = residence?.localNode
         if let residence { models.update(model, pieces: residence.pieces, &loop) }
         for (number, prompt) in prompts.enumerated() {
@@ -537,6 +570,8 @@ struct AnswerLoop: ~Copyable {
     mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
         guard let request = requests.removeValue(forKey: id) else { return nil }
         request.meter?.settle()
+        encoders.forget(id)
+        images?.remove(id)
         line.removeAll { $0.request == id }
         polled.removeAll { $0.request == id }
         isLineDue = true
@@ -564,6 +599,93 @@ struct AnswerLoop: ~Copyable {
     private func release(_ request: RunningRequest) {
         guard request.isLong else { return }
         _ = longReader.submit(request.id, of: request.client, byteCount: 0) { _ = request }
+    }
+}
+
+// MARK: images
+
+extension AnswerLoop {
+    mutating func withImages(_ body: (inout ImageQueue) -> Void) {
+        guard var queue = images.take() else { return }
+        body(&queue)
+        images = queue
+    }
+
+    /// Takes the result of loading a model's vision encoder from the store.
+    mutating func opened(_ result: Result<OpenedEncoder, OpenFailure>, of model: Digest) {
+        for (id, outcome) in encoders.take(result, of: model, &loop) { read(id, outcome) }
+    }
+
+    /// Starts loading the vision encoder for a request with images. A text-only model rejects a
+    /// user's images, and gets notes in place of a tool's.
+    private mutating func wantEncoder(for request: RunningRequest, _ model: OpenedModel) {
+        guard let index = model.text.manifest.visionIndex else {
+            guard request.asked?.needsVision ?? true else { return use(model, request) }
+            let (id, customer, name) = (request.id, request.customer, model.traits.name)
+            return models.look(&loop) { [messages] view in
+                let others = view.models(for: customer).filter(\.acceptsImages).map(\.name)
+                let error = GatewayError.acceptsNoImages(model: name, others: others)
+                messages.require { $0.fail(id, .rejected(error)) }
+            }
+        }
+        do throws(SystemError) {
+            if images == nil {
+                images = ImageQueue(try ImageWorkers(settings, messages, pool: loop.engine.pool))
+            }
+        } catch {
+            return fail(request.id, .unusable("Can't start the threads for images: \(error)"))
+        }
+        guard let thread = images?.workers.decoder else { return }
+        let outcome = encoders.want(pieceIndex: index, of: model, for: request.id, on: thread)
+        if let outcome { read(request.id, outcome) }
+    }
+
+    private mutating func read(_ id: ClientRequestID, _ outcome: EncoderCache.Outcome) {
+        guard let request = requests[id], var model = request.model else { return }
+        switch outcome {
+        case .notice(let text): request.tellNotice(text)
+        case .failure(let error): fail(id, error)
+        case .success(let encoder):
+            model.vision = encoder
+            request.model = model
+            use(model, request)
+        }
+    }
+
+    /// Starts encoding the images of a request's prompts, unless those are too long.
+    private mutating func encode(
+        _ prompts: [TokenPrompt], of request: RunningRequest, _ model: OpenedModel,
+        _ residence: Residence?
+    ) throws(RequestError) {
+        guard let prompt = prompts.first, let vision = model.vision else { return }
+        request.unencoded = (prompts, try model.imagePositions(in: prompt), residence)
+        request.imageByteCount += 4 * vision.encoder.outputWidth * prompt.imageTokenCount
+        guard hasRoomForImages(of: request) else { throw .rejected(.tooManyRequests) }
+        images?.add(prompt.images, of: request, vision)
+    }
+
+    private mutating func read(_ id: ClientRequestID, _ outcome: ImageQueue.Outcome) {
+        guard let request = requests[id], let model = request.model else { return }
+        switch outcome {
+        case .progress(let progress): request.tellProgress(progress)
+        case .failure(let error): fail(id, .rejected(error))
+        case .success(let embeddings):
+            guard let (unencoded, positions, residence) = request.unencoded.take() else { return }
+            var prompts = unencoded
+            guard line.count + prompts.count <= Limits.waitingAnswerCount else {
+                return fail(id, .rejected(.tooManyRequests))
+            }
+            let placed = zip(positions, embeddings).map(PromptImage.init)
+            for index in prompts.indices { prompts[index].settings.images = placed }
+            queue(prompts, of: request, model, residence)
+        }
+    }
+
+    /// Whether a request's images fit in memory beside those of the other open requests.
+    private func hasRoomForImages(of request: RunningRequest) -> Bool {
+        guard request.imageByteCount > 0 else { return true }
+        let total = requests.values.reduce(0) { $0 + $1.imageByteCount }
+        return total <= max(request.imageByteCount, Limits.openImageByteCount)
     }
 }
 

@@ -8,9 +8,9 @@ import Synchronization
 /// The client behind `bored prompt`, `chat`, `serve` and `batch`. It runs many generation requests
 /// concurrently, over one connection to the mesh or locally.
 ///
-/// One thread runs the node's loop, and a worker thread opens models and tokenizes prompts. Methods
-/// can be called from any thread. Callers choose request IDs, which must be unique among active
-/// requests.
+/// One thread runs the node's loop, and a worker thread opens models and tokenizes prompts. Two
+/// more decode and encode images. Methods can be called from any thread. Callers choose request
+/// IDs, which must be unique among active requests.
 public final class AnswerService: Sendable {
     /// A callback that receives the progress of an API request, such as generated text. It runs on
     /// the client's event loop, so it must be fast and must not block.
@@ -52,9 +52,13 @@ public final class AnswerService: Sendable {
     /// Opens a model for a caller that tokenizes its prompts itself. The events end with
     /// `modelOpened` or `failed`.
     ///
-    /// - Parameter name: the model's name or digest, or empty for the default model.
-    public func open(_ name: String, id: ClientRequestID, watch: @escaping Watch) {
-        begin(RunningRequest(id, .open(model: name, watch)))
+    /// - Parameters:
+    ///   - name: the model's name or digest, or empty for the default model.
+    ///   - withVision: whether the prompts have images, so that the model must accept them.
+    public func open(
+        _ name: String, withVision: Bool = false, id: ClientRequestID, watch: @escaping Watch
+    ) {
+        begin(RunningRequest(id, .open(model: name, withVision: withVision, watch)))
     }
 
     /// Generates the response to a tokenized prompt. The events end with `finished` or `failed`.
@@ -130,6 +134,7 @@ public struct MeshView: Sendable {
     public var models: [ModelTraits]
     /// The names of the models that this computer can run by itself.
     public var ownModels: [String] = []
+    var images = ImageCounters()
 }
 
 /// Transfers a node's noncopyable event loop to the thread that will run it.

@@ -222,6 +222,7 @@ public struct GatewayServer: ~Copyable {
                 let names = view.models.filter(\.generatesText).map(\.name) + builtIn
                 var text = MetricsText()
                 metrics.listing(names).write(to: &text)
+                text.add(images: view.images)
                 text.add(customers: tallies)
                 text.add(view.health)
                 tell(.success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
@@ -523,7 +524,7 @@ extension GatewaySettings {
 
 extension MeshView {
     /// The available models that a customer may use, or all of them for the owner.
-    fileprivate func models(for customer: Customer?) -> [ModelTraits] {
+    func models(for customer: Customer?) -> [ModelTraits] {
         models.filter { customer?.mayUse(model: $0.name, digest: $0.digest) ?? true }
     }
 }

@@ -1,3 +1,4 @@
+public import Gateway
 public import MeshNode
 public import Pipelines
 import Platform
@@ -11,6 +12,8 @@ public enum GenerationEvent: Sendable {
     case notice(String)
     /// The requested model is ready for prompts. This is the last event of `AnswerService.open`.
     case modelOpened(OpenedModel)
+    /// The vision encoder is working on a prompt's images.
+    case encoding(ImageProgress)
     /// A request is waiting for a node that can run the listed layers. `reason` is a status line
     /// for the user.
     case waiting(missing: [LayerRange], reason: String)

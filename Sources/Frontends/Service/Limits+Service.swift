@@ -24,6 +24,18 @@ extension Limits {
     /// The maximum number of large embedding and reranking requests that wait for their turn.
     /// Further clients are told to retry.
     static let waitingSequenceCallCount = 64
+    /// The memory for the image files and embeddings of a client's open requests. Beyond it, a
+    /// request with images is told to retry, unless it is the only one.
+    static let openImageByteCount = 1_024 * 1_024 * 1_024
+    /// The maximum number of images that wait for the vision encoder. Further clients are told to
+    /// retry.
+    static let waitingImageCount = 4_096
+    /// The memory for decoded images that wait for the vision encoder. Beyond it, decoding pauses.
+    static let decodedImageByteCount = 128 * 1_024 * 1_024
+    /// The memory in which a client caches the embeddings of recent images.
+    public static let imageCacheByteCount = 512 * 1_024 * 1_024
+    /// The maximum number of images whose embeddings a client caches.
+    static let cachedImageCount = 4_096
     /// The number of concurrent responses at which a batch may be split into two halves, so that
     /// the entry computes the logits of one half while the chain's stages run the other.
     public static let halvedAnswerCount = 4

@@ -30,14 +30,33 @@ extension AnswerService {
         let trusted = neighbors + settings.loop.node.trust.trusted
         let scope = WorkerScope(
             includesSelf: runsLocally, peers: staysHere ? neighbors : isPrivate ? trusted : nil)
+        return settings.openPool(program, scope, publisher, localNode: node?.id, messages)
+    }
+}
+
+extension ServiceSettings {
+    /// Starts a job that encodes the tiles of an image on other computers only, since this one's
+    /// cores work on that image already. The caller has checked that the image may leave.
+    func openPoolElsewhere(
+        for program: TaskProgram, _ messages: Mailbox<AnswerLoop.Message>
+    ) -> any TaskPool {
+        var scope = WorkerScope(includesSelf: false)
+        scope.excluded = findNode()?.id
+        return openPool(program, scope, nil, localNode: scope.excluded, messages, subject: "image")
+    }
+
+    fileprivate func openPool(
+        _ program: TaskProgram, _ scope: WorkerScope, _ publisher: NodeKeys?, localNode: NodeID?,
+        _ messages: Mailbox<AnswerLoop.Message>, subject: String = "job"
+    ) -> any TaskPool {
         let pool = MeshTaskPool(messages)
-        messages.require { [patience = settings.patience] answers in
+        messages.require { [patience] answers in
             answers.withJobs { jobs, loop in
                 let id = loop.with { node, now, _ in
                     node.openJob(
                         program, scope: scope, publisher: publisher, patience: patience, at: now)
                 }
-                jobs.add(pool, id, localNode: node?.id)
+                jobs.add(pool, id, localNode: localNode, subject: subject)
             }
         }
         return pool
@@ -111,18 +130,22 @@ struct OpenJobs {
         /// A job's ID on the client's node, or nil if the node had no room for it.
         let id: JobID?
         let localNode: NodeID?
+        /// What a job's workers get to see, for the notice about new nodes.
+        let subject: String
     }
 
     private var jobs: [Job] = []
 
-    fileprivate mutating func add(_ pool: MeshTaskPool, _ id: JobID?, localNode: NodeID?) {
-        jobs.append(Job(pool: pool, id: id, localNode: localNode))
+    fileprivate mutating func add(
+        _ pool: MeshTaskPool, _ id: JobID?, localNode: NodeID?, subject: String
+    ) {
+        jobs.append(Job(pool: pool, id: id, localNode: localNode, subject: subject))
     }
 
     /// Passes new tasks to the node and ended ones back. Returns the other computers that have
-    /// been sent their first task.
-    mutating func advance(_ loop: inout NodeLoop) -> [NodeID] {
-        var readers: [NodeID] = []
+    /// been sent their first task of a job, and what that shows them.
+    mutating func advance(_ loop: inout NodeLoop) -> [(nodes: [NodeID], subject: String)] {
+        var readers: [(nodes: [NodeID], subject: String)] = []
         jobs.removeAll { job in
             let (submitted, isClosed) = job.pool.state.withLock {
                 (exchange(&$0.submitted, with: []), $0.isClosed)
@@ -147,7 +170,7 @@ struct OpenJobs {
                 (node.takeReports(of: id), node.takeNewReaders(of: id))
             }
             let here = [loop.node.id, job.localNode]
-            readers += new.filter { !here.contains($0) }
+            if !new.isEmpty { readers.append((new.filter { !here.contains($0) }, job.subject)) }
             let names = reports.isEmpty ? NodeNames() : loop.node.names
             let finished = reports.map { report in
                 let other = here.contains(report.worker) ? nil : report.worker

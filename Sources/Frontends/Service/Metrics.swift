@@ -71,7 +71,7 @@ public struct ServiceMetrics: Sendable {
             let reason = if case .length = end.reason { 1 } else { 0 }
             ended(&request, answer, reason, tokenCount: end.tokenCount, at: now)
         case .failed: endAll(&request, 3, at: now)
-        case .prompt, .notice: break
+        case .prompt, .notice, .encoding: break
         }
         requests[id] = request
     }

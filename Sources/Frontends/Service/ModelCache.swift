@@ -121,10 +121,7 @@ struct ModelCache {
     private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
         ModelSearch(
             ModelName.find(name, among: node.namedModels) ?? name, isAlone: settings.isAlone,
-            patience: .init(
-                name: settings.modelSearchTime, peer: settings.patience,
-                part: max(settings.patience, settings.downloadStallTime)),
-            at: SystemClock.now())
+            patience: settings.searchPatience, at: SystemClock.now())
     }
 
     /// The buffers for a model's embedding and output head, allocated on first use.
@@ -367,7 +364,7 @@ struct ModelCache {
 extension ModelSearch {
     /// The status line that announces a download of a model's pieces from peers; nil if none is
     /// active.
-    fileprivate var notice: String? {
+    var notice: String? {
         guard let model = fetched?.model else { return nil }
         let byteCount = awaitedPieces.reduce(0) { $0 + model.pieces[$1].byteCount }
         return "fetching \(subject) of \(model.name), \(FailureText.size(byteCount)), from peers"

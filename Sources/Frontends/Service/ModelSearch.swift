@@ -106,7 +106,8 @@ public struct ModelSearch: Sendable {
 
     /// Names the parts of a model that are being downloaded, for messages to the user.
     var subject: String {
-        awaitedPieces == [0] ? "the embedding and output head" : "the private layers"
+        if awaitedPieces == [fetched?.model.visionIndex ?? -1] { return "the vision encoder" }
+        return awaitedPieces == [0] ? "the embedding and output head" : "the private layers"
     }
 
     /// Restarts the timeouts of a search for a model, because a request is now waiting for that

@@ -25,6 +25,8 @@ public struct OpenedModel: Sendable {
     var localLayers = LocalLayers.none
     /// The model's state on this computer when it was opened.
     var residence: Residence?
+    /// The model's vision encoder, if the model was opened for a prompt with images.
+    var vision: OpenedEncoder?
 
     var digest: Digest { text.manifest.digest }
 
@@ -46,8 +48,8 @@ public enum OpenFailure: Error, Hashable, Sendable {
     case notStored(others: [String])
     /// The store has a model's manifest, but not the piece with its embedding and output head.
     case endsMissing(SignedManifest, [PieceStatus])
-    /// The store lacks private layers of a model, which must run in this process. `indices` are the
-    /// positions of their pieces in the manifest.
+    /// The store lacks a model's private layers or vision encoder, which must run in this process.
+    /// `indices` are the positions of their pieces in the manifest.
     case layersMissing(SignedManifest, [PieceStatus], indices: [Int])
     /// The requested model only produces embeddings, so it can't be opened for text generation.
     case encoder(String)

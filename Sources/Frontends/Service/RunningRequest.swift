@@ -1,4 +1,5 @@
 import Gateway
+import Images
 import MeshNode
 import Pipelines
 import Primitives
@@ -16,8 +17,9 @@ final class RunningRequest: @unchecked Sendable {
         case answer(AnswerRequest, AnswerService.Tell)
         /// A task for the mesh client: tokenize an API request and report the number of its tokens.
         case count(AnswerRequest, @Sendable (Result<Int, GatewayError>) -> Void)
-        /// A task for the mesh client: open the named model and hand it to the caller.
-        case open(model: String, AnswerService.Watch)
+        /// A task for the mesh client: open the named model, optionally with its vision encoder,
+        /// and hand it to the caller.
+        case open(model: String, withVision: Bool, AnswerService.Watch)
         /// A task for the mesh client: generate the response to a prompt that the caller has
         /// tokenized.
         case generate(model: String, TokenPrompt, AnswerService.Watch)
@@ -32,12 +34,19 @@ final class RunningRequest: @unchecked Sendable {
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.
     var localNode: NodeID?
+    /// A request's prompts while their images are being encoded, and the positions of each image's
+    /// tokens, which are the same in all of them.
+    var unencoded: (prompts: [TokenPrompt], positions: [[Int]], residence: Residence?)?
+    /// The memory that a request holds in image files and, once its prompt is known, embeddings.
+    var imageByteCount = 0
 
     init(_ id: ClientRequestID, _ task: Task, customer: Customer? = nil, meter: UsageMeter? = nil) {
         self.customer = customer
         self.meter = meter
         self.id = id
         self.task = task
+        guard case .chat(let chat) = asked?.prompts.first else { return }
+        imageByteCount = chat.images.reduce(0) { $0 + $1.file.bytes.count }
     }
 
     /// The API request to tokenize; nil if the caller tokenizes its prompt itself.
@@ -52,7 +61,16 @@ final class RunningRequest: @unchecked Sendable {
     var modelName: String {
         switch task {
         case .answer(let asked, _), .count(let asked, _): asked.model
-        case .open(let model, _), .generate(let model, _, _): model
+        case .open(let model, _, _), .generate(let model, _, _): model
+        }
+    }
+
+    /// Whether a request has images for its model's vision encoder, if there is one.
+    var hasImages: Bool {
+        switch task {
+        case .answer(let asked, _), .count(let asked, _): !asked.images.isEmpty
+        case .open(_, let withVision, _): withVision
+        case .generate(_, let prompt, _): !prompt.images.isEmpty
         }
     }
 
@@ -70,7 +88,7 @@ final class RunningRequest: @unchecked Sendable {
 
     private func report(_ event: GenerationEvent) {
         switch task {
-        case .open(_, let watch), .generate(_, _, let watch): watch(event)
+        case .open(_, _, let watch), .generate(_, _, let watch): watch(event)
         case .answer, .count: break
         }
     }
@@ -79,13 +97,18 @@ final class RunningRequest: @unchecked Sendable {
         switch task {
         case .answer(_, let tell): tell(.failed(GatewayError(error)))
         case .count(_, let tell): tell(.failure(GatewayError(error)))
-        case .open(_, let watch), .generate(_, _, let watch): watch(.failed(error))
+        case .open(_, _, let watch), .generate(_, _, let watch): watch(.failed(error))
         }
     }
 
     func tellNotice(_ text: String) {
         tell(.notice(text))
         report(.notice(text))
+    }
+
+    func tellProgress(_ progress: ImageProgress) {
+        tell(.encoding(progress))
+        report(.encoding(progress))
     }
 
     func tellWaiting(for missing: [LayerRange], because reason: String) {

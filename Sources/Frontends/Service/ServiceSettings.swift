@@ -42,6 +42,8 @@ public struct ServiceSettings: Sendable {
     public var hasChosenMesh: @Sendable () -> Bool = { true }
     /// Whether the user is told when a prompt first goes to a node on another computer.
     public var announcesReaders = false
+    /// The most tokens that an image may take in a prompt, or nil for each model's default.
+    public var imageTokenLimit: Int?
     public var draft = DraftSource.automatic
     public var privateLayerCount = PrivateLayerCount.none
     /// How long peers are queried for a model before its name counts as unknown.
@@ -62,6 +64,11 @@ public struct ServiceSettings: Sendable {
 
     /// Whether this process can generate text with models from its own store.
     var computesText: Bool { isAlone || loop.node.runsOwnLayers }
+
+    /// The timeouts for finding a model on the mesh and downloading its pieces.
+    var searchPatience: ModelSearch.Patience {
+        .init(name: modelSearchTime, peer: patience, part: max(patience, downloadStallTime))
+    }
 
     public init(keys: NodeKeys, loop: NodeLoopSettings, store: ModelStore) {
         self.keys = keys
@@ -120,6 +127,8 @@ extension ServiceSettings {
     /// The idle time after which a server-sent event stream gets a keepalive comment, so that
     /// proxies don't close it.
     static let streamSilenceTime = Interval.seconds(15)
+    /// The minimum time between two reports on the progress of encoding an image.
+    static let imageProgressInterval = Interval.milliseconds(500)
     /// How long the API server lets running responses continue after SIGTERM or SIGINT.
     static let gatewayStopTime = Interval.seconds(20)
     /// How long the API server spends flushing output to its HTTP clients at shutdown.

@@ -5,10 +5,13 @@ import Templates
 import TextGeneration
 import Tokenizers
 public import Transformers
+import Vision
 
 /// A tokenized prompt and its generation settings.
 public struct TokenPrompt: Sendable {
-    var ids: [Int]
+    public internal(set) var ids: [Int]
+    /// The images whose tokens are in a prompt, in order. They are encoded before generation.
+    var images: [PlannedImage] = []
     var settings: GenerationSettings
     /// The minimum time between the tokens of a response, which demos use to slow down generation.
     public var pace = Interval.zero
@@ -28,7 +31,9 @@ extension OpenedModel {
         let prepared = try grammars.prepare(request, for: traits)
         var prompts: [TokenPrompt] = []
         for prompt in prepared.prompts {
-            let ids = try ids(of: prompt, tools: prepared.tools)
+            var images: [PlannedImage] = []
+            if case .chat(let chat) = prompt { images = planned(chat) }
+            let ids = try ids(of: prompt, images, tools: prepared.tools)
             let matcher = prepared.grammar.map {
                 grammars.matcher(for: $0, of: request, traits, promptIDs: ids)
             }
@@ -46,13 +51,14 @@ extension OpenedModel {
                 settings.activations = request.activations ?? .f32
                 settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
                 prompts.append(TokenPrompt(ids: ids, settings: settings))
+                prompts[prompts.count - 1].images = images
             }
         }
         return prompts
     }
 
     private func ids(
-        of prompt: AnswerRequest.Prompt, tools: JSONValue
+        of prompt: AnswerRequest.Prompt, _ images: [PlannedImage], tools: JSONValue
     ) throws(GatewayError) -> [Int] {
         switch prompt {
         case .tokens(let ids): return ids
@@ -61,8 +67,7 @@ extension OpenedModel {
             return text.tokenizer.encode(words, addSpecial: true, parseSpecial: true)
         case .chat(let chat):
             do throws(TemplateError) {
-                return try text.promptIDs(
-                    forChat: chat.messages, tools: tools, others: chat.variables)
+                return try ids(of: chat, images, tools: tools)
             } catch {
                 var message = "\(error)"
                 if case .raised(let reason) = error {
@@ -96,10 +101,13 @@ extension OpenedModel {
             }
             let count = prompts.first?.ids.count ?? 0
             // Estimate the excess in bytes, assuming tokens of equal length.
-            let excess = chat.textByteCount * (count - limit) / max(1, count)
-            guard count > limit, let shorter = chat.withoutOldest(byteCount: excess) else {
-                return prompts
+            let textCount = max(1, count - (prompts.first?.imageTokenCount ?? 0))
+            let byteCount = chat.textByteCount
+            guard count > limit else { return prompts }
+            let shorter = chat.withoutOldest(byteCount: byteCount * (count - limit) / textCount) {
+                byteCount * (vision?.planned($0).plan.tokenCount ?? 0) / textCount
             }
+            guard let shorter else { return prompts }
             chat = shorter
         }
     }

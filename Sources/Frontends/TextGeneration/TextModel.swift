@@ -19,6 +19,8 @@ public struct TextModel: Sendable {
     /// The chat template; nil if the model has none and its special tokens match no known family.
     /// Prompts are then completed as plain text.
     public let template: ChatTemplate?
+    /// Whether the chat template renders a message's text only if it comes as typed content parts.
+    private let needsTypedParts: Bool
     /// The model's recommended sampling settings, used where a request specifies none.
     public let advisedSampling: SamplingDefaults
 
@@ -34,6 +36,8 @@ public struct TextModel: Sendable {
             let model = try TokenizerModel(decoding: ends.tokenizerBytes)
             tokenizer = try Tokenizer(model)
             template = ChatTemplate(model)
+            needsTypedParts =
+                model.chatTemplate?.contains("image") == true && template?.needsTypedParts == true
         } catch {
             throw DataError(
                 "Cannot use the model \(manifest.name): \(ModelStore.sentence(of: error)).")
@@ -86,6 +90,21 @@ public struct TextModel: Sendable {
         forChat messages: [JSONValue], tools: JSONValue = .null, documents: JSONValue = .null,
         others: JSONObject = JSONObject()
     ) throws(TemplateError) -> [Int] {
+        guard template != nil else {
+            let text = try render(messages, tools: tools, documents: documents, others: others)
+            return try encode(text, addSpecial: true, parseSpecial: false)
+        }
+        let mark = Self.mark(for: messages)
+        let text = try render(
+            messages.map { $0.replacingStrings { tokenizer.separated($0, by: mark) } },
+            tools: tools, documents: documents, others: others)
+        return try encode(text, addSpecial: false, parseSpecial: true, without: mark)
+    }
+
+    /// Applies the chat template to a chat. Without a template, the messages' texts are joined.
+    func render(
+        _ messages: [JSONValue], tools: JSONValue, documents: JSONValue, others: JSONObject
+    ) throws(TemplateError) -> String {
         guard let template else {
             var texts: [String] = []
             for message in messages where message["content"] != .null {
@@ -94,18 +113,14 @@ public struct TextModel: Sendable {
                 }
                 texts.append(text)
             }
-            return try encode(
-                texts.joined(separator: "\n"), addSpecial: true, parseSpecial: false)
+            return texts.joined(separator: "\n")
         }
-        let mark = Self.mark(for: messages)
-        let text = try template.render(
-            messages.map { $0.replacingStrings { tokenizer.separated($0, by: mark) } },
-            tools: tools, documents: documents, others: others,
-            secondsSince1970: Int(SystemClock.wallSeconds()))
-        return try encode(text, addSpecial: false, parseSpecial: true, without: mark)
+        return try template.render(
+            needsTypedParts ? messages.map(\.withTypedParts) : messages, tools: tools,
+            documents: documents, others: others, secondsSince1970: Int(SystemClock.wallSeconds()))
     }
 
-    private func encode(
+    func encode(
         _ text: String, addSpecial: Bool, parseSpecial: Bool, without mark: Unicode.Scalar? = nil
     ) throws(TemplateError) -> [Int] {
         do throws(TokenizerError) {
@@ -118,7 +133,7 @@ public struct TextModel: Sendable {
 
     /// Picks a Unicode noncharacter that occurs in none of a chat's messages. It is inserted into
     /// text that looks like a control token, so that the tokenizer treats that as plain text.
-    private static func mark(for messages: [JSONValue]) -> Unicode.Scalar {
+    static func mark(for messages: [JSONValue]) -> Unicode.Scalar {
         let candidates = (0xFDD0...0xFDEF).compactMap { Unicode.Scalar(UInt32($0)) }
         return candidates.first { candidate in
             !messages.contains { $0.contains(candidate) }
@@ -143,17 +158,22 @@ public struct TextModel: Sendable {
 }
 
 extension JSONValue {
-    /// A copy of a JSON value with every nested string transformed. Object keys are unchanged.
-    fileprivate func replacingStrings(_ replacement: (String) -> String) -> JSONValue {
+    /// A copy of a JSON value with every nested string transformed, and optionally its keys.
+    func replacingStrings(includingKeys: Bool = false, _ replacement: (String) -> String)
+        -> JSONValue
+    {
+        func replaced(_ value: JSONValue) -> JSONValue {
+            value.replacingStrings(includingKeys: includingKeys, replacement)
+        }
         switch self {
         case .string(let text): return .string(replacement(text))
-        case .array(let all): return .array(all.map { $0.replacingStrings(replacement) })
+        case .array(let all): return .array(all.map(replaced))
         case .object(let object):
-            var replaced = JSONObject()
+            var result = JSONObject()
             for (key, value) in zip(object.keys, object.values) {
-                replaced.add(value.replacingStrings(replacement), for: key)
+                result.add(replaced(value), for: includingKeys ? replacement(key) : key)
             }
-            return .object(replaced)
+            return .object(result)
         default: return self
         }
     }

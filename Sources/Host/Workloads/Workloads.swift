@@ -7,6 +7,7 @@ public struct Workloads: Sendable {
         EmbeddingWorkload.self,
         RerankingWorkload.self,
         WebAssemblyWorkload.self,
+        TileWorkload.self,
     ]
 
     private let workloads: [any Workload]

@@ -110,6 +110,7 @@ extension Node {
             return signed.record.flags.contains(.runsTasks)
                 && (signed.state.presence == .idle || isServingCircle(signed.state))
                 && scope.peers?.contains(peer) != false && !verifier.policy.isBanned(peer)
+                && peer != scope.excluded
         }.map(\.record)
         return records.filter { sessions.isEstablished($0.id) }
             + records.filter { !sessions.isEstablished($0.id) && !isSuspected($0, at: now) }

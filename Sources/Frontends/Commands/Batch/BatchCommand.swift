@@ -14,7 +14,7 @@ enum BatchCommand: Command {
                 .init(
                     "model", .value("NAME"), "use this model for every request"),
                 .init("twice", .flag, "the same as --check twice"),
-            ], ServiceOptions.all.filter { $0.name != "model" }),
+            ], ServiceOptions.all.filter { $0.name != "model" }, [.imageTokens]),
         notes: [
             "Each line of INPUT is a JSON object with custom_id, method, url and body. Invalid",
             "lines are reported before any request is sent. Results are written in order of",

@@ -129,7 +129,7 @@ struct BatchLines {
         rest.removeSubrange(..<start)
         start = 0
         guard rest.count <= Limits.batchLineByteCount else {
-            throw CommandError("Line \(number + 1) of \(file.path) exceeds 16 MiB.")
+            throw CommandError("Line \(number + 1) of \(file.path) exceeds 64 MiB.")
         }
         let bytes = try file.read(at: offset, count: max(262_144, rest.count))
         offset += bytes.count

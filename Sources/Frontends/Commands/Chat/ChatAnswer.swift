@@ -10,13 +10,17 @@ struct ChatAnswer {
     private(set) var end: AnswerEnd?
     private let start = SystemClock.now()
     private var showsWaiting = false
+    private var bar = ProgressBar()
+    private var isEncoding = false
 
     /// The text of a chat response so far, excluding the model's reasoning.
     var text: String { spoken.text }
 
     /// How many milliseconds a chat waits for a response's first text before it shows a waiting
     /// indicator, or -1 for no timeout.
-    var patience: Int32 { Console.isScreen && spoken.last.isEmpty && !showsWaiting ? 1_000 : -1 }
+    var patience: Int32 {
+        Console.isScreen && spoken.last.isEmpty && !showsWaiting && !isEncoding ? 1_000 : -1
+    }
 
     /// Shows a waiting indicator in the chat if a response has produced no text after one second.
     mutating func showWaiting() {
@@ -26,6 +30,7 @@ struct ChatAnswer {
     }
 
     mutating func hideWaiting() {
+        bar.clear()
         if showsWaiting { Console.out("\r\u{1B}[K") }
         showsWaiting = false
     }
@@ -48,6 +53,10 @@ struct ChatAnswer {
             hideWaiting()
             Console.note(
                 "\(spoken.last.isEmpty || spoken.last.hasSuffix("\n") ? "" : "\n")(\(text))")
+        case .encoding(let progress):
+            if showsWaiting { hideWaiting() }
+            bar.show(progress)
+            isEncoding = progress.share < 1
         case .prompt, .repaired: break
         }
     }

@@ -16,6 +16,7 @@ enum ChatCommand: Command {
                 .init("stop", .list("TEXT"), "stop generating before this text"),
                 .init("system", .value("TEXT"), "system message"),
                 .init("messages", .value("FILE"), "continue the conversation in this JSON file"),
+                .imageTokens,
                 .init("stats", .flag, "show the speed of each response"),
             ]),
         notes: [

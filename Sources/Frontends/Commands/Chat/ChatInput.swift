@@ -33,7 +33,7 @@ public enum ChatInput: Hashable, Sendable {
 
 /// The slash commands available in a chat.
 public enum SlashCommand: String, CaseIterable, Sendable {
-    case help, system, model, seed, retry, clear, save, load, stats, exit
+    case help, image, system, model, seed, retry, clear, save, load, stats, exit
 
     /// Looks up a chat's slash command by its name or by an alias familiar from other programs.
     static func of(_ name: String) -> SlashCommand? {
@@ -48,6 +48,7 @@ public enum SlashCommand: String, CaseIterable, Sendable {
 
     var form: String {
         switch self {
+        case .image: "/image FILE"
         case .system: "/system [TEXT]"
         case .model: "/model [NAME]"
         case .seed: "/seed [N]"
@@ -60,6 +61,7 @@ public enum SlashCommand: String, CaseIterable, Sendable {
     var summary: String {
         switch self {
         case .help: "show this help"
+        case .image: "attach an image to the next message; - removes the attached ones"
         case .system: "set the system message; - removes it"
         case .model: "switch to another model"
         case .seed: "set the seed for reproducible responses; - picks a random one for each"

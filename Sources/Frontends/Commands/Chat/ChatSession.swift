@@ -30,7 +30,9 @@ final class ChatSession {
     private var seed: UInt64?
     /// The user's last chat message if it got no response. It is left out of the conversation, but
     /// `/retry` sends it again.
-    private var unanswered: String?
+    private var unanswered: (text: String, images: [ChatImage])?
+    /// The images that `/image` has attached to the user's next chat message.
+    private var attached: [ChatImage] = []
     private var last: ChatAnswer?
     private var answerCount: UInt64 = 0
     private var isIntroduced = false
@@ -86,7 +88,7 @@ final class ChatSession {
         reader.remember(text)
         do {
             switch ChatInput(text) {
-            case .message(let text): return try ask(text)
+            case .message(let text): return try ask(text, about: exchange(&attached, with: []))
             case .command(.exit, _): return .leave(0)
             case .command(.retry, _): return try retry()
             case .command(let word, let argument): try obey(word, argument)
@@ -110,6 +112,7 @@ extension ChatSession {
     private func obey(_ word: SlashCommand, _ argument: String) throws {
         switch word {
         case .help: Console.note(SlashCommand.overview)
+        case .image: try attach(argument)
         case .system:
             if !argument.isEmpty { conversation.system = argument == "-" ? nil : argument }
             note("system message: \(conversation.system ?? "none")")
@@ -134,7 +137,7 @@ extension ChatSession {
             note("seed: \(seed.map(String.init) ?? "random for each response")")
         case .clear:
             conversation.clear()
-            unanswered = nil
+            (unanswered, attached) = (nil, [])
             note("started a new conversation")
         case .save: try save(try path(argument, for: word))
         case .load: try load(try path(argument, for: word))
@@ -161,7 +164,28 @@ extension ChatSession {
         return home + argument.dropFirst()
     }
 
+    /// Attaches the image files that `/image` names to the user's next message.
+    private func attach(_ argument: String) throws {
+        guard argument != "-" else {
+            attached = []
+            return note("no images are attached")
+        }
+        // A typed path may contain spaces and quotes that are not escaped.
+        let typed = try path(argument, for: .image)
+        let dropped = try DroppedPaths.paths(in: argument).map { try path($0, for: .image) }
+        let isDropped = dropped.contains { unsafe access($0, F_OK) == 0 } || dropped.count == 1
+        let paths = unsafe access(typed, F_OK) != 0 && isDropped ? dropped : [typed]
+        attached += try paths.map(ChatImage.init(path:))
+        note("\(counted(attached.count, "image")) attached to your next message")
+    }
+
     private func save(_ path: String) throws {
+        let json = conversation.json
+        guard json.utf8.count <= Limits.textFileByteCount else {
+            throw CommandError(
+                "The conversation exceeds 64 MiB, so it could not be loaded again. Use smaller "
+                    + "images.")
+        }
         // A typo must not overwrite an unrelated file.
         let isTaken = unsafe access(path, F_OK) == 0
         guard !isTaken || (try? ChatFile(path: path)) != nil else {
@@ -169,7 +193,7 @@ extension ChatSession {
                 "\(path) already exists and is not a conversation. Choose another name.")
         }
         do throws(SystemError) {
-            try TerminalFile.replace(path, with: conversation.json)
+            try TerminalFile.replace(path, with: json)
         } catch {
             throw CommandError("Cannot save the conversation to \(path): \(error.reason).")
         }
@@ -178,7 +202,7 @@ extension ChatSession {
 
     private func load(_ path: String) throws {
         let file = try ChatFile(path: path)
-        conversation = Conversation(file)
+        conversation = try Conversation(file)
         unanswered = nil
         note("loaded \(conversation.messages.count) messages from \(path)")
         if file.tools != .null { note("ignoring its tools, which the chat cannot run") }
@@ -189,15 +213,15 @@ extension ChatSession {
 // MARK: Responses
 
 extension ChatSession {
-    private func ask(_ text: String) throws -> Next {
+    private func ask(_ text: String, about images: [ChatImage]) throws -> Next {
         let before = conversation
-        conversation.ask(text)
+        conversation.ask(text, about: images)
         unanswered = nil
-        return try answer(orElse: before) { self.unanswered = text }
+        return try answer(orElse: before) { self.unanswered = (text, images) }
     }
 
     private func retry() throws -> Next {
-        if let unanswered { return try ask(unanswered) }
+        if let unanswered { return try ask(unanswered.text, about: unanswered.images) }
         let before = conversation
         let hadAnswer = !conversation.isQuestion
         guard conversation.reopen() else {

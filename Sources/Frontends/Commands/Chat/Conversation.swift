@@ -4,14 +4,12 @@ import Tokenizers
 
 /// The messages of a chat: an optional system message followed by complete turns.
 struct Conversation: Hashable, Sendable {
-    /// A conversation's messages, in the format that chat templates expect.
-    private(set) var messages: [JSONValue]
-    /// A conversation's chat template variables other than its messages, such as `enable_thinking`.
-    private(set) var variables: JSONObject
+    /// A conversation's messages, images and chat template variables, such as `enable_thinking`.
+    private(set) var chat = Chat(messages: [])
 
-    init(_ messages: [JSONValue] = [], variables: JSONObject = JSONObject()) {
-        self.messages = messages
-        self.variables = variables
+    private(set) var messages: [JSONValue] {
+        get { chat.messages }
+        set { chat.messages = newValue }
     }
 
     /// A conversation's system message. Setting nil removes it.
@@ -27,9 +25,7 @@ struct Conversation: Hashable, Sendable {
     /// Whether a conversation ends with a user or tool message, which awaits the model's response.
     var isQuestion: Bool { ["user", "tool"].contains(messages.last?["role"]?.string) }
 
-    mutating func ask(_ text: String) {
-        messages.append(ChatMessage(role: "user", content: text).json)
-    }
+    mutating func ask(_ text: String, about images: [ChatImage]) { chat.ask(text, about: images) }
 
     mutating func answer(_ text: String) {
         messages.append(ChatMessage(role: "assistant", content: text).json)
@@ -46,21 +42,20 @@ struct Conversation: Hashable, Sendable {
     }
 
     /// Removes all messages of a conversation except the system message.
-    mutating func clear() { messages.removeSubrange((hasSystem ? 1 : 0)...) }
-
-    var chat: Chat {
-        var chat = Chat(messages: messages)
-        chat.variables = variables
-        return chat
+    mutating func clear() {
+        messages.removeSubrange((hasSystem ? 1 : 0)...)
+        chat.images = []
     }
 
     private var hasSystem: Bool { messages.first?["role"]?.string == "system" }
 }
 
 extension Conversation {
-    /// The conversation in the format of `bored prompt --messages`, one message per line.
+    /// The conversation in the format of `bored prompt --messages`, one message per line. Images
+    /// are included as data URLs.
     var json: String {
-        let lines = messages.map { "  " + JSONText.of($0) }.joined(separator: ",\n")
+        let variables = chat.variables
+        let lines = chat.savedMessages.map { "  " + JSONText.of($0) }.joined(separator: ",\n")
         let list = "[\n" + lines + "\n]"
         guard !variables.keys.isEmpty else { return list + "\n" }
         var object = JSONLine()
@@ -71,9 +66,8 @@ extension Conversation {
         return object.text + "\n"
     }
 
-    init(_ file: ChatFile) {
-        var variables = file.others
-        if file.documents != .null { variables.add(file.documents, for: "documents") }
-        self.init(file.messages, variables: variables)
+    init(_ file: ChatFile) throws(CommandError) {
+        chat = try file.chat()
+        if file.documents != .null { chat.variables.add(file.documents, for: "documents") }
     }
 }

@@ -50,9 +50,13 @@ final class PromptClient {
 
     /// Opens a model, first downloading the pieces that this process needs.
     ///
-    /// - Parameter name: The model's name or digest, or nil for the one that the options select.
-    func open(_ name: String? = nil) throws -> OpenedModel {
-        try wait(for: { service.open(name ?? "", id: $0, watch: $1) }) { event in
+    /// - Parameters:
+    ///   - name: The model's name or digest, or nil for the one that the options select.
+    ///   - withVision: Whether the prompt has images, so that the vision encoder is needed too.
+    func open(_ name: String? = nil, withVision: Bool = false) throws -> OpenedModel {
+        let name = name ?? ""
+        return try wait(for: { service.open(name, withVision: withVision, id: $0, watch: $1) }) {
+            event in
             if case .modelOpened(let model) = event { model } else { nil }
         }
     }
@@ -83,6 +87,7 @@ final class PromptClient {
         let id = ClientRequestID(number: requestCount)
         start(id) { [events] in events.require($0) }
         if isInterrupted { service.interrupt(id) }
+        var bar = ProgressBar()
         while true {
             while let next = events.next() {
                 guard let event = next else {
@@ -90,6 +95,7 @@ final class PromptClient {
                     service.interrupt(id)
                     continue
                 }
+                if case .encoding(let progress) = event { bar.show(progress) } else { bar.clear() }
                 if case .failed(let error) = event { throw commandError(error) }
                 if case .notice(let text) = event { Console.note("(\(text))") }
                 if let value = take(event) { return value }

@@ -91,6 +91,7 @@ enum ServiceOptions {
         service.announcesReaders = Fleet(swarm: try settings.swarmName()) == nil
         service.patience = try settings.seconds("wait")
         service.activations = try settings.activations()
+        service.imageTokenLimit = try settings.integer("image-tokens", in: 1...Limits.positionCount)
         service.draft = try draft(settings, store)
         if settings.isSet("wait") { service.loop.node.outagePatience = .zero }
         return service

@@ -3,7 +3,7 @@ public import Primitives
 /// Limits and timeouts of `bored batch` and `bored chat`.
 extension Limits {
     /// The maximum length of a line in the request file of `bored batch`. Longer ones are rejected.
-    public static let batchLineByteCount = 16 * 1_024 * 1_024
+    public static let batchLineByteCount = 64 * 1_024 * 1_024
     /// The maximum number of lines in the request file of `bored batch`. A longer file is rejected
     /// and can be split.
     public static let batchRequestCount = 1_000_000

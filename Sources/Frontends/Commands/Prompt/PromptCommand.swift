@@ -25,6 +25,8 @@ enum PromptCommand: Command {
                 .init(
                     "messages", .value("FILE"),
                     "continue the chat in this JSON file; TEXT, if given, is the next message"),
+                .init("image", .list("FILE"), "ask about this JPEG, PNG or WebP image"),
+                .imageTokens,
                 .init("raw", .flag, "continue TEXT verbatim, without the chat template"),
                 .likelihood,
                 .init("stats", .flag, "show the chain and the speed"),
@@ -49,19 +51,18 @@ enum PromptCommand: Command {
         let text = try PromptText(settings)
         let sampling = try samplingSettings(settings)
         _ = try settings.activations()
-        let (peers, name) = try route(settings)
+        let (peers, name) = try route(settings, needsVision: text.hasImages)
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
         let client = try PromptClient(settings, as: identity, peers: peers)
         defer { client.leave() }
-        let model = try client.open(name)
+        let model = try client.open(name, withVision: text.hasImages)
         introduce(model.text, settings)
-        let prompt = try text.ids(for: model.text)
-        let printer = AnswerPrinter(settings, own: client.id)
-        printer.expectAnswer(of: model.text, to: prompt)
         let generation = try generationSettings(settings, model.text, sampling)
-        let answer = try client.generate(
-            TokenPrompt(ids: prompt, settings: generation), with: model, watch: printer.show)
+        let prompt = try text.prompt(for: model, generation)
+        let printer = AnswerPrinter(settings, own: client.id)
+        printer.expectAnswer(of: model.text, to: prompt.ids)
+        let answer = try client.generate(prompt, with: model, watch: printer.show)
         printer.finish(answer)
         return answer.finish == .cancelled ? 130 : 0
     }
@@ -70,11 +71,11 @@ enum PromptCommand: Command {
     /// if no node is available and this machine can run the model itself. The returned model name
     /// is nil for the default model.
     private static func route(
-        _ settings: Settings
+        _ settings: Settings, needsVision: Bool
     ) throws -> (peers: BootstrapPeers?, model: String?) {
         let (directory, store) = (try settings.dataDirectory(), try settings.askedStore())
         let name = try settings.string("model").map {
-            try store.nameOfModel($0, keys: try directory.keys())
+            try store.nameOfModel($0, keys: try directory.keys(), needsVision: needsVision)
         }
         if settings.flag("alone") { return (nil, name) }
         if let peers = try ClientNode.contactsIfAny(settings, directory) { return (peers, name) }

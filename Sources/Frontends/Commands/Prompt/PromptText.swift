@@ -1,21 +1,27 @@
+import Gateway
 import JSON
 import Primitives
+import Service
 import TextGeneration
 import Tokenizers
+import Transformers
 
 /// The input of `bored prompt`: raw text to continue, or a chat.
 enum PromptText {
     case raw(String)
-    case chat(ChatFile)
+    case chat(Chat, tools: JSONValue, documents: JSONValue)
 
-    /// Builds the input of `bored prompt` from its text operand, `--messages`, `--system` and
-    /// `--raw`.
+    /// Builds the input of `bored prompt` from its text operand, `--image`, `--messages`,
+    /// `--system` and `--raw`.
     init(_ settings: Settings) throws {
         let text = try settings.operands.first.map(Self.read)
         let (path, system) = (settings.string("messages"), settings.string("system"))
         if settings.flag("raw") {
             guard path == nil, system == nil else {
                 throw UsageError("--raw cannot be combined with --messages or --system.")
+            }
+            guard settings.list("image").isEmpty else {
+                throw UsageError("--raw cannot be combined with --image, which needs the template.")
             }
             guard let text else { throw UsageError("bored prompt needs TEXT.") }
             self = .raw(text)
@@ -24,30 +30,35 @@ enum PromptText {
         guard text != nil || path != nil else {
             throw UsageError("bored prompt needs TEXT or --messages FILE.")
         }
-        var chat = try path.map { try ChatFile(path: $0) } ?? ChatFile([])
+        let file = try path.map { try ChatFile(path: $0) } ?? ChatFile([])
+        var chat = try file.chat()
         if let system {
             chat.messages.insert(ChatMessage(role: "system", content: system).json, at: 0)
         }
-        if let text { chat.messages.append(ChatMessage(role: "user", content: text).json) }
+        let images = try settings.list("image").map(ChatImage.init(path:))
+        if text != nil || !images.isEmpty { chat.ask(text ?? "", about: images) }
         guard !chat.messages.isEmpty else {
             throw CommandError("There are no messages in \(path ?? "the chat").")
         }
-        self = .chat(chat)
+        self = .chat(chat, tools: file.tools, documents: file.documents)
     }
 
     private static func read(_ operand: String) throws -> String {
         operand == "-" ? try TextFile.read(operand) : operand
     }
 
+    var hasImages: Bool {
+        if case .chat(let chat, _, _) = self { !chat.images.isEmpty } else { false }
+    }
+
     /// Tokenizes the input of `bored prompt`, applying the model's chat template unless the text is
     /// raw.
-    func ids(for model: TextModel) throws -> [Int] {
+    func prompt(for model: OpenedModel, _ settings: GenerationSettings) throws -> TokenPrompt {
         switch self {
-        case .raw(let text): try model.promptIDs(for: text, isRaw: true)
-        case .chat(let chat):
-            try model.promptIDs(
-                forChat: chat.messages, tools: chat.tools, documents: chat.documents,
-                others: chat.others)
+        case .raw(let text):
+            TokenPrompt(ids: try model.text.promptIDs(for: text, isRaw: true), settings: settings)
+        case .chat(let chat, let tools, let documents):
+            try model.prompt(for: chat, tools: tools, documents: documents, settings: settings)
         }
     }
 }
@@ -61,6 +72,17 @@ struct ChatFile {
     var others = JSONObject()
 
     init(_ messages: [JSONValue]) { self.messages = messages }
+
+    /// A chat file's messages and template variables, with the images in its data URLs read.
+    func chat() throws(CommandError) -> Chat {
+        do {
+            var chat = try Chat(saved: messages)
+            chat.variables = others
+            return chat
+        } catch {
+            throw CommandError(error.message)
+        }
+    }
 
     /// Reads a chat's messages and template variables from a JSON file; the path `-` means standard
     /// input.

@@ -60,7 +60,7 @@ enum Anthropic {
         for (name, advice) in refused where fields[name] != nil {
             throw .unsupported(name, advice)
         }
-        var chat = Chat(messages: try AnthropicMessages.read(fields))
+        var chat = try AnthropicMessages.read(fields)
         chat.continuesAnswer = chat.hasBegunAnswer
         try readTools(fields, into: &chat)
         try readThinking(fields, into: &chat)

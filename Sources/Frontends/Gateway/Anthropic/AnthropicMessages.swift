@@ -3,9 +3,9 @@ import JSON
 /// Converts an Anthropic request's `system` and `messages` to chat template messages. Their content
 /// is a string or a list of blocks.
 enum AnthropicMessages {
-    static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
+    static func read(_ fields: RequestFields) throws(GatewayError) -> Chat {
         var turns = Turns()
-        if let system = try ChatMessages.text(fields, "system"), !system.isEmpty {
+        if let system = try turns.reader.content(fields, "system", by: .system), !system.isEmpty {
             turns.add(system, by: "system")
         }
         let messages = try fields.required("messages", fields.messages("messages"))
@@ -13,7 +13,7 @@ enum AnthropicMessages {
             throw fields.wrong("messages", "'messages' must not be empty.")
         }
         for message in messages { try read(message: message, into: &turns) }
-        return turns.messages
+        return turns.chat
     }
 
     private static func read(
@@ -49,19 +49,14 @@ enum AnthropicMessages {
                 id: try block.required("id", block.string("id")),
                 arguments: block["input"] ?? .object(JSONObject()))
         case "tool_result":
-            let text = try ChatMessages.text(block, "content", isFromTool: true) ?? ""
+            let output = try turns.reader.content(block, "content", by: .tool)
             let isError = try block.bool("is_error") ?? false
             turns.add(
                 resultOf: try block.required("tool_use_id", block.string("tool_use_id")),
-                isError ? "Error: " + text : text)
-        case "document" where turns.extendsToolResult(by: role),
-            "image" where turns.extendsToolResult(by: role):
-            turns.add(try ToolOutput.text(of: block, type: type), by: role)
+                MessageContent([.text(isError ? "Error: " : "")] + (output?.parts ?? [])))
+        case "document" where turns.author(of: role) == .tool, "image":
+            turns.add(try turns.reader.content(part: block, by: turns.author(of: role)), by: role)
         case "document": turns.add(try text(document: block), by: role)
-        case "image":
-            throw block.wrong(
-                "type", "'\(block.fullName("type"))' is an image, but only text input is supported."
-            )
         default:
             throw block.wrong(
                 "type", "'\(block.fullName("type"))' is '\(type)', which is not supported.")
@@ -72,8 +67,9 @@ enum AnthropicMessages {
         let source = try document.required("source", document.object("source"))
         guard try source.string("type") == "text", let text = try source.string("data") else {
             throw source.wrong(
-                "type", "'\(source.fullName("type"))' must be 'text': only text input is supported."
-            )
+                "type",
+                "'\(source.fullName("type"))' must be 'text'. Send other documents as text or "
+                    + "images.")
         }
         return [try document.string("title"), text].compactMap { $0 }.joined(separator: "\n")
     }

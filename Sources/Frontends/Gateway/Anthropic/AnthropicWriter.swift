@@ -53,6 +53,7 @@ struct AnthropicWriter: AnswerWriter {
             promptTokenCount = beginning.promptTokenCount
             return Self.event("message_start") { $0.add("message", message(content: [])) }
         case .prompt, .repaired, .notice: return ""
+        case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(_, let text, _): return add(reader?.read(text) ?? [])
         case .ended(_, let end):
             self.end = end

@@ -24,8 +24,7 @@ struct ChatAdaptation {
         guard let first = messages.first, first.role == "system" else {
             return [.message("system", text)] + messages
         }
-        let whole = first.content.isEmpty ? text : first.content + "\n\n" + text
-        return [first.with("content", .string(whole))] + messages.dropFirst()
+        return [first.adding(text, after: "\n\n")] + messages.dropFirst()
     }
 
     /// Parses tool arguments: clients send a string, but templates expect an object.
@@ -69,7 +68,8 @@ struct ChatAdaptation {
     /// `<tool_response>` tags, for chat templates without tool support.
     private func withoutTools(_ message: JSONValue) -> JSONValue {
         if message.role == "tool" {
-            return .message("user", "<tool_response>\n\(message.content)\n</tool_response>")
+            let tags = ["<tool_response>", "</tool_response>"].map { MessageContent($0) }
+            return .message("user", [tags[0], message.content, tags[1]].merged(with: "\n"))
         }
         guard let calls = message["tool_calls"]?.array else { return message }
         let texts = calls.map { call in
@@ -78,8 +78,8 @@ struct ChatAdaptation {
             object.add(call["function"]?["arguments"] ?? .null, for: "arguments")
             return "<tool_call>\n\(JSONValue.object(object).text)\n</tool_call>"
         }
-        let parts = (message.content.isEmpty ? [] : [message.content]) + texts
-        return .message("assistant", parts.joined(separator: "\n"))
+        let parts = [message.content].filter { !$0.isEmpty } + texts.map { MessageContent($0) }
+        return .message("assistant", parts.merged(with: "\n"))
     }
 
     /// Appends a message's tool calls to its text in Python notation, for chat templates that would
@@ -92,9 +92,7 @@ struct ChatAdaptation {
             return (call["function"]?["name"]?.string ?? "")
                 + "(" + parts.joined(separator: ", ") + ")"
         }
-        let text = "[" + texts.joined(separator: ", ") + "]"
-        let content = message.content.isEmpty ? text : message.content + "\n" + text
-        return message.with("content", .string(content))
+        return message.adding("[" + texts.joined(separator: ", ") + "]", after: "\n")
     }
 
     // MARK: templates with restrictions
@@ -164,7 +162,7 @@ struct ChatAdaptation {
         guard texts.count > 1 || !texts.isEmpty && messages.first?.role != "system" else {
             return messages
         }
-        return [.message("system", texts.joined(separator: "\n\n"))]
+        return [.message("system", texts.merged(with: "\n\n"))]
             + messages.filter { $0.role != "system" }
     }
 
@@ -187,7 +185,7 @@ struct ChatAdaptation {
             if isCall, let last = result.last, last.role == "assistant", last["tool_calls"] == nil {
                 // Text just before a call belongs to it, and does not end the assistant's turn.
                 let texts = [result.removeLast().content, message.content].filter { !$0.isEmpty }
-                message = message.with("content", .string(texts.joined(separator: "\n\n")))
+                message = message.with("content", texts.merged(with: "\n\n").json)
                 isAssistantsTurn = true
             }
             if message.role == "user" {
@@ -209,8 +207,8 @@ struct ChatAdaptation {
             if let last = result.last, last.role == message.role, message.role != "tool",
                 last["tool_calls"] == nil, message["tool_calls"] == nil
             {
-                let text = last.content + "\n\n" + message.content
-                result[result.count - 1] = last.with("content", .string(text))
+                let content = [last.content, message.content].merged(with: "\n\n")
+                result[result.count - 1] = last.with("content", content.json)
             } else {
                 result.append(message)
             }
@@ -220,17 +218,27 @@ struct ChatAdaptation {
 }
 
 extension JSONValue {
-    static func message(_ role: String, _ content: String) -> JSONValue {
+    static func message(_ role: String, _ text: String) -> JSONValue {
+        message(role, MessageContent(text))
+    }
+
+    static func message(_ role: String, _ content: MessageContent) -> JSONValue {
         var object = JSONObject()
         object.add(.string(role), for: "role")
-        object.add(.string(content), for: "content")
+        object.add(content.json, for: "content")
         return .object(object)
     }
 
     /// A chat message's role, such as `user` or `assistant`, or an empty string if it has none.
     fileprivate var role: String { self["role"]?.string ?? "" }
-    /// A chat message's text, or an empty string if it has none.
-    fileprivate var content: String { self["content"]?.string ?? "" }
+    /// A chat message's text and images.
+    fileprivate var content: MessageContent { MessageContent(of: self) }
+
+    /// A copy of a chat message with more text at its end, after a separator unless it was empty.
+    func adding(_ text: String, after separator: String) -> JSONValue {
+        let contents = [content].filter { !$0.isEmpty } + [MessageContent(text)]
+        return with("content", contents.merged(with: separator).json)
+    }
 
     /// A copy of a chat message without its text and reasoning, leaving only tool calls.
     fileprivate var withoutWords: JSONValue {

@@ -25,13 +25,16 @@ extension Chat {
 
     /// Shortens an overlong chat by dropping its oldest turns, at least one, until `byteCount`
     /// bytes of text are gone. Returns nil if nothing can be dropped.
-    public func withoutOldest(byteCount: Int) -> Chat? {
+    ///
+    /// - Parameter weight: how many bytes of text an image counts as.
+    public func withoutOldest(byteCount: Int, weight: (ChatImage) -> Int = { _ in 0 }) -> Chat? {
         var dropped: Set<Int> = []
         var droppedByteCount = 0
         for part in oldParts where dropped.isEmpty || droppedByteCount < byteCount {
             for index in part where messages[index]["role"]?.string != "system" {
                 dropped.insert(index)
                 droppedByteCount += messages[index].textByteCount
+                droppedByteCount += images(in: messages[index]).reduce(0) { $0 + weight($1) }
             }
         }
         guard !dropped.isEmpty else { return nil }

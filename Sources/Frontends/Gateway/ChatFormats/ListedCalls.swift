@@ -26,8 +26,6 @@ struct ListedCalls {
             }
             return JSONValue.object(object)
         }
-        let list = JSONValue.array(objects).text
-        let text = message["content"]?.string ?? ""
-        return message.with("content", .string(text.isEmpty ? list : text + "\n" + list))
+        return message.adding(JSONValue.array(objects).text, after: "\n")
     }
 }

@@ -15,7 +15,7 @@ enum Ollama {
         let fields = try RequestFields(call.body)
         let turns = try OllamaRequest.turns(fields)
         guard !turns.isEmpty else { return try load(fields, call, .chat) }
-        var chat = Chat(messages: turns.messages)
+        var chat = turns.chat
         chat.continuesAnswer = chat.hasBegunAnswer
         try ToolFields.read(fields, into: &chat)
         return try answer(chat, fields, call, .chat)
@@ -34,10 +34,14 @@ enum Ollama {
         for (name, advice) in refused where OllamaRequest.isFilled(fields[name]) {
             throw .unsupported(name, advice)
         }
-        try OllamaRequest.refuseImages(fields)
+        var turns = Turns()
+        let images = try turns.reader.listedImages(fields, by: .participant)
         let prompt = try fields.string("prompt") ?? ""
-        guard !prompt.isEmpty else { return try load(fields, call, .completion) }
+        guard !prompt.isEmpty || !images.isEmpty else { return try load(fields, call, .completion) }
         guard try fields.bool("raw") != true else {
+            guard images.isEmpty else {
+                throw .unsupported("raw", "images need the model's chat template")
+            }
             let request = try OllamaRequest.read(fields, .text(prompt), call)
             return .answer(
                 request,
@@ -45,12 +49,11 @@ enum Ollama {
                     call, nil, request.form, .completion,
                     isStream: try fields.bool("stream") ?? true))
         }
-        var turns = Turns()
         if let system = try fields.string("system"), !system.isEmpty {
             turns.add(system, by: "system")
         }
-        turns.add(prompt, by: "user")
-        return try answer(Chat(messages: turns.messages), fields, call, .completion)
+        turns.add((images + [MessageContent(prompt)]).lines, by: "user")
+        return try answer(turns.chat, fields, call, .completion)
     }
 
     private static func answer(

@@ -60,17 +60,16 @@ enum OllamaRequest {
         var turns = Turns()
         for message in try fields.messages("messages") ?? [] {
             let role = try message.required("role", message.string("role"))
-            let text = try text(
-                of: message, isFromTool: role == "tool" || turns.extendsToolResult(by: role))
+            let content = try content(of: message, by: turns.author(of: role), &turns.reader)
             switch role {
             case "tool":
                 turns.add(
-                    resultOf: try message.string("tool_call_id") ?? "", text,
+                    resultOf: try message.string("tool_call_id") ?? "", content,
                     name: try message.string("tool_name"))
             case "system", "user", "assistant":
                 if role == "assistant" { turns.add(thoughts: try message.string("thinking")) }
                 let calls = try message.objects("tool_calls") ?? []
-                if !text.isEmpty || calls.isEmpty { turns.add(text, by: role) }
+                if !content.isEmpty || calls.isEmpty { turns.add(content, by: role) }
                 for call in calls {
                     let function = try call.required("function", call.object("function"))
                     turns.add(
@@ -88,21 +87,14 @@ enum OllamaRequest {
         return turns
     }
 
-    /// The text of a message in an Ollama chat. A tool's images become a note, and other images are
-    /// rejected.
-    private static func text(
-        of message: RequestFields, isFromTool: Bool
-    ) throws(GatewayError) -> String {
-        if !isFromTool { try refuseImages(message) }
-        let text = try ChatMessages.text(message, "content", isFromTool: isFromTool) ?? ""
-        guard isFilled(message["images"]) else { return text }
-        return (text.isEmpty ? "" : text + "\n") + ToolOutput.imageNote
-    }
-
-    static func refuseImages(_ fields: RequestFields) throws(GatewayError) {
-        guard isFilled(fields["images"]) else { return }
-        throw fields.wrong(
-            "images", "'\(fields.fullName("images"))' must be empty: only text input is supported.")
+    /// The text and images of a message in an Ollama chat. A user's images come before the
+    /// question about them, and a tool's after its report.
+    private static func content(
+        of message: RequestFields, by author: ContentReader.Author, _ reader: inout ContentReader
+    ) throws(GatewayError) -> MessageContent {
+        let text = try reader.content(message, "content", by: author).map { [$0] } ?? []
+        let images = try reader.listedImages(message, by: author)
+        return (author == .tool ? text + images : images + text).filter { !$0.isEmpty }.lines
     }
 
     /// Whether a duration in an Ollama request, such as `keep_alive`, is zero: `0` or `"0s"`, for

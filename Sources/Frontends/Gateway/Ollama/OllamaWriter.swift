@@ -60,6 +60,10 @@ struct OllamaWriter: AnswerWriter {
             promptTokenCount = beginning.promptTokenCount
             return ""
         case .prompt, .repaired, .notice: return ""
+        case .encoding(let progress):
+            // This format has no comments, so a chunk without text is the keepalive.
+            model = progress.model
+            return isStream ? line(text: "", calls: [], isDone: false) + "\n" : ""
         case .text(_, let new, let reports):
             self.reports += reports
             return add(reader?.read(new) ?? [.text(new)])

@@ -2,24 +2,25 @@ import JSON
 
 /// Parses chat messages in OpenAI's format.
 enum ChatMessages {
-    static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
+    static func read(_ fields: RequestFields) throws(GatewayError) -> Chat {
         let all = try fields.required("messages", fields.messages("messages"))
         guard !all.isEmpty else {
             throw fields.wrong("messages", "'messages' must not be empty.")
         }
         var messages: [JSONValue] = []
         var followsResult = false
+        var reader = ContentReader()
         for message in all {
             // A tool message can't hold images, so agents send them in a user message after it.
             let role = message["role"]?.string.flatMap { roles[$0] }
             followsResult = role == "tool" || role == "user" && followsResult
-            messages.append(.object(try read(message: message, isFromTool: followsResult)))
+            messages.append(.object(try read(message: message, isFromTool: followsResult, &reader)))
         }
-        return messages
+        return Chat(messages: messages, images: reader.images)
     }
 
     private static func read(
-        message: RequestFields, isFromTool: Bool
+        message: RequestFields, isFromTool: Bool, _ reader: inout ContentReader
     ) throws(GatewayError) -> JSONObject {
         let written = try message.required("role", message.string("role"))
         guard let role = roles[written] else {
@@ -30,14 +31,14 @@ enum ChatMessages {
         }
         var result = JSONObject()
         result.add(.string(role), for: "role")
-        let text = try text(message, "content", isFromTool: isFromTool)
+        let content = try reader.content(
+            message, "content", by: .init(role: role, isFromTool: isFromTool))
         let calls = role == "assistant" ? try calls(message) : []
         // Only user and system messages require content: a tool may return nothing.
-        guard text != nil || role != "user" && role != "system" else {
+        guard content != nil || role != "user" && role != "system" else {
             throw message.wrong("content", "'\(message.fullName("content"))' is missing.")
         }
-        result.add(
-            text.map(JSONValue.string) ?? (calls.isEmpty ? .string("") : .null), for: "content")
+        result.add(content?.json ?? (calls.isEmpty ? .string("") : .null), for: "content")
         if !calls.isEmpty { result.add(.array(calls), for: "tool_calls") }
         for name in ["name", "tool_call_id"] {
             if let value = try message.string(name) { result.add(.string(value), for: name) }
@@ -55,44 +56,6 @@ enum ChatMessages {
         "system": "system", "developer": "system", "user": "user", "assistant": "assistant",
         "tool": "tool", "function": "tool",
     ]
-
-    /// Reads a message's content field: a string, or a list of text parts, which are joined by
-    /// newlines. Returns nil if the field is absent.
-    ///
-    /// - Parameter isFromTool: whether the content is a tool's output, in which images and other
-    ///   parts without text become notes instead of errors.
-    static func text(
-        _ fields: RequestFields, _ name: String, isFromTool: Bool = false
-    ) throws(GatewayError) -> String? {
-        guard let value = fields[name] else { return nil }
-        if let text = value.string { return text }
-        guard value.array != nil, let parts = try fields.objects(name) else {
-            throw fields.wrong(
-                name,
-                "'\(fields.fullName(name))' must be a string or an array of content parts, not "
-                    + "\(value.kind).")
-        }
-        var texts: [String] = []
-        for part in parts { texts.append(try text(part: part, isFromTool: isFromTool)) }
-        return texts.joined(separator: "\n")
-    }
-
-    private static func text(part: RequestFields, isFromTool: Bool) throws(GatewayError) -> String {
-        let type = try part.string("type") ?? "text"
-        switch type {
-        case "text", "input_text", "output_text":
-            return try part.required("text", part.string("text"))
-        case "refusal": return try part.required("refusal", part.string("refusal"))
-        case _ where isFromTool: return try ToolOutput.text(of: part, type: type)
-        case "image_url", "input_image", "image":
-            throw part.wrong(
-                "type", "'\(part.fullName("type"))' is an image, but only text input is supported.")
-        default:
-            throw part.wrong(
-                "type", "'\(part.fullName("type"))' is '\(type)', but only text input is supported."
-            )
-        }
-    }
 
     /// Parses the `tool_calls` of an assistant message in a request's chat history.
     private static func calls(_ message: RequestFields) throws(GatewayError) -> [JSONValue] {

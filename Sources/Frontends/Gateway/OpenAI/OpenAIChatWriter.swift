@@ -47,6 +47,7 @@ struct OpenAIChatWriter: AnswerWriter {
         switch event {
         case .began(let answer, let beginning): return begin(answer, beginning)
         case .prompt, .notice: return ""
+        case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(let answer, let text, let reports):
             answers[answer].reports += reports
             let pieces = answers[answer].reader?.read(text) ?? []

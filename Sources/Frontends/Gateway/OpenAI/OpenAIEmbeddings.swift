@@ -64,23 +64,12 @@ extension OpenAI {
 
     /// Encodes little-endian Float32 values in base64 (RFC 4648, section 4).
     private static func base64(_ vector: [Float]) -> String {
-        let alphabet = Array(
-            "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
         var bytes: [UInt8] = []
         for value in vector {
             for shift in stride(from: 0, to: 32, by: 8) {
                 bytes.append(UInt8(truncatingIfNeeded: value.bitPattern >> UInt32(shift)))
             }
         }
-        var text: [UInt8] = []
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let part = bytes[start..<min(start + 3, bytes.count)]
-            let word = part.reduce(0) { $0 << 8 | Int($1) } << (8 * (3 - part.count))
-            for place in 0..<4 {
-                text.append(
-                    place <= part.count ? alphabet[word >> (18 - 6 * place) & 63] : 0x3D)
-            }
-        }
-        return String(decoding: text, as: UTF8.self)
+        return Base64.text(of: bytes)
     }
 }

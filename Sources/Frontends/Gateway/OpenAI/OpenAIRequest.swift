@@ -35,7 +35,7 @@ extension OpenAI {
     static func chat(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
         try refuseUnsupported(fields)
-        var chat = Chat(messages: try ChatMessages.read(fields))
+        var chat = try ChatMessages.read(fields)
         try ToolFields.read(fields, into: &chat)
         chat.variables = try variables(fields)
         chat.continuesAnswer = try continuesAnswer(chat, fields)

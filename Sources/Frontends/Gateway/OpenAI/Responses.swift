@@ -6,7 +6,7 @@ enum Responses {
     static func create(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
         try refuseUnsupported(fields)
-        var chat = Chat(messages: try ResponsesInput.read(fields))
+        var chat = try ResponsesInput.read(fields)
         try ResponsesTools.read(fields, into: &chat)
         chat.variables = try variables(fields)
         var request = try fields.request(

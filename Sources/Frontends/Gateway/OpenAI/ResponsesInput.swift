@@ -3,7 +3,7 @@ import JSON
 /// Converts a Responses API request's `instructions` and `input` to chat messages. `input` is a
 /// string or a list of conversation items.
 enum ResponsesInput {
-    static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
+    static func read(_ fields: RequestFields) throws(GatewayError) -> Chat {
         var turns = Turns()
         if let instructions = try fields.string("instructions"), !instructions.isEmpty {
             turns.add(instructions, by: "system")
@@ -18,7 +18,7 @@ enum ResponsesInput {
         guard !turns.isEmpty else {
             throw fields.wrong("input", "'input' must not be empty.")
         }
-        return turns.messages
+        return turns.chat
     }
 
     private static func read(
@@ -34,9 +34,8 @@ enum ResponsesInput {
                     "'\(item.fullName("role"))' must be user, assistant, system or developer, not "
                         + "'\(role)'.")
             }
-            let text = try ChatMessages.text(
-                item, "content", isFromTool: turns.extendsToolResult(by: speaker))
-            turns.add(try item.required("content", text), by: speaker)
+            let content = try turns.reader.content(item, "content", by: turns.author(of: speaker))
+            turns.add(try item.required("content", content), by: speaker)
         case "function_call":
             let name = try item.required("name", item.string("name"))
             turns.add(
@@ -44,9 +43,9 @@ enum ResponsesInput {
                 id: try item.required("call_id", item.string("call_id")),
                 arguments: item["arguments"] ?? .string("{}"))
         case "function_call_output":
-            turns.add(
-                resultOf: try item.required("call_id", item.string("call_id")),
-                try item.required("output", ChatMessages.text(item, "output", isFromTool: true)))
+            let id = try item.required("call_id", item.string("call_id"))
+            let output = try turns.reader.content(item, "output", by: .tool)
+            turns.add(resultOf: id, try item.required("output", output))
         case "reasoning":
             let parts = try item.objects("content") ?? []
             for part in parts { turns.add(thoughts: try part.string("text")) }

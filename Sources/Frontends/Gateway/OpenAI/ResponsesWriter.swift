@@ -62,6 +62,7 @@ struct ResponsesWriter: AnswerWriter {
             self.beginning = beginning
             return lifecycle("created", "in_progress") + lifecycle("in_progress", "in_progress")
         case .prompt, .repaired, .notice: return ""
+        case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(_, let text, let reports):
             self.reports += reports
             return add(reader?.read(text) ?? [])

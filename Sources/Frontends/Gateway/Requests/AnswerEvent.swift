@@ -2,6 +2,8 @@
 /// can have several responses: `answer` numbers them from zero, with all responses to the first
 /// prompt first.
 public enum AnswerEvent: Hashable, Sendable {
+    /// The vision encoder is working on a request's images, before any response begins.
+    case encoding(ImageProgress)
     /// The chain of nodes for a response is ready, and prefill has started.
     case began(answer: Int, AnswerBeginning)
     /// The logprobs of the prompt's tokens, if the request asked for them. The first token has no

@@ -59,9 +59,11 @@ public struct AnswerRequest: Hashable, Sendable {
 /// A conversation and its tools: the input to a chat template.
 public struct Chat: Hashable, Sendable {
     /// A chat's messages in the form that chat templates expect: `role` (`system`, `user`,
-    /// `assistant`, `tool`), `content` (a string, or null with `tool_calls`), and `tool_calls` in
-    /// OpenAI's format.
+    /// `assistant`, `tool`), `content` (a string, a list of text and image parts, or null with
+    /// `tool_calls`), and `tool_calls` in OpenAI's format.
     public var messages: [JSONValue]
+    /// The images to which the parts of a chat's messages refer by index.
+    public var images: [ChatImage]
     public var tools: [Tool] = []
     public var toolChoice = ToolChoice.automatic
     /// Whether the last message is a partial assistant response for the model to continue.
@@ -71,7 +73,10 @@ public struct Chat: Hashable, Sendable {
     /// Extra variables to pass to the chat template, such as `enable_thinking`.
     public var variables = JSONObject()
 
-    public init(messages: [JSONValue]) { self.messages = messages }
+    public init(messages: [JSONValue], images: [ChatImage] = []) {
+        self.messages = messages
+        self.images = images
+    }
 }
 
 /// A function that the model may call.

@@ -1,5 +1,6 @@
 public import Grammars
 public import JSON
+import Primitives
 
 /// A request adapted to one model, with its tools and response format converted to messages and a
 /// grammar.
@@ -30,13 +31,20 @@ extension AnswerRequest {
             throw .makesNoText(model: model.name)
         }
         if let error = lengthError(for: model) { throw error }
+        if model.acceptsImages {
+            let count = images.count
+            guard count <= Limits.imageCount else { throw .tooManyImages(count) }
+        } else if needsVision {
+            throw .acceptsNoImages(model: model.name, others: [])
+        }
         let traits = model.template
         var prepared = PreparedRequest(prompts: [])
         for prompt in prompts {
-            if case .chat(let chat) = prompt {
+            if case .chat(var chat) = prompt {
                 guard !chat.continuesAnswer || form == .text && !chat.mustCall else {
                     throw .heldAndBegun
                 }
+                chat.messages = chat.messagesWithNotes(for: model)
                 prepared.prompts.append(.chat(prepare(chat, traits, &prepared)))
             } else {
                 prepared.prompts.append(prompt)

@@ -6,7 +6,7 @@ struct Turns {
     /// A chat message that is being assembled from consecutive fragments of one role.
     private struct Turn {
         var role: String
-        var texts: [String] = []
+        var contents: [MessageContent] = []
         /// The fragments of reasoning that preceded an assistant message's text.
         var thoughts: [String] = []
         var calls: [JSONValue] = []
@@ -15,6 +15,8 @@ struct Turns {
         var toolName: String?
     }
 
+    /// Parses the contents of a chat's fragments, and holds their images.
+    var reader = ContentReader()
     private var turns: [Turn] = []
     /// The names of a chat's called tools, by call ID. Some chat templates need the tool's name in
     /// a result message.
@@ -25,15 +27,18 @@ struct Turns {
 
     var isEmpty: Bool { turns.isEmpty }
 
-    /// Whether a fragment by `role` would be part of a user message that directly follows a tool
-    /// result. Agents attach a tool's images and files there if the result can't hold them.
-    func extendsToolResult(by role: String) -> Bool {
-        role == "user" && turns.last { $0.role != "user" }?.role == "tool"
+    /// Who wrote a chat's next fragment by `role`. A user message that directly follows a tool
+    /// result counts as the tool's, because agents attach its images and files there.
+    func author(of role: String) -> ContentReader.Author {
+        let followsResult = role == "user" && turns.last { $0.role != "user" }?.role == "tool"
+        return ContentReader.Author(role: role, isFromTool: role == "tool" || followsResult)
     }
 
-    mutating func add(_ text: String, by role: String) {
+    mutating func add(_ text: String, by role: String) { add(MessageContent(text), by: role) }
+
+    mutating func add(_ content: MessageContent, by role: String) {
         begin(role)
-        turns[turns.count - 1].texts.append(text)
+        turns[turns.count - 1].contents.append(content)
     }
 
     /// Adds reasoning text to the assistant message that is being assembled, starting one if
@@ -61,28 +66,29 @@ struct Turns {
 
     /// Adds a tool result message to the chat. Without an ID, it belongs to the first unanswered
     /// call (of the tool `name`, if given). Without a name, it takes that of the called tool.
-    mutating func add(resultOf id: String, _ text: String, name: String? = nil) {
+    mutating func add(resultOf id: String, _ content: MessageContent, name: String? = nil) {
         let index = openCalls.firstIndex { call in
             id.isEmpty ? name ?? call.name == call.name : call.id == id
         }
         let id = index.map { openCalls.remove(at: $0).id } ?? id
         turns.append(
-            Turn(role: "tool", texts: [text], callID: id, toolName: name ?? toolNames[id]))
+            Turn(role: "tool", contents: [content], callID: id, toolName: name ?? toolNames[id]))
     }
 
     private mutating func begin(_ role: String) {
         if turns.last?.role != role { turns.append(Turn(role: role)) }
     }
 
-    var messages: [JSONValue] {
+    var chat: Chat { Chat(messages: messages, images: reader.images) }
+
+    private var messages: [JSONValue] {
         turns.compactMap { turn in
-            let hasThoughtsOnly = turn.texts.isEmpty && turn.calls.isEmpty
+            let hasThoughtsOnly = turn.contents.isEmpty && turn.calls.isEmpty
             guard turn.thoughts.isEmpty || !hasThoughtsOnly else { return nil }
             var message = JSONObject()
             message.add(.string(turn.role), for: "role")
-            let isCallAlone = turn.texts.isEmpty && !turn.calls.isEmpty
-            message.add(
-                isCallAlone ? .null : .string(turn.texts.joined(separator: "\n")), for: "content")
+            let isCallAlone = turn.contents.isEmpty && !turn.calls.isEmpty
+            message.add(isCallAlone ? .null : turn.contents.lines.json, for: "content")
             if !turn.thoughts.isEmpty {
                 let thoughts = turn.thoughts.joined(separator: "\n")
                 message.add(.string(thoughts), for: "reasoning_content")

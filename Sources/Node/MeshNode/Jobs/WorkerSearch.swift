@@ -7,6 +7,8 @@ public struct WorkerScope: Sendable {
     public var includesSelf: Bool
     /// The only peers that may see a job's tasks, or nil for any peer.
     public var peers: [NodeID]?
+    /// A peer that gets none of a job's tasks, because it shares the client's cores.
+    public var excluded: NodeID?
 
     public init(includesSelf: Bool, peers: [NodeID]? = nil) {
         self.includesSelf = includesSelf

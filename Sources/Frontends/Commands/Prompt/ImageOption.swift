@@ -1,0 +1,32 @@
+import Gateway
+import Images
+import Platform
+import Primitives
+
+extension OptionSpecification {
+    static let imageTokens = OptionSpecification(
+        "image-tokens", .value("N"),
+        "scale each image down to at most N tokens, which is faster but shows less detail")
+}
+
+extension ChatImage {
+    /// Reads an image file that the user named, and checks its headers.
+    init(path: String) throws {
+        let bytes = try FileBytes.read(path, limit: Limits.imageFileByteCount)
+        do throws(ImageError) { self.init(try ImageFile(bytes), name: path) } catch {
+            throw CommandError(GatewayError(error, ofImage: path).message)
+        }
+    }
+}
+
+extension ProgressBar {
+    /// Shows how far the encoding of a prompt's images has come, on a terminal only.
+    mutating func show(_ progress: ImageProgress) {
+        guard Self.isPossible else { return }
+        guard progress.share < 1 else { return clear() }
+        // The bar is written directly, and must not overtake queued notices.
+        Console.flush()
+        let tiles = ": \(progress.doneTileCount) of \(progress.tileCount) tiles"
+        show(progress.share, "encoding images" + (progress.tileCount > 1 ? tiles : ""))
+    }
+}
