@@ -131,12 +131,15 @@ struct TargetDirectory {
 
 extension TargetDirectory {
     /// Makes the installed service's node serve a model, now and after restarts, and tells the
-    /// user.
-    func serve(_ model: ModelManifest) throws {
+    /// user. It takes the place of `variants`, earlier imports that had the model's name.
+    func serve(_ model: ModelManifest, replacing variants: [Digest]) throws {
         // The gateway runs embedding models and rerankers itself.
         guard (try? ModelShape(decoding: model.shape))?.generatesText != false else { return }
         var served = ServedModels()
         try served.add(model.digest)
+        for variant in variants where served.digests.contains(variant) {
+            try served.remove(variant)
+        }
         guard !Self.isChosenByHand else {
             Console.note(
                 "BORED_MODELS in \(Self.settingsPath) lists the service's models. "

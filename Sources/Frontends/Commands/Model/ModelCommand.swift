@@ -106,14 +106,15 @@ enum ImportCommand: Command {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
             }
         }
-        for variant in try folder.change({ ModelStore(in: $0).variants(of: manifest) }) {
+        let variants = try folder.change { ModelStore(in: $0).variants(of: manifest) }
+        for variant in variants {
             Console.note(
                 "(The name now means this model. The earlier import, \(variant.short), shares its "
                     + "layers and stays available by that digest. Restart bored node and bored "
                     + "serve to switch.)")
         }
         if folder.isOfService {
-            try folder.serve(manifest)
+            try folder.serve(manifest, replacing: variants)
         } else if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere
         {
             let values = ["name", "mmproj"].flatMap { option in
