@@ -131,7 +131,7 @@ import Testing
         #expect(broken.output.contains("Correct or unset HTTP_PROXY"), "\(broken.output)")
     }
 
-    @Test func `a name that is taken is refused before anything is fetched`() throws {
+    @Test func `a name that is taken is refused before any file is fetched`() throws {
         let mesh = try ProcessMesh(named: "taken")
         let path = try TinyModelFile().write(in: mesh)
         let data = ["--name", "one", "--data", mesh.data(1)]
@@ -140,7 +140,8 @@ import Testing
         let taken = try begin(mesh, server.address, ["--name", "one"]).finish()
         #expect(taken.code == 1 && taken.output.contains("already"), "\(taken.output)")
         #expect(try begin(mesh, server.address, ["--name", "a/b"]).finish().code == 64)
-        #expect(server.requests.isEmpty)
+        // Only the listing is read, since a vision encoder could be added under the same name.
+        #expect(server.requests.map { $0.path.hasPrefix("/api/") } == [true])
     }
 
     @Test func `what is no model is refused, and not kept`() throws {

@@ -1,3 +1,4 @@
+import Identity
 import MeshNode
 import Pieces
 import Primitives
