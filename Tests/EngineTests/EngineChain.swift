@@ -24,7 +24,8 @@ final class EngineChain {
                 suite: .simulated)
             record = NodeRecord(
                 keys: keys, sequence: 1,
-                addresses: [PeerAddress(127, 0, 0, 1, port: UInt16(7_000 + number))])
+                addresses: [PeerAddress(127, 0, 0, 1, port: UInt16(7_000 + number))],
+                flags: .linkAware)
             self.layers = layers
             core = PipelineCore(keys: keys, record: record, puzzleBitCount: 0, firstNumber: 1)
             engine = StageEngine(

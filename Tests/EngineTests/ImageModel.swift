@@ -73,12 +73,12 @@ struct ImageModel {
     }
 
     /// Generates the response in one process.
-    func alone(_ settings: GenerationSettings) throws -> Generation {
+    func alone(_ settings: GenerationSettings, drafting: Drafting? = nil) throws -> Generation {
         var generation = try generation(settings)
         var run = LocalRun(
             model, kernels: Kernels(level: .detected), positionCount: generation.cachePositionCount,
             rowCountMaximum: 16, activations: settings.activations)
-        run.run(&generation)
+        run.run(&generation, drafting: drafting)
         return generation
     }
 }

@@ -69,8 +69,7 @@ import Transformers
                 rowCountMaximum: 1)
             run.append(sample.ids[...], images: images, outputRowCount: 1)
             let error = zip(run.logits(row: 0), sample.logits).map { abs($0 - $1) }.max() ?? 1
-            print("ERR", name, file, error)
-            #expect(error < 0.002)
+            #expect(error < 0.0005)
         }
     }
 }

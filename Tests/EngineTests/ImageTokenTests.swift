@@ -40,6 +40,25 @@ import Transformers
         #expect(sizes[0] == sizes[1])
     }
 
+    @Test func `drafts never change a response about images`() throws {
+        let made = try ImageModel(.recurrent)
+        let (settings, kernels) = (try made.settings(), Kernels(level: .detected))
+        let piece = RandomModel.piece(2, shape: try made.shape.mtpShape(), seed: 5)
+        let drafters: [any Drafter] = [
+            MTPDrafter(
+                try MTPLayer(WeightBytes(copying: piece), ends: made.model.ends),
+                sampling: settings.sampling, promptCount: 150, kernels: kernels, pool: SerialFor()),
+            ModelDrafter(
+                made.model, sampling: settings.sampling, promptCount: 150, positionCount: 200,
+                kernels: kernels, pool: SerialFor()),
+        ]
+        let expected = try made.alone(settings).likelihoods
+        for drafter in drafters {
+            let drafted = try made.alone(settings, drafting: Drafting(drafter) { 0 })
+            #expect(drafted.likelihoods == expected && drafted.draftedCount > 0)
+        }
+    }
+
     /// One stage is killed, within the prompt or after it, and the owner of another comes back.
     @Test(arguments: ImageModel.Kind.allCases)
     func `a chain writes what one machine writes through failover and migration`(
