@@ -235,7 +235,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
                 "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
                 "Transformers", "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
-                "Store", "Statements", "Tasks", "Workloads", "Sandbox",
+                "Store", "Statements", "Tasks", "Workloads", "Sandbox", "Images", "ImageDecoding",
             ]),
         program("bored-tidy", []),
         // The example package's program, built here too so that the tests can run it.
