@@ -178,7 +178,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.paths.add(self.path)
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
         request = json.loads(body)
-        count = sum(len(message["content"].split()) for message in request["messages"])
+        count = sum(len(str(message["content"]).split()) for message in request["messages"])
         if self.path.endswith("count_tokens"):
             self.reply({"input_tokens": count})
             return

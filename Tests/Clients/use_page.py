@@ -237,7 +237,7 @@ def files(tab: Tab, pictures: str | None) -> None:
             [
                 wide,
                 file("old.txt", "Grüße aus Köln".encode("cp1252")),
-                file("cat.png", b"\x89PNG\0\0"),
+                file("cat.zip", b"PK\3\4\0\0"),
             ]
         )
         tab.wait(f"{count('#files .chip')} === 2 && !!document.querySelector('.note')")

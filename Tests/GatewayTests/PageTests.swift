@@ -45,7 +45,7 @@ let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
                 String($0.split(separator: "\"")[1].dropFirst(2))
             }
         }
-        #expect(seen.count == 23)
+        #expect(seen.count == 25)
         for path in ["/page", "/page/", "/page/page.html", "/page/../page.js", "/other"] {
             #expect(Gateway.page(at: path) == nil, "\(path)")
         }
@@ -109,7 +109,7 @@ extension PageTests {
         "copied answer": #""- [x] done\n- [ ] open <b""#,
         "copied code": "\"let x = 1;\"",
         "files": "wide.txt | old.txt",
-        "refused": "cat.png is not a text file. Save it as plain text, or paste its contents.",
+        "refused": "cat.zip is not a text file. Save it as plain text, or paste its contents.",
         "sent": "wide.txt:/```/Grüße/```//old.txt:/```/Grüße aus Köln/```//What do they say?",
         "long file": "too long by 600 tokens",
         "its beginning was read": "True",

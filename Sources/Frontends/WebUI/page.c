@@ -42,6 +42,9 @@ static const unsigned char files_js[] = {
 static const unsigned char gateway_js[] = {
 #embed "page/gateway.js"
 };
+static const unsigned char images_js[] = {
+#embed "page/images.js"
+};
 static const unsigned char jobs_js[] = {
 #embed "page/jobs.js"
 };
@@ -62,6 +65,9 @@ static const unsigned char models_js[] = {
 };
 static const unsigned char nodes_js[] = {
 #embed "page/nodes.js"
+};
+static const unsigned char originals_js[] = {
+#embed "page/originals.js"
 };
 static const unsigned char remember_js[] = {
 #embed "page/remember.js"
@@ -102,6 +108,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("earnings.js", earnings_js),
     SCRIPT("files.js", files_js),
     SCRIPT("gateway.js", gateway_js),
+    SCRIPT("images.js", images_js),
     SCRIPT("jobs.js", jobs_js),
     SCRIPT("log.js", log_js),
     SCRIPT("markdown.js", markdown_js),
@@ -109,6 +116,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("mesh.js", mesh_js),
     SCRIPT("models.js", models_js),
     SCRIPT("nodes.js", nodes_js),
+    SCRIPT("originals.js", originals_js),
     SCRIPT("remember.js", remember_js),
     SCRIPT("store.js", store_js),
     SCRIPT("transfer.js", transfer_js),

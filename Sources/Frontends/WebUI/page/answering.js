@@ -3,6 +3,7 @@
 import { chunks } from "./gateway.js";
 import { request } from "./conversation.js";
 import { nextChange } from "./mesh.js";
+import { withOriginals } from "./originals.js";
 
 /// The responses being generated in this tab, by ID.
 export const running = new Map();
@@ -14,9 +15,11 @@ export class Answering {
     this.answer = answer;
     this.findPath = findPath;
     this.changed = changed;
-    /// One of `asking` (until a chain is found), `reading` (until the first token), `writing` and
-    /// `waiting`.
+    /// One of `asking` (until a chain is found), `encoding` (images), `reading` (until the first
+    /// token), `writing` and `waiting`.
     this.phase = "asking";
+    /// The share of the prompt's new images that has been encoded, from 0 to 1.
+    this.encoded = 0;
     /// The error that caused the wait.
     this.obstacle = null;
     /// When text last arrived, in milliseconds.
@@ -63,8 +66,15 @@ export class Answering {
     const { answer } = this, before = { text: answer.text, thoughts: answer.thoughts };
     let content = "", reasoning = "", firstAt;
     this.phase = "asking";
-    const path = await this.findPath(signal);
+    const path = await withOriginals(await this.findPath(signal));
+    answer.sawPreview = path.some(({ images }) => images.some(({ url, preview }) => url === preview));
     for await (const chunk of chunks(request(answer, path), signal)) {
+      if (chunk.encoding) {
+        this.encoded = chunk.encoding.share;
+        this.phase = this.encoded < 1 ? "encoding" : "reading";
+        this.changed();
+        continue;
+      }
       if (this.phase !== "writing") this.phase = "reading";
       if (chunk.seed) answer.seed = chunk.seed;
       if (chunk.mended) answer.isMended = true;

@@ -182,7 +182,8 @@ async function find() {
   await store.eachMessage(message => {
     const hit = hits.get(message.chat);
     if (hit?.message?.time < message.time) return;
-    const text = [message.text, ...(message.files || []).flatMap(({ name, text }) => [name, text])].join("\n");
+    const text = [message.text, ...(message.files || []).flatMap(({ name, text }) => [name, text]),
+      ...(message.images || []).map(({ name }) => name)].join("\n");
     const place = text.search(pattern);
     if (place < 0) return;
     const end = place + words.length, before = text.slice(Math.max(0, place - 24), place);

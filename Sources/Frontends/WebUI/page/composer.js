@@ -1,8 +1,9 @@
 // The message composer: the text field, attachments, model picker and options.
 
-import { $, button, icon, iconButton, make, many, toast } from "./nodes.js";
+import { $, button, icon, iconButton, make, many, tell, toast } from "./nodes.js";
 import { fit, isSending } from "./log.js";
 import { readText } from "./files.js";
+import { imageType, mostBytes, readImage, thumbnailOf } from "./images.js";
 import { beginningOf, lengthOf, roomOf } from "./memory.js";
 import { mesh, models } from "./mesh.js";
 import { recall, remember } from "./remember.js";
@@ -10,6 +11,10 @@ import { recall, remember } from "./remember.js";
 const field = $("prompt");
 /// The attached files: `name`, `text`, and `excess`, the number of tokens over the model's limit.
 let files = [];
+/// The attached images, as `readImage` returns them.
+let images = [];
+/// The number of selections, pastes and drops still being read, and whether to submit after them.
+let readingCount = 0, isSubmitWaiting = false;
 /// The chat whose draft is in the field.
 let place = "new";
 let actions = {};
@@ -35,6 +40,8 @@ export function choose(name) {
 
 export const chosenModel = () => models?.find(({ id }) => id === $("model").value) || null;
 
+const acceptsImages = () => !!chosenModel()?.accepts_images || (mesh.visionModels || []).includes(chosenName());
+
 export function settings() {
   return {
     system: $("system").value.trim(), length: +$("length").value || null,
@@ -43,8 +50,9 @@ export function settings() {
 }
 export const chosenSeed = () => $("seed").value.trim();
 
-/// `send(text, files)` submits a message and returns whether it succeeded. `stop()` stops the
-/// response, `editLast()` edits the user's last message, and `modelChanged()` reports a new choice.
+/// `send(text, files, images)` submits a message and returns whether it succeeded. `stop()` stops
+/// the response, `editLast()` edits the user's last message, and `modelChanged()` reports a new
+/// choice.
 export function begin(given) {
   actions = given;
   $("ask").onsubmit = event => {
@@ -56,10 +64,12 @@ export function begin(given) {
     if (isSending(event)) { event.preventDefault(); submit(); }
     if (event.key === "ArrowUp" && !field.value) { event.preventDefault(); actions.editLast(); }
   };
-  $("add").onclick = () => $("file").click();
-  $("file").onchange = () => { add($("file").files); $("file").value = ""; };
+  for (const [opener, input] of [["add", "file"], ["add-image", "image-file"], ["add-photo", "photo-file"]]) {
+    $(opener).onclick = () => $(input).click();
+    $(input).onchange = () => { add($(input).files); $(input).value = ""; };
+  }
   field.onpaste = event => {
-    if (!event.clipboardData.files.length) return;
+    if (!event.clipboardData.files.length || isRichText(event.clipboardData)) return;
     event.preventDefault();
     add(event.clipboardData.files);
   };
@@ -78,12 +88,15 @@ export function begin(given) {
     $(name).oninput = () => { remember(`option-${name}`, $(name).value); mark(); };
   }
   mark();
-  $("model").onchange = () => { remember("model", $("model").value); measureAll(); actions.modelChanged(); };
+  $("model").onchange = () => { remember("model", $("model").value); measureAll(); offerImages(); actions.modelChanged(); };
 }
 
 function submit() {
+  isSubmitWaiting = readingCount > 0;
+  if (isSubmitWaiting) return;
   const text = field.value.trim();
-  if (!text && !files.length) return field.focus();
+  if (!text && !files.length && !images.length) return field.focus();
+  if (images.length && !acceptsImages()) return toast(whyNoImages());
   const long = files.find(({ excess }) => excess > 0);
   if (long) {
     $("files").querySelector(".long button")?.focus();
@@ -92,10 +105,11 @@ function submit() {
   const asked = files.map(({ name, text }) => ({ name, text }));
   field.value = "";
   keepDraft();
-  if (actions.send(text, asked)) files = []; else field.value = text;
+  if (actions.send(text, asked, images)) [files, images] = [[], []]; else field.value = text;
   keepDraft();
   fit(field);
   drawFiles();
+  drawImages();
 }
 
 const keepDraft = () => remember(`draft-${place}`, field.value, "sessionStorage");
@@ -130,6 +144,7 @@ export function drawModels() {
     measureAll();
   }
   $("model").hidden = !names.length;
+  offerImages();
   const [first] = models || [];
   $("offer").textContent = !models ? "Looking for models…"
     : !first ? "No model is ready yet. You can still send a message: it runs as soon as a model is available."
@@ -145,16 +160,31 @@ function drop(event) {
   if (event.type === "drop") add(event.dataTransfer.files);
 }
 
+/// Whether the clipboard holds text from an office program, which adds a picture of that text. A
+/// browser that copies an image may add its address as text.
+function isRichText(clipboard) {
+  const text = clipboard.getData("text/plain").trim();
+  return clipboard.types.includes("text/html") && !!text && !/^[a-z]+:\S+$/.test(text);
+}
+
 async function add(list) {
+  readingCount++;
   for (const file of [...list]) {
     try {
+      const type = await imageType(file);
+      if (type) { await addImage(file, type); continue; }
       const entry = { name: file.name, text: await readText(file) };
       files.push(entry);
       drawFiles();
       measure(entry);
-    } catch (error) { toast(error.message); }
+    } catch (error) {
+      toast(error.message);
+      isSubmitWaiting = false;
+    }
   }
+  readingCount--;
   field.focus();
+  if (isSubmitWaiting) submit();
 }
 
 const measureAll = () => { for (const file of files) measure(file); };
@@ -192,4 +222,42 @@ function drawFiles() {
     }));
     return node;
   }));
+}
+
+// Images
+
+/// Explains that the selected model accepts no images, and names one that does.
+function whyNoImages() {
+  const other = models?.find(model => model.accepts_images)?.id;
+  const cause = chosenName() ? `${chosenName()} doesn't accept images.` : "No model that accepts images is ready.";
+  return `${cause} ${other ? `Choose a model that does, such as ${other}.` : "Download or load a vision model under “Models”."}`;
+}
+
+/// Shows the image buttons if the selected model accepts images, and otherwise a notice beside any
+/// that are attached.
+function offerImages() {
+  $("add-image").hidden = $("add-photo").hidden = !acceptsImages();
+  const problem = images.length && !acceptsImages() ? whyNoImages() : "";
+  if ($("images-problem").textContent !== problem) $("images-problem").textContent = problem;
+}
+
+async function addImage(file, type) {
+  if (!acceptsImages()) throw new Error(whyNoImages());
+  if (images.reduce((sum, { byteCount }) => sum + byteCount, file.size) > mostBytes) {
+    throw new Error(`${file.name} is too large. The images in a message may total ${mostBytes / 1e6} MB.`);
+  }
+  const image = await readImage(file, type);
+  images.push(image);
+  drawImages();
+  tell(`Attached ${image.name}`);
+}
+
+function drawImages() {
+  $("images").replaceChildren(...images.map(image => thumbnailOf(image, () => {
+    images = images.filter(each => each !== image);
+    drawImages();
+    tell(`Removed ${image.name}`);
+    field.focus();
+  })));
+  offerImages();
 }

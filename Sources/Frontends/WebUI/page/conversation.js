@@ -59,8 +59,8 @@ export class Conversation {
 export const newChat = () =>
   ({ id: newID(), title: "", isNamed: false, made: Date.now(), changed: Date.now(), leaf: null, forgets: false });
 
-export const newQuestion = (chat, parent, text, files) =>
-  ({ id: newID(), chat: chat.id, parent, role: "user", time: Date.now(), text, files });
+export const newQuestion = (chat, parent, text, files, images = []) =>
+  ({ id: newID(), chat: chat.id, parent, role: "user", time: Date.now(), text, files, images });
 
 /// `settings` holds the user's `system`, `temperature` and `length`. The seed is chosen here, so
 /// that an interrupted response can be regenerated identically.
@@ -75,7 +75,7 @@ export function newAnswer(question, model, settings, seed) {
 
 /// A chat's title: the first words of its first message.
 export function titleOf(question) {
-  const words = question.text.trim().split("\n")[0] || question.files[0]?.name || "";
+  const words = question.text.trim().split("\n")[0] || question.files[0]?.name || question.images[0]?.name || "";
   return words.length > 60 ? words.slice(0, 60).replace(/\s+\S*$/, "") + "…" : words;
 }
 
@@ -90,12 +90,18 @@ function content(message) {
   return files.join("") + message.text;
 }
 
-export const asSent = message => ({ role: message.role, content: content(message) });
+const openAIImage = url => ({ type: "image_url", image_url: { url } });
+
+/// A message from `withOriginals` as the API takes it. Its images come before its text.
+export function asSent(message, imagePart = openAIImage) {
+  const text = content(message), parts = message.images.map(({ url }) => imagePart(url));
+  return { role: message.role, content: !parts.length ? text : text ? [...parts, { type: "text", text }] : parts };
+}
 
 /// The request body for a response to `path`, which ends with a user message.
 export function request(answer, path) {
   // Empty responses would only confuse the model.
-  const messages = path.filter(message => message.role === "user" || message.text).map(asSent);
+  const messages = path.filter(message => message.role === "user" || message.text).map(message => asSent(message));
   const { system, temperature, length } = answer.settings;
   if (system) messages.unshift({ role: "system", content: system });
   const body = { model: answer.model, messages, stream: true, stream_options: { include_usage: true } };
@@ -107,7 +113,7 @@ export function request(answer, path) {
 
 export function asMarkdown(conversation) {
   const parts = conversation.path().map(message => {
-    const files = (message.files || []).map(({ name }) => `*${name}*\n\n`).join("");
+    const files = [...message.images || [], ...message.files || []].map(({ name }) => `*${name}*\n\n`).join("");
     return `## ${message.role === "user" ? "You" : message.model || "Assistant"}\n\n${files}${message.text}\n`;
   });
   return `# ${conversation.chat.title || "Chat"}\n\n${parts.join("\n")}`;

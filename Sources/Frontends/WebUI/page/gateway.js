@@ -27,7 +27,9 @@ export class Refusal extends Error {
 
   /// Whether the error is transient, so that a retry may succeed.
   get isPassing() { return [0, 429, 502, 503, 504].includes(this.status) && this.code !== "insufficient_quota"; }
-  get isTooLong() { return this.code === "context_length_exceeded"; }
+  /// Whether the request has too many bytes, as opposed to too many tokens.
+  get isTooLarge() { return this.status === 413; }
+  get isTooLong() { return this.code === "context_length_exceeded" || this.isTooLarge; }
 }
 
 export async function call(path, options = {}) {
@@ -49,11 +51,19 @@ export async function call(path, options = {}) {
     { status: reply.status, code: error?.code, seconds });
 }
 
-const post = (path, body, signal) =>
-  call(path, { method: "POST", headers: { "Content-Type": "application/json" }, body, signal });
+/// The server's limit on a request's body.
+const largestBody = 64 * 1024 * 1024;
+
+function post(path, text, signal) {
+  // A browser reports an upload that the server cuts off as a lost connection, which is retried.
+  if (text.length > largestBody / 3 && new Blob([text]).size > largestBody) {
+    throw new Refusal("The request is too large.", { status: 413 });
+  }
+  return call(path, { method: "POST", headers: { "Content-Type": "application/json" }, body: text, signal });
+}
 
 /// Streams a response's chunks. `body` is a string, because a seed may exceed the precision of
-/// JavaScript numbers.
+/// JavaScript numbers. The vision encoder's progress arrives as chunks that have only `encoding`.
 export async function* chunks(body, signal) {
   const reply = await post("v1/chat/completions", body, signal);
   const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -66,6 +76,7 @@ export async function* chunks(body, signal) {
     const lines = (rest + value).split(/\r?\n/);
     rest = lines.pop();
     for (const line of lines) {
+      if (line.startsWith(": encoding {")) yield { encoding: JSON.parse(line.slice(line.indexOf("{"))) };
       if (!line.startsWith("data:")) continue;
       const data = line.slice(5).trim();
       if (data === "[DONE]") return;

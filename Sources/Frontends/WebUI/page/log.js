@@ -3,6 +3,7 @@
 import { $, button, copyButton, icon, iconButton, make, many, tell } from "./nodes.js";
 import { running } from "./answering.js";
 import { thisTab } from "./conversation.js";
+import { previewOf, thumbnailOf } from "./images.js";
 import { Writing } from "./markdown.js";
 import { obstacle, stall } from "./mesh.js";
 
@@ -77,6 +78,7 @@ function create(message) {
     text.textContent = message.text;
     text.hidden = !message.text;
     text.classList.toggle("folded", message.text.length > longest);
+    extra.append(...(message.images || []).map(previewOf));
     extra.append(...(message.files || []).map(({ name }) => make("span", "chip", icon("file"), name)));
   } else entry.writing = new Writing(text);
   shown.set(message.id, entry);
@@ -118,13 +120,17 @@ function write(entry, message) {
   if (entry.status.textContent !== status) {
     entry.status.textContent = status;
     if (answering?.phase === "waiting") tell(status);
+    // A screen reader would read out every percentage.
+    if (answering?.phase === "encoding" && entry.phase !== "encoding") tell("Encoding images");
   }
+  entry.phase = answering?.phase;
   entry.status.hidden = !status;
 }
 
-function progress({ phase, obstacle: error, answer, caughtUp, wroteAt }) {
+function progress({ phase, obstacle: error, answer, caughtUp, wroteAt, encoded }) {
   if (phase === "waiting") return obstacle(answer.model, error);
   if (phase === "asking") return Date.now() - answer.asked > 1500 ? obstacle(answer.model) : "";
+  if (phase === "encoding") return `Encoding images: ${Math.floor(100 * encoded)}%`;
   if (phase === "reading") return Date.now() - answer.asked > 1500 ? "Processing prompt…" : "";
   if (Date.now() - wroteAt > 2000) return stall(answer.model);
   return caughtUp < 1 ? `Resuming: ${Math.floor(100 * caughtUp)}% regenerated` : "";
@@ -193,6 +199,7 @@ function notice(message) {
     return line("Stopped: the model's context is full.", ...(isFirst ? []
       : [button("Drop old messages and regenerate", () => actions.forget(message), "plain")]));
   }
+  if (message.sawPreview) return line("The model saw a small copy of an image whose original is no longer stored.");
   if (message.same != null) return line(message.same ? "Identical to the original." : "Differs from the original.");
   if (!message.isMended) return null;
   const node = line("Recovered from a failure.");
@@ -205,8 +212,9 @@ function trouble(message) {
   const question = conversation.messages.get(message.parent);
   const offer = (label, action) => node.append(button(label, action, "plain"));
   if (problem.kind === "long") offer("Drop the oldest messages", () => actions.forget(message));
-  if (problem.kind === "alone") offer("Truncate", () => actions.shorten(message));
-  if (problem.kind !== "other") offer("Edit message", () => edit(question));
+  const hasImages = !!question?.images?.length;
+  if (problem.kind === "alone" && !hasImages) offer("Truncate", () => actions.shorten(message));
+  if (problem.kind !== "other" || hasImages) offer("Edit message", () => edit(question));
   if (problem.kind === "model" || problem.kind === "other") offer("Try again", () => actions.goOn(message));
   return node;
 }
@@ -225,12 +233,15 @@ export function edit(question) {
   field.dir = "auto";
   field.setAttribute("aria-label", "Your message");
   const cancel = button("Cancel", () => { end(); $("prompt").focus(); });
-  const form = make("form", "editor", field, make("div", "row", cancel, make("button", "send text", "Send")));
+  const images = new Set(question.images), thumbnails = make("ul", "thumbnails", ...[...images].map(image =>
+    thumbnailOf(image, ({ currentTarget }) => { images.delete(image); currentTarget.parentNode.remove(); field.focus(); })));
+  thumbnails.setAttribute("aria-label", "Attached images");
+  const form = make("form", "editor", thumbnails, field, make("div", "row", cancel, make("button", "send text", "Send")));
   form.onsubmit = event => {
     event.preventDefault();
-    if (!field.value.trim() && !question.files?.length) return;
+    if (!field.value.trim() && !question.files?.length && !images.size) return;
     end();
-    actions.edited(question, field.value.trim());
+    actions.edited(question, field.value.trim(), [...images]);
   };
   field.oninput = () => fit(field);
   field.onkeydown = event => {

@@ -2,6 +2,7 @@
 
 import { asSent } from "./conversation.js";
 import { countTokens } from "./gateway.js";
+import { withOriginals } from "./originals.js";
 
 /// The token budget for a prompt, leaving room for the response.
 export const roomOf = model => model?.context_length
@@ -12,6 +13,12 @@ const charactersPerToken = 16;
 
 const systemOf = settings => settings.system ? [{ role: "system", content: settings.system }] : [];
 
+/// An image for the route that counts tokens, which belongs to Anthropic's API.
+const anthropicImage = url => ({
+  type: "image",
+  source: { type: "base64", media_type: url.slice("data:".length, url.indexOf(";")), data: url.slice(url.indexOf(",") + 1) },
+});
+
 /// The earliest user message from which the rest of `path` fits, or null if even the last one is
 /// too long. It drops more than necessary, so that the following messages can reuse the prefix
 /// cache.
@@ -19,7 +26,13 @@ export async function firstThatFits(path, answer, room) {
   const questions = path.filter(({ role }) => role === "user");
   const fits = async (index, share) => {
     const rest = path.slice(path.indexOf(questions[index])).filter(({ role, text }) => role === "user" || text);
-    return await countTokens(answer.model, [...systemOf(answer.settings), ...rest.map(asSent)]) <= room * share;
+    const messages = (await withOriginals(rest)).map(message => asSent(message, anthropicImage));
+    try {
+      return await countTokens(answer.model, [...systemOf(answer.settings), ...messages]) <= room * share;
+    } catch (error) {
+      if (error.isTooLong) return false;
+      throw error;
+    }
   };
   if (await fits(0, 1)) return questions[0];
   let none = 0, some = questions.length - 1;

@@ -11,6 +11,7 @@ import * as earnings from "./earnings.js";
 import * as log from "./log.js";
 import * as mesh from "./mesh.js";
 import * as models from "./models.js";
+import * as originals from "./originals.js";
 import * as store from "./store.js";
 import { recall, remember } from "./remember.js";
 
@@ -46,16 +47,18 @@ async function keep(conversation, ...messages) {
 
 // Sending
 
-function send(text, files) {
+function send(text, files, images) {
   if (runningHere()) { toast("A response is still being generated. Press Escape to stop it."); return false; }
-  const question = newQuestion(open.chat, open.leaf?.id || null, text, files);
-  askFrom(question);
+  const listed = images.map(({ id, name, preview }) => ({ id, name, preview }));
+  const question = newQuestion(open.chat, open.leaf?.id || null, text, files, listed);
+  askFrom(question, images.map(({ id, url }) => ({ id, chat: question.chat, time: question.time, url })));
   return true;
 }
 
-/// Adds a user message to the open chat and generates a response.
-function askFrom(question) {
-  const { chat } = open, isNew = !opened.has(chat.id);
+/// Adds a user message to the open chat and generates a response. `files` are the originals of its
+/// new images.
+function askFrom(question, files = []) {
+  const conversation = open, { chat } = open, isNew = !opened.has(chat.id);
   open.add(question);
   if (!chat.isNamed && !chat.title) chat.title = titleOf(question);
   chat.changed = Date.now();
@@ -66,7 +69,12 @@ function askFrom(question) {
     history.pushState(null, "", `#${chat.id}`);
     composer.turnTo(chat.id);
   }
-  keep(open, question).then(() => chats.refresh(chat));
+  originals.hold(files);
+  // The text is saved first, in case there is no room for both.
+  keep(open, question).then(() => {
+    chats.refresh(chat);
+    if (!conversation.isDeleted) originals.save(files);
+  });
   answer(question);
 }
 
@@ -135,6 +143,10 @@ async function remembered(conversation, answer, path, signal) {
 /// Converts an error to a message for the web UI.
 function problem(error, path, { model }) {
   const questions = path.filter(({ role }) => role === "user").length;
+  if (error.isTooLarge) {
+    return questions === 1 ? { kind: "alone", text: "This message is larger than the server accepts." }
+      : { kind: "long", text: "This chat and its attachments are larger than the server accepts." };
+  }
   if (error.isTooLong && (error.isAlone || questions === 1)) {
     const length = mesh.models?.find(({ id }) => id === model)?.context_length;
     const most = length ? ` Its context is ${length.toLocaleString("en")} tokens, including the response.` : "";
@@ -143,6 +155,9 @@ function problem(error, path, { model }) {
   if (error.isTooLong) return { kind: "long", text: `This chat no longer fits in the context of ${model}.` };
   if (error.code === "model_not_found") {
     return { kind: "model", text: `${model} is no longer available. Choose another model and try again.` };
+  }
+  if (error.code === "images_not_supported") {
+    return { kind: "model", text: `This chat has images, which ${model} doesn't accept. Choose another model and try again.` };
   }
   return { kind: "other", text: error.message };
 }
@@ -166,8 +181,8 @@ const actions = {
     if (message.text) return answer(open.messages.get(message.parent), { seed: "", wasCut: true });
     run(open, message);
   },
-  edited(question, text) {
-    askFrom(newQuestion(open.chat, question.parent, text, question.files));
+  edited(question, text, images) {
+    askFrom(newQuestion(open.chat, question.parent, text, question.files, images));
   },
   /// Truncates the longest part of a message so that the message fits.
   async shorten(message) {

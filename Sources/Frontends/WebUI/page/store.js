@@ -2,6 +2,8 @@
 // the same chat don't overwrite each other. If storage is unavailable, chats last only as long as
 // the tab.
 
+import * as originals from "./originals.js";
+
 const tables = ["chats", "messages"];
 let database = null;
 const unkept = { chats: new Map(), messages: new Map() };
@@ -60,8 +62,22 @@ async function write(chat, { chats = [], messages = [], removed = {} }) {
   others?.postMessage(chat);
 }
 
-export const saveChat = chat => write(chat.id, { chats: [chat] });
-export const saveMessage = message => write(message.chat, { messages: [message] });
+/// Writes records, at the expense of old images' originals if storage is full.
+async function save(chat, records) {
+  try { await write(chat, records); } catch (error) {
+    // The extra megabyte is for the next few saves.
+    if (error?.name !== "QuotaExceededError" || !await originals.evict(2 * JSON.stringify(records).length + 1e6)) throw error;
+    // A browser may count deleted records against the quota for a moment longer.
+    for (const delay of [0, 300, 3000]) {
+      await new Promise(resolve => setTimeout(resolve, delay));
+      try { return await write(chat, records); } catch { /* Still full. */ }
+    }
+    throw error;
+  }
+}
+
+export const saveChat = chat => save(chat.id, { chats: [chat] });
+export const saveMessage = message => save(message.chat, { messages: [message] });
 
 /// All chats, newest first.
 export async function chats() {
@@ -98,6 +114,10 @@ export async function eachMessage(look) {
 export async function remove(chat) {
   const kept = { chats: [chat], messages: await messages(chat.id) };
   await write(chat.id, { removed: { chats: [chat.id], messages: kept.messages.map(({ id }) => id) } });
-  return kept;
+  return { ...kept, images: await originals.remove(chat.id) };
 }
-export const restore = kept => write(kept.chats[0]?.id, kept);
+
+export async function restore(kept) {
+  await write(kept.chats[0]?.id, kept);
+  await originals.save(kept.images || []);
+}
