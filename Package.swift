@@ -127,6 +127,9 @@ let package = Package(
         module(
             "Inference/Transformers",
             ["Primitives", "Tensors", "Checkpoints", "Tokenizers", "Grammars"]),
+        module(
+            "Inference/Vision",
+            ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
 
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
@@ -144,7 +147,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Pipelines",
                 "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
-                "Platform", "Networking", "CModel",
+                "Platform", "Networking", "CModel", "Vision",
             ]),
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
@@ -164,7 +167,7 @@ let package = Package(
             "Host/Workloads",
             [
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Transformers", "Mailboxes",
-                "Platform", "Store", "Sandbox",
+                "Platform", "Store", "Sandbox", "Images", "Vision",
             ]),
         module(
             "Host/Runtime",
@@ -191,7 +194,7 @@ let package = Package(
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
         module(
             "Frontends/Gateway",
-            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "CPage"]),
+            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Images", "CPage"]),
         module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent", "CDecompress"]),
         module(
             "Frontends/Service",
@@ -200,7 +203,7 @@ let package = Package(
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
-                "Tasks", "Workloads", "Checkpoints",
+                "Tasks", "Workloads", "Checkpoints", "Images", "ImageDecoding", "Vision",
             ]),
         module(
             "Frontends/Commands",
@@ -211,6 +214,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
+                "Images",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -347,6 +351,12 @@ let package = Package(
                 "Primitives", "Tensors", "JSON", "Checkpoints", "Tokenizers", "Grammars",
                 "Transformers", "CModel", "CAllocations", "ModelFiles", "TestModels", "TestVectors",
             ]),
+        tests(
+            "Vision",
+            [
+                "Identity", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Images",
+                "Transformers", "Vision", "TestModels",
+            ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
         tests("Mailboxes", ["Primitives", "Mailboxes", "Platform", "Networking"]),
@@ -374,7 +384,7 @@ let package = Package(
             "Engine",
             [
                 "Primitives", "Identity", "Wire", "Pipelines", "MeshNode", "Tensors",
-                "Transformers", "Platform", "Engine", "TestModels",
+                "Transformers", "Platform", "Engine", "TestModels", "Checkpoints", "TestVectors",
             ]),
         tests(
             "Runtime",
@@ -391,7 +401,8 @@ let package = Package(
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
-                "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests",
+                "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests", "Images",
+                "Vision",
             ]),
     ]
 )
