@@ -162,7 +162,8 @@ def models() -> Iterator[tuple[Family, Processor]]:
             text[base], name=name, fields=text[base].fields | (fields or {}),
             outer=(text[base].outer or {}) | outer, published={})
 
-    for name, kind, tile, scale in [("smolvlm", "idefics3", 32, 4), ("smolvlm2", "smolvlm", 24, 2)]:
+    # As in the larger published models, the second one's patches do not fill its tiles.
+    for name, kind, tile, scale in [("smolvlm", "idefics3", 32, 4), ("smolvlm2", "smolvlm", 26, 2)]:
         outer = {
             "model_type": kind, "scale_factor": scale,
             "vision_config": TOWER | {"image_size": tile},

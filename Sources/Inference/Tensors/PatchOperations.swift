@@ -2,7 +2,7 @@ import CKernels
 
 /// Operations that only vision encoders use.
 extension Kernels {
-    /// Clamps `width` elements of each row in place. NaN, as an element or a bound, changes nothing.
+    /// Clamps `width` elements of each row in place. NaN stays NaN, and is no bound.
     public func clamp(
         _ x: inout FloatBuffer, layout: RowLayout, rowCount: Int, width: Int, low: Float,
         high: Float, pool: some ParallelFor

@@ -19,7 +19,8 @@ public struct ImagePlan: Hashable, Sendable {
 extension ImagePlan {
     /// Plans an image that is resized once and encoded as a single tile.
     init(columnCount: Int, rowCount: Int, of shape: VisionShape, text: String) {
-        let size = shape.tileSize(columnCount: columnCount, rowCount: rowCount)
+        let size = ImageSize(
+            width: columnCount * shape.tokenSide, height: rowCount * shape.tokenSide)
         self.init(
             tileSize: size, tileCount: 1, tokenCount: columnCount * rowCount, text: text,
             steps: [size])
@@ -44,12 +45,10 @@ struct PatchGrid {
     let columnCount: Int
     private let mergeSize: Int
 
-    /// Divides a tile into patches. Returns nil unless it consists of a valid number of whole image
-    /// tokens.
+    /// Divides a tile into patches. Returns nil if it has no image token or too many.
     init?(_ size: ImageSize, of shape: VisionShape) {
-        let (across, right) = size.width.quotientAndRemainder(dividingBy: shape.tokenSide)
-        let (down, bottom) = size.height.quotientAndRemainder(dividingBy: shape.tokenSide)
-        guard right == 0, bottom == 0, across > 0, down > 0, across <= shape.tileTokenLimit / down
+        let (across, down) = (size.width / shape.tokenSide, size.height / shape.tokenSide)
+        guard across > 0, down > 0, across <= shape.tileTokenLimit / down
         else { return nil }
         mergeSize = shape.mergeSize
         (rowCount, columnCount) = (down * mergeSize, across * mergeSize)

@@ -67,7 +67,7 @@ public struct VisionEncoder: Sendable {
     }
 
     private func grid(_ size: ImageSize) -> PatchGrid? {
-        PatchGrid(size, of: shape).flatMap { family.accepts($0) ? $0 : nil }
+        family.accepts(tile: size) ? PatchGrid(size, of: shape) : nil
     }
 
     /// Encodes a tile as `outputWidth` finite values for each of its tokens. Returns nil if the

@@ -38,8 +38,8 @@ protocol VisionFamily: Sendable {
 
     /// Chooses an image's size and tiles for a positive token limit, or nil for the default limit.
     func plan(for size: ImageSize, tokenLimit: Int?) -> ImagePlan
-    /// Whether a vision encoder has position embeddings for a tile with this grid of patches.
-    func accepts(_ grid: PatchGrid) -> Bool
+    /// Whether a vision encoder can divide a tile into patches and has positions for all of them.
+    func accepts(tile size: ImageSize) -> Bool
 
     /// The rows of the position embedding table that are added to a patch, and their factors.
     func positionTerms(of patch: Patch, in grid: PatchGrid) -> [(row: Int, factor: Float)]
@@ -59,7 +59,12 @@ extension VisionFamily {
         usual
     }
 
-    func accepts(_ grid: PatchGrid) -> Bool { true }
+    func accepts(tile size: ImageSize) -> Bool { hasWholeTokens(size) }
+
+    /// Whether both sides of a tile are multiples of the side of an image token.
+    func hasWholeTokens(_ size: ImageSize) -> Bool {
+        size.width % shape.tokenSide == 0 && size.height % shape.tokenSide == 0
+    }
 
     var frequencies: (row: [Double], column: [Double])? { nil }
 

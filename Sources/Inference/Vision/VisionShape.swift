@@ -81,10 +81,6 @@ struct VisionShape: Hashable, Sendable {
     /// The most image tokens that one tile can have.
     var tileTokenLimit: Int { min(Limits.imageTokenCount, Limits.tilePatchCount / patchesPerToken) }
 
-    /// The size in pixels of a tile with the given numbers of image tokens across and down.
-    func tileSize(columnCount: Int, rowCount: Int) -> ImageSize {
-        ImageSize(width: columnCount * tokenSide, height: rowCount * tokenSide)
-    }
 }
 
 // MARK: validation

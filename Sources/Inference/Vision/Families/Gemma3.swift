@@ -71,9 +71,9 @@ struct Gemma3: SigLIP {
     }
 
     func plan(for size: ImageSize, tokenLimit: Int?) -> ImagePlan {
-        let tokens = shape.imageTokens(tokensPerSide * tokensPerSide)
+        let count = tokensPerSide * tokensPerSide
         return ImagePlan(
-            columnCount: tokensPerSide, rowCount: tokensPerSide, of: shape,
-            text: "\n\n\(Self.marker)\(tokens)<end_of_image>\n\n")
+            tileSize: tile, tileCount: 1, tokenCount: count,
+            text: "\n\n\(Self.marker)\(shape.imageTokens(count))<end_of_image>\n\n", steps: [tile])
     }
 }

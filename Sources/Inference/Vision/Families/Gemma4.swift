@@ -145,8 +145,9 @@ extension Gemma4 {
             text: "<|image>\(shape.imageTokens(across * down))<image|>")
     }
 
-    func accepts(_ grid: PatchGrid) -> Bool {
-        max(grid.rowCount, grid.columnCount) <= shape.positionCount
+    func accepts(tile size: ImageSize) -> Bool {
+        hasWholeTokens(size)
+            && max(size.width, size.height) <= shape.positionCount * shape.patchSize
     }
 
     func positionTerms(of patch: Patch, in grid: PatchGrid) -> [(row: Int, factor: Float)] {

@@ -1,8 +1,9 @@
 import Checkpoints
+import Images
 import Tensors
 
 /// A family of vision encoders whose transformer is SigLIP (Zhai et al. 2023), which takes square
-/// tiles of one size and has a learned embedding for each position.
+/// tiles of `sizeMinimum` pixels on a side and has a learned embedding for each position.
 protocol SigLIP: VisionFamily {}
 
 extension SigLIP {
@@ -29,23 +30,23 @@ extension SigLIP {
         throws(CheckpointError)
     {
         try files.readCommon(into: &shape)
-        let side = try files.count("image_size", gguf: "image_size", or: 224)
-        // The pixels to the right of and below the last patch would be ignored.
-        guard side % shape.patchSize == 0 else {
-            throw files.wrong("image_size", expected: "a multiple of the patch size")
-        }
-        shape.positionCount = side / shape.patchSize
+        shape.sizeMinimum = try files.count("image_size", gguf: "image_size", or: 224)
+        shape.positionCount = shape.sizeMinimum / shape.patchSize
         shape.activation = try files.activation("hidden_act", or: .geluTanh)
         shape.epsilon = try files.epsilon("layer_norm_eps")
         shape.projectorEpsilon = shape.epsilon
     }
+
+    /// The size of a SigLIP tile. Any pixels to the right of and below its last patch are ignored.
+    var tile: ImageSize { ImageSize(width: shape.sizeMinimum, height: shape.sizeMinimum) }
 
     /// The number of image tokens along each side of a SigLIP tile.
     var tokensPerSide: Int { shape.positionCount / shape.mergeSize }
 
     /// Whether a SigLIP tile consists of a valid number of whole image tokens.
     var hasValidTiles: Bool {
-        shape.positionCount % shape.mergeSize == 0
+        shape.positionCount == shape.sizeMinimum / shape.patchSize
+            && shape.positionCount % shape.mergeSize == 0
             && (1...shape.tileTokenLimit).contains(tokensPerSide * tokensPerSide)
     }
 
@@ -71,9 +72,7 @@ extension SigLIP {
         return source
     }
 
-    func accepts(_ grid: PatchGrid) -> Bool {
-        grid.rowCount == shape.positionCount && grid.columnCount == shape.positionCount
-    }
+    func accepts(tile size: ImageSize) -> Bool { size == tile }
 
     func positionTerms(of patch: Patch, in grid: PatchGrid) -> [(row: Int, factor: Float)] {
         [(patch.row * shape.positionCount + patch.column, 1)]

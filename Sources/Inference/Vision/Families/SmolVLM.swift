@@ -28,7 +28,7 @@ struct SmolVLM: SigLIP {
         shape.mergeSize = try files.count(
             "scale_factor", in: .model, gguf: "projector.scale_factor", or: 2,
             range: VisionShape.mergeSizes)
-        let side = shape.positionCount * shape.patchSize
+        let side = shape.sizeMinimum
         guard try files.count("max_image_size.longest_edge", in: .processor, or: side) == side
         else {
             throw files.wrong("max_image_size.longest_edge", in: .processor, expected: "\(side)")
@@ -42,7 +42,7 @@ struct SmolVLM: SigLIP {
         return shape
     }
 
-    private var tileSide: Int { shape.positionCount * shape.patchSize }
+    private var tileSide: Int { shape.sizeMinimum }
 
     var isValid: Bool {
         hasValidTiles && shape.options.isSubset(of: .splitsImages)
@@ -77,12 +77,11 @@ struct SmolVLM: SigLIP {
     }
 
     private func plan(for size: ImageSize, longestSide: Int) -> ImagePlan {
-        let scaled = Self.scale(size, longestSide: longestSide, shorterMultiple: 2)
-        let tile = ImageSize(width: tileSide, height: tileSide)
+        let scaled = Self.scale(size, longestSide: longestSide, multiple: 2, least: 1)
         let covering = (max(scaled.width, scaled.height) + tileSide - 1) / tileSide * tileSide
         let whole =
             shape.options.contains(.splitsImages)
-            ? Self.scale(scaled, longestSide: covering, shorterMultiple: tileSide) : tile
+            ? Self.scale(scaled, longestSide: covering, multiple: tileSide, least: tileSide) : tile
         let (columnCount, rowCount) = (whole.width / tileSide, whole.height / tileSide)
         let tokens = shape.imageTokens(tokensPerSide * tokensPerSide)
         let separator = "<fake_token_around_image>"
@@ -102,15 +101,14 @@ struct SmolVLM: SigLIP {
             text: text + "\(separator)<global-img>\(tokens)\(separator)", steps: [scaled, whole])
     }
 
-    /// Scales an image size to a given longer side, and rounds the shorter side up to a multiple.
-    private static func scale(_ size: ImageSize, longestSide: Int, shorterMultiple: Int)
+    /// Scales an image size to a given longer side. Rounds the shorter side up to a multiple, and
+    /// to at least `least` pixels.
+    private static func scale(_ size: ImageSize, longestSide: Int, multiple: Int, least: Int)
         -> ImageSize
     {
         let (ratio, isWide) = (Double(size.width) / Double(size.height), size.width >= size.height)
         let exact = Int(isWide ? Double(longestSide) / ratio : Double(longestSide) * ratio)
-        let rounded = (exact + shorterMultiple - 1) / shorterMultiple * shorterMultiple
-        // The processor keeps one pixel of a very thin image, which then fills one tile.
-        let shorter = min(max(rounded, shorterMultiple == 2 ? 1 : shorterMultiple), longestSide)
+        let shorter = min(max((exact + multiple - 1) / multiple * multiple, least), longestSide)
         return isWide
             ? ImageSize(width: longestSide, height: shorter)
             : ImageSize(width: shorter, height: longestSide)
