@@ -38,6 +38,21 @@ import Vision
         #expect(try VisionEncoder(WeightBytes(copying: piece)).imageToken == "<pad>")
     }
 
+    @Test func `comes from Gemma 3 as transformers 5 saves it`() throws {
+        let model = VisionModel("gemma3")
+        // Spaces keep the size of the safetensors header.
+        let name = String(repeating: " ", count: 13) + #""vision_tower."#
+        let files = try model.checkpoint().files.map { file in
+            let bytes = file.region.bytes.replacing(
+                text: #""vision_tower.vision_model."#, with: name)
+            return NamedRegion(name: file.name, region: Region(bytes))
+        }
+        let text = try SafetensorsDirectory.open(files, name: "gemma3")
+        #expect(text.visionTensors.contains { $0.name == "vision_tower.post_layernorm.bias" })
+        let isSame = try model.piece(text: text) == model.piece()
+        #expect(isSame)
+    }
+
     @Test(arguments: [
         ("qwen3vl", "qwen3vl", "qwen3vl_merger", "qwen2vl_merger", "'qwen2vl_merger' is not supp"),
         ("gemma3", "gemma4", "-", "-", "found that of a Gemma 4 model. Use the mmproj file"),
