@@ -229,10 +229,10 @@ struct JobProcessTests {
         #expect(refused.code == 1 && refused.output.contains("--jobs"), "\(refused.output)")
         #expect(results().isEmpty)
 
-        for index in 1...3 {
+        for index in 1...5 {
             try mesh.start(index, peer: peer, ["--jobs", "any", "--threads", "1"])
         }
-        for index in 1...3 { _ = try mesh.address(index) }
+        for index in 1...5 { _ = try mesh.address(index) }
         let paused = try #require(mesh.processID(2))
         let first = try mesh.begin(render(way + ["300"]))
         try wait(for: first) { results().count >= 2 }
