@@ -12,7 +12,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
-.PHONY: jobs install-jobs package-jobs
+.PHONY: jobs install-jobs package-jobs ci-links ci-household ci-arm64 ci-reference
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -37,9 +37,7 @@ build-tests: deps
 
 # Ends by listing the skipped tests. With CI=true, a skip fails unless the test needs hardware.
 test test-reference: build-tests
-	$(SWIFT) test -c release --skip-build --disable-xctest --quiet $(SELECTION) \
-		--event-stream-version 0 --event-stream-output-path .build/test-events.jsonl
-	@! command -v python3 > /dev/null || Scripts/list-skips.py .build/test-events.jsonl
+	Scripts/run-tests.sh $(BIN) $(SELECTION)
 
 # The tests that compare results with other implementations' for the models in BORED_REFERENCE.
 test-reference: SELECTION = --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
@@ -199,14 +197,20 @@ ci: lint python build-tests reference-models jobs
 	Scripts/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
-	@# The tests leave part of a core idle.
-	nice Scripts/fail-on-skip.sh Scripts/check-arm64.sh & arm=$$!; \
-		$(MAKE) test; status=$$?; wait $$arm && exit $$status
-	@# These mostly wait. The one that measures time gets the CPU first.
-	(nice Scripts/check-conformance.sh $(BIN)/bored \
-		&& nice Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored) & others=$$!; \
-		Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short; status=$$?; \
-		wait $$others && exit $$status
+	$(MAKE) test
+	$(MAKE) -j 4 ci-links ci-household ci-arm64 $(if $(FIXED_REFERENCE),ci-reference)
+
+# The last checks of `make ci` run side by side. The first two mostly wait, and the one that measures
+# time gets the CPU first.
+ci-links:
+	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
+ci-household:
+	nice -n 5 Scripts/check-conformance.sh $(BIN)/bored
+	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
+ci-arm64:
+	nice -n 15 Scripts/fail-on-skip.sh Scripts/check-arm64.sh
+ci-reference:
+	BORED_REFERENCE=$(FIXED_REFERENCE) nice $(MAKE) -o build-tests test-reference
 
 clean:
 	$(SWIFT) package clean
