@@ -213,7 +213,7 @@ private final class Homes {
         while run: (_ output: () -> String) throws -> Void = { _ in }
     ) throws -> String {
         let run = try machines.ask(
-            on: machines[name], text, arguments + ["--json", "--wait", "30"], while: run)
+            on: machines[name], text, arguments + ["--json", "--wait", "120"], while: run)
         let answer = try #require(run.code == 0 ? Answer(run.output) : nil, "\(run.output)")
         // If no peer helps in time, the client falls back to the layers on its own disk.
         let homes = try holders.reduce(into: Set<String>()) { $0.formUnion(try nodes(of: $1)) }

@@ -70,6 +70,7 @@ extension ProcessMesh {
         defer { liar.finish() }
         let evidence = "\(clientData)/evidence/\(liar.id.short)"
         for round in 0..<50 where Files.byteCount(evidence) == nil { try job(round) }
-        return try run(["audit", evidence, "--json", "--data", clientData]).field("verdict")
+        let audit = try run(["audit", evidence, "--json", "--data", clientData])
+        return audit.field("verdict")?.filter { $0 != "\"" }
     }
 }

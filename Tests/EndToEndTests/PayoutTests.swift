@@ -112,7 +112,8 @@ import Testing
             try rows.reduce(0) { try $0 + exact($1[column]) }
         }
         let (milliunits, margin) = (try sum(invoices, 3), try exact(text(billed, "margin")))
-        #expect(try milliunits == sum(payouts, 3) && milliunits > 10_000)
+        #expect(try milliunits == sum(payouts, 3))
+        #expect(milliunits > 10_000)
         #expect(try sum(invoices, 4) == sum(payouts, 4) + margin)
         // At 3,000 per million units, a thousandth of a unit costs three millionths.
         #expect(try sum(invoices, 4) == 3 * milliunits)
