@@ -43,7 +43,8 @@ class Worker:
         self.data = data
         command = [example_job.find_bored(), "node", "--listen", self.address, "--data", str(data)]
         command += ["--swarm", "jobs", "--run", "always", "--jobs", "any", "--threads", "1"]
-        command += ["--no-local-discovery", "--no-port-mapping", *(["--peer", peer] * bool(peer))]
+        command += ["--no-local-discovery", "--no-port-mapping"]
+        command += ["--peer", peer] if peer else []
         self.process = subprocess.Popen(
             command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         )
