@@ -35,7 +35,7 @@ public struct ModelLibrary: Sendable {
     public func importModel(at path: String) throws(BoredError) -> String {
         let source = ModelFiles.Source(path)
         let signed = try BoredError.catching {
-            if let stored = source.flatMap(store.model(from:)) { return stored.signed }
+            if let stored = source.flatMap({ store.model(from: $0) }) { return stored.signed }
             var checkpoint = try ModelFiles.open(path)
             _ = try ModelFiles.addVision(from: .automatic, to: &checkpoint, at: path)
             if store.hasCompatibleImport(of: checkpoint, name: nil) {
