@@ -181,8 +181,8 @@ struct RowPrefix {
     /// - Parameters:
     ///   - isLong: whether the long-context RoPE factors apply, which give different results for
     ///     the same activations.
-    ///   - hasImageValues: whether the request's tokens carry image values, which makes their cached
-    ///     outputs wider.
+    ///   - hasImageValues: whether the request's tokens carry image values, which makes their
+    ///     cached outputs wider.
     init(
         _ request: RequestID, model: Digest, layers: LayerRange, activations: ActivationFormat,
         isLong: Bool, hasImageValues: Bool, customer: CustomerID
