@@ -1,0 +1,31 @@
+import Glibc
+import JSON
+import Platform
+import TestModels
+import Testing
+
+private let hasChromium = unsafe access("/usr/bin/chromium", X_OK) == 0
+
+/// Tests images in the web UI, with a headless browser and a real API server.
+@Suite(
+    .built("bored"), .reference,
+    .enabled(if: hasChromium, "needs a browser: sudo apt-get install chromium python3"))
+struct PageImageProcessTests {
+    @Test func `the web UI gets the command line's answer about a picture`() throws {
+        let mesh = try ProcessMesh(named: "page-image")
+        try mesh.importVisionModel()
+        let server = try CustomerServer(mesh)
+        let (picture, log) = (ProcessMesh.picture("wide"), mesh.clientData + "/page.log")
+        let script = ["python3", "Tests/Clients/ask_about_image.py", "http://\(server.address)/"]
+        let browser = try ChildProcess(
+            path: "/usr/bin/env", arguments: script + ["smolvlm", picture, "What?", "6"], log: log)
+        let status = browser.wait()
+        let output = try FileBytes.read(log)
+        try #require(status == 0, "\(String(decoding: output, as: UTF8.self))")
+        let seen = try JSONValue(parsing: output)
+        #expect(try seen["text"] == mesh.greedy(["What?", "--image", picture])["text"])
+        #expect(seen["fits"] == JSONValue.array([.bool(false), .bool(true)]))
+        #expect(seen["errors"] == JSONValue.array([]))
+        withExtendedLifetime(server) {}
+    }
+}
