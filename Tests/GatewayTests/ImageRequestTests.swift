@@ -96,7 +96,7 @@ import Testing
     @Test func `what is not an image is refused with the remedy`() throws {
         for (url, words) in [
             ("https://example.com/a.png", "fetches no URLs"), ("file:///a.png", "fetches no URLs"),
-            ("/home/me/a.png", "not valid base64"), ("AAAA%", "not valid base64"),
+            ("/photos/a.png", "not valid base64"), ("AAAA%", "not valid base64"),
             ("data:image/png;base64,", "no data"), (String(Self.png.prefix(60)), "truncated"),
             ("R0lGODlhAQABAAAAACw=", "GIF"),
         ] {

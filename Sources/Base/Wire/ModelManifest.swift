@@ -1,8 +1,8 @@
 public import Identity
 public import Primitives
 
-/// A manifest's entry for one content-addressed piece: the embedding and output head, one layer, the
-/// MTP layer or the vision encoder.
+/// A manifest's entry for one content-addressed piece: the embedding and output head, one layer,
+/// the MTP layer or the vision encoder.
 public struct PieceEntry: Hashable, Sendable {
     public var byteCount: UInt64
     /// A model piece's root hash, which identifies it: BLAKE2b-256 over the digests of its chunks,

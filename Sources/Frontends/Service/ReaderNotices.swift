@@ -32,8 +32,8 @@ struct ReaderNotices {
         known = (known + new).suffix(Limits.announcedNodeCount)
         let names = new.map(labels.label).joined(separator: ", ")
         warn(
-            "this \(subject) goes to \(new.count == 1 ? "a new node" : "new nodes"), which can read "
-                + "it: \(names); use --alone or a fleet for anything confidential")
+            "this \(subject) goes to \(new.count == 1 ? "a new node" : "new nodes"), which can "
+                + "read it: \(names); use --alone or a fleet for anything confidential")
         // If they can't be saved, the next run repeats the notice.
         disk.submit { try? directory.noteAnnounced(new) }
     }

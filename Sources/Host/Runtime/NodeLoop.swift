@@ -145,14 +145,12 @@ public struct NodeLoop: ~Copyable {
             interfaces = consume watch
         }
         let isBackground = settings.isBackground
-        let pool = try ThreadPool(
-            threadCount: settings.threadCount, isBackground: isBackground)
+        let pool = try ThreadPool(threadCount: settings.threadCount, isBackground: isBackground)
         let answers = Mailbox<LoopAnswer>(
             capacity: Limits.loopAnswerCount, doorbell: events.doorbell)
         let engine = StageEngine(
-            kernels: settings.kernels, pool: pool,
-            cacheByteLimit: settings.cacheByteLimit, keepTime: settings.cacheKeepTime,
-            positionCountMaximum: settings.positionCountMaximum)
+            kernels: settings.kernels, pool: pool, cacheByteLimit: settings.cacheByteLimit,
+            keepTime: settings.cacheKeepTime, positionCountMaximum: settings.positionCountMaximum)
         // Everything that can throw comes before the first property is set.
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
             Self.runRound(of: engine, answers: answers)

@@ -149,12 +149,12 @@ struct TaskWorker: Sendable {
 
     /// The size of a worker's results and inputs, counting those inputs that have yet to arrive.
     private func heldByteCount(adding new: TaskDescription, of client: NodeID) -> Int {
-        var blobs: [NodeID: Set<BlobReference>] = [client: Set(new.inputs)]
-        for input in inputs { blobs[input.client, default: []].insert(input.blob.reference) }
-        for task in tasks.values {
-            blobs[task.party.peer, default: []].formUnion(task.description.inputs)
+        var held = new.inputs.map { (client, $0) } + inputs.map { ($0.client, $0.blob.reference) }
+        for task in tasks.values { held += task.description.inputs.map { (task.party.peer, $0) } }
+        var counted: [NodeID: Set<BlobReference>] = [:]
+        return held.reduce(resultByteCount) { sum, blob in
+            counted[blob.0, default: []].insert(blob.1).inserted ? sum + blob.1.byteCount : sum
         }
-        return blobs.values.joined().reduce(resultByteCount) { $0 + $1.byteCount }
     }
 
     private var resultByteCount: Int { tasks.values.reduce(0) { $0 + $1.resultByteCount } }
