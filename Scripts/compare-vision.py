@@ -90,7 +90,7 @@ def expected_tokens(model: str, folder: Path) -> Iterator[tuple[Path, int, list[
         output = network.generate(**inputs, max_new_tokens=TOKEN_COUNT, do_sample=False)
         ids = output[0, inputs["input_ids"].shape[1] :].tolist()
         count = int((inputs["input_ids"] == network.config.image_token_id).sum())
-        yield folder / name, count, [i for i in ids if i != processor.end_of_utterance_token_id]
+        yield folder / name, count, [i for i in ids if i != network.generation_config.eos_token_id]
 
 
 def free_address() -> str:
