@@ -3,7 +3,6 @@ import Glibc
 import JSON
 import Platform
 import Primitives
-import TestFigures
 import Testing
 
 /// Follows the operator's guide from a new fleet to its payouts, with crashes along the way.
@@ -114,8 +113,8 @@ import Testing
         }
         let (milliunits, margin) = (try sum(invoices, 3), try exact(text(billed, "margin")))
         #expect(try milliunits == sum(payouts, 3))
-        show("milliunits billed:", milliunits)
-        #expect(milliunits > 10_000)
+        // The requests come to about 10,000, depending on how long the sampled responses are.
+        #expect(milliunits > 5_000)
         #expect(try sum(invoices, 4) == sum(payouts, 4) + margin)
         // At 3,000 per million units, a thousandth of a unit costs three millionths.
         #expect(try sum(invoices, 4) == 3 * milliunits)

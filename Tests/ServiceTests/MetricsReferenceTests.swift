@@ -35,6 +35,7 @@ struct MetricsReferenceTests {
         var text = MetricsText()
         ServiceMetrics().write(to: &text)
         text.add(customers: [])
+        text.add(images: ImageCounters())
         text.add(HealthReport())
         text.add(MemberStatus())
         var energy = EnergyCounters()

@@ -9,11 +9,13 @@ public struct ImageCounters: Hashable, Sendable {
     /// The number of images that are queued, being decoded or being encoded.
     var waitingCount = 0
     var cacheByteCount = 0
+
+    public init() {}
 }
 
 extension MetricsText {
     /// Appends the API server's counters of encoded and cached images to a Prometheus exposition.
-    mutating func add(images: ImageCounters) {
+    public mutating func add(images: ImageCounters) {
         add(
             "images_encoded_total", .counter, "Images that the vision encoder has processed.",
             [.init(Double(images.encodedCount))])
