@@ -4,10 +4,12 @@
 # usage: Scripts/run-tests.sh BIN [OPTION]...   (options such as --filter; without any, all tests)
 #
 # Swift Testing has one thread for each core, and a test that waits for a process blocks its thread.
-# To keep the cores busy, the tests that only compute run in a second process, at a lower priority.
+# To keep the cores busy, two processes share those tests, and a third runs the ones that only
+# compute, at a lower priority.
 set -euo pipefail
 computing='^(Sessions|Kademlia|Gossip|Placement|Pieces|Pipelines|MeshNode|Simulation|Tensors'
 computing+='|Checkpoints|Transformers|Vision)Tests\.'
+half='^EndToEndTests\.[A-O]'
 tests=("$1/BoredMeshPackageTests.xctest" --testing-library swift-testing --quiet)
 shift
 events=$(mktemp -d)
@@ -19,8 +21,12 @@ if [ $# -gt 0 ]; then
     "${tests[@]}" "$events/selected" "$@" || status=$?
 else
     nice "${tests[@]}" "$events/computing" --filter "$computing" &
-    "${tests[@]}" "$events/others" --skip "$computing" || status=$?
+    first=$!
+    # A shell starts background jobs with SIGINT ignored, but some tests send it.
+    env --default-signal=INT,QUIT "${tests[@]}" "$events/half" --filter "$half" &
+    "${tests[@]}" "$events/others" --skip "$computing|$half" || status=$?
     wait $! || status=$?
+    wait $first || status=$?
 fi
 if command -v python3 > /dev/null; then
     "$(dirname "$0")/list-skips.py" <(cat "$events"/*) || status=$?
