@@ -21,6 +21,7 @@ def look(tab: Tab, model: str, image: str, question: str, max_tokens: str) -> di
     tab.value(f"import('/page/composer.js').then(composer => composer.choose('{model}'))")
     tab.wait(f"{element('#add-image')}.checkVisibility()")
     tab.choose_files("#image-file", [image])
+    tab.wait(f"!!{element('#images > *')}")
     ask(tab, question, max_tokens)
     # The stored text is the model's own, before Markdown is rendered.
     answer = f"{MESSAGES}.find(({{ state }}) => state && state !== 'running')"

@@ -168,6 +168,8 @@ function isRichText(clipboard) {
 }
 
 async function add(list) {
+  // Focus now, because the user may be typing elsewhere by the time a large image is read.
+  field.focus();
   readingCount++;
   for (const file of [...list]) {
     try {
@@ -183,7 +185,6 @@ async function add(list) {
     }
   }
   readingCount--;
-  field.focus();
   if (isSubmitWaiting) submit();
 }
 
