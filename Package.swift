@@ -130,6 +130,13 @@ let package = Package(
         module(
             "Inference/Vision",
             ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
+        module(
+            "Inference/Adapters", ["Primitives", "JSON", "Tensors", "Checkpoints", "Transformers"]),
+        module(
+            "Inference/Training",
+            ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters", "CKernels"]),
+        module(
+            "Inference/Datasets", ["Primitives", "JSON", "Templates", "Tokenizers", "Training"]),
 
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
