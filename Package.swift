@@ -174,7 +174,7 @@ let package = Package(
             "Host/Workloads",
             [
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Transformers", "Mailboxes",
-                "Platform", "Store", "Sandbox", "Images", "Vision",
+                "Platform", "Store", "Sandbox", "Images", "Vision", "Adapters", "Training",
             ]),
         module(
             "Host/Runtime",
@@ -221,7 +221,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
-                "Images",
+                "Images", "Adapters", "Training", "Datasets",
             ]),
 
         // MARK: Libraries: the API for other Swift packages

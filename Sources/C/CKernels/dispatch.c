@@ -187,3 +187,13 @@ void bored_read_delta(int level, const struct bored_delta *delta) {
 void bored_convolve(int level, const struct bored_convolution *convolution) {
     kernels_of(level)->convolve(convolution);
 }
+
+void bored_multiply_floats(int level, const struct bored_float_product *product) {
+    kernels_of(level)->multiply_floats(product);
+}
+
+void bored_unpack_panel(
+    int level, int format, const uint8_t *panel, size_t first, size_t count, float *y,
+    size_t stride) {
+    kernels_of(level)->unpack_panel(format, panel, first, count, y, stride);
+}

@@ -32,6 +32,9 @@ struct bored_kernels {
     size_t (*multiply_probe)(int is_quantized, size_t rounds, int32_t *result);
     void (*delta)(const struct bored_delta *delta);
     void (*convolve)(const struct bored_convolution *convolution);
+    void (*multiply_floats)(const struct bored_float_product *product);
+    void (*unpack_panel)(
+        int format, const uint8_t *panel, size_t first, size_t count, float *y, size_t stride);
 };
 
 /// A group of 32 weights of one output. Weight i is quants[i] * scales[i / 16] - minimums[i / 16].

@@ -84,6 +84,9 @@ enum { STRETCH = 128, PAIR_STRETCH = 512, LONG_STRETCH = 1024, TURN = 32 };
 #include "lanes_recurrence.h"
 #endif
 #include "lanes_quantized.h"
+#ifndef QUANTIZED_ONLY
+#include "lanes_training.h"
+#endif
 
 // Reads four interleaved streams, which suits the hardware prefetcher (see STREAMS).
 OPTIONAL uint64_t read_probe(const void *bytes, size_t byte_count) {
@@ -164,6 +167,6 @@ const struct bored_kernels LEVEL_KERNELS = {
 #else
     multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
     activate, soft_cap_all, half_from_float, float_from_half, read_probe, multiply_probe,
-    delta, convolve,
+    delta, convolve, multiply_floats, unpack_panel,
 #endif
 };

@@ -346,8 +346,26 @@ static void convolve(const struct bored_convolution *c) {
         }
 }
 
+static void multiply_floats(const struct bored_float_product *p) {
+    for (size_t row = 0; row < p->row_count; row++) {
+        float *y = p->y + row * p->y_stride;
+        if (!p->accumulates) memset(y, 0, p->output_count * sizeof(float));
+        for (size_t i = 0; i < p->input_count; i++) {
+            const float x = p->x[row * p->x_stride + i * p->x_step], *w = p->w + i * p->w_stride;
+            for (size_t o = 0; o < p->output_count; o++) y[o] = __builtin_fmaf(x, w[o], y[o]);
+        }
+    }
+}
+
+static void unpack_panel(
+    int format, const uint8_t *panel, size_t first, size_t count, float *y, size_t stride) {
+    panel += bored_panel_bytes(format, first);
+    for (size_t lane = 0; lane < BORED_WIDTH; lane++)
+        bored_unpack_row(format, panel, count, lane, y + lane * stride);
+}
+
 const struct bored_kernels bored_scalar_kernels = {
     multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
     activate, soft_cap_all, half_from_float_all, float_from_half_all, read_probe,
-    multiply_probe, delta, convolve,
+    multiply_probe, delta, convolve, multiply_floats, unpack_panel,
 };

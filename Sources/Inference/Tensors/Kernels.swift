@@ -91,7 +91,7 @@ public struct Kernels: Sendable {
         )
     }
 
-    var code: CInt { level.code }
+    package var code: CInt { level.code }
 
     /// The number of 32-row weight panels that the matmul kernel processes together, for a batch of
     /// `rowCount` tokens.

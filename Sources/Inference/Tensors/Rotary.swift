@@ -14,9 +14,9 @@ public enum RotaryStyle: Sendable {
 public struct RotaryTable: Sendable {
     public let style: RotaryStyle
     public let pairCount: Int
-    public let positionCount: Int
+    public private(set) var positionCount: Int
     /// The precomputed RoPE factors, with the shape (position, dimension pair, [cosine, sine]).
-    let entries: [Float]
+    private(set) var entries: [Float]
 
     /// Creates a RoPE table with frequencies `base^(-2i / headSize)` for positions `0..<positions`.
     public init(headSize: Int, base: Double, positions: Int, style: RotaryStyle) {
@@ -62,6 +62,15 @@ public struct RotaryTable: Sendable {
             }
         }
         self.entries = entries
+    }
+
+    /// Returns the table that rotates the other way, which carries a gradient back through RoPE.
+    package func inverse(positionCount: Int) -> RotaryTable {
+        var table = self
+        table.positionCount = positionCount
+        table.entries = Array(angles(at: 0..<positionCount))
+        for sine in stride(from: 1, to: table.entries.count, by: 2) { table.entries[sine].negate() }
+        return table
     }
 
     /// Returns the RoPE cosines and sines for `positions`, as (position, pair, [cosine, sine]).

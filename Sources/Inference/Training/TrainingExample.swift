@@ -12,4 +12,12 @@ public struct TrainingExample: Hashable, Sendable {
 
     /// The number of tokens that count toward the loss.
     public var targetCount: Int { targets.reduce(0) { $0 + $1.count } }
+
+    /// The number of tokens that pass through the model: those before the last target.
+    public var rowCount: Int { (targets.last?.upperBound ?? 1) - 1 }
+}
+
+extension [TrainingExample] {
+    public var targetCount: Int { reduce(0) { $0 + $1.targetCount } }
+    public var tokenCount: Int { reduce(0) { $0 + $1.ids.count } }
 }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "training.h"
 #include "weight_formats.h"
 
 enum {

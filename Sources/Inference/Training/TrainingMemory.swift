@@ -1,0 +1,71 @@
+public import Adapters
+public import Transformers
+
+/// How much of the forward pass is kept for the backward pass, and what that takes.
+///
+/// Every layer's input is kept. The last `keptLayerCount` layers also keep their other activations,
+/// and the earlier ones compute them again (gradient checkpointing). That costs up to half as much
+/// time again, and never changes a result.
+public struct TrainingMemory: Sendable {
+    /// The number of tokens that short examples are packed to, so that they share each read of the
+    /// weights.
+    static let packedRowCount = 256
+    /// The number of tokens whose logits are computed at once.
+    static let logitRowCount = 96
+
+    let shape: ModelShape
+    let layout: AdapterLayout
+    /// The most tokens in one forward pass.
+    let rowCount: Int
+    public private(set) var keptLayerCount: Int
+    /// Whether the task also keeps its own copy of the adapter and an optimizer's state.
+    var hasOptimizer = false
+
+    /// Plans to keep everything, for examples of up to `tokenCount` tokens.
+    public init(shape: ModelShape, layout: AdapterLayout, tokenCount: Int) {
+        self.shape = shape
+        self.layout = layout
+        rowCount = max(tokenCount, Self.packedRowCount)
+        keptLayerCount = shape.layerCount
+    }
+
+    /// Keeps as many layers as fit in `byteCount`, but at least one.
+    public func limited(to byteCount: Int) -> TrainingMemory {
+        var plan = self
+        while plan.keptLayerCount > 1, plan.byteCount > byteCount { plan.keptLayerCount -= 1 }
+        return plan
+    }
+
+    var headsWidth: Int { shape.attention.querySize + 2 * shape.attention.keyValueSize }
+    var innerWidth: Int { max(shape.feedForward.size, shape.attention.querySize) }
+
+    /// The widths of the matrices of `LayerActivations`, in their order.
+    var keptWidths: [Int] {
+        [
+            headsWidth, shape.attention.querySize, shape.hiddenSize, 2 * shape.feedForward.size,
+            AdapterTarget.allCases.count * layout.rank,
+        ]
+    }
+
+    /// The memory for one gradient, without the model's weights.
+    public var byteCount: Int {
+        let kept =
+            (shape.layerCount + 1) * shape.hiddenSize + keptLayerCount * keptWidths.reduce(0, +)
+        let working =
+            3 * shape.hiddenSize + 2 * headsWidth + 2 * innerWidth + layout.rank
+            + CausalAttention.floatsPerPosition(shape)
+        // A quantized matmul's input takes less than a float per element, or two in two-term mode.
+        let widest = max(innerWidth, shape.hiddenSize)
+        let quantized = shape.usesTwoTerms ? 2 * widest + 2 * widestOutput : widest
+        let head = Self.logitRowCount * (shape.vocabularySize + 3 * shape.hiddenSize)
+        // The parameters, two arrangements of them and two of the gradient.
+        let adapter = (hasOptimizer ? 8 : 5) * layout.parameterCount
+        return 4 * (rowCount * (kept + working + quantized) + head + adapter)
+    }
+
+    /// The size per token of the largest result of a frozen matmul, if it had `rowCount` rows.
+    var widestOutput: Int {
+        let logits = (Self.logitRowCount * shape.vocabularySize + rowCount - 1) / rowCount
+        return max(2 * shape.feedForward.size, headsWidth, shape.hiddenSize, logits)
+    }
+}
