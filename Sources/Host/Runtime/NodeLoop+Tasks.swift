@@ -8,6 +8,10 @@ extension NodeLoop {
     /// Stops all running tasks and waits for them, so that none outlives the process.
     public func stopTasks() { tasks?.finish() }
 
+    func start(_ work: TaskWork) {
+        tasks?.start(work, disk: disk) { node.spareMemoryByteCount(for: $0) }
+    }
+
     /// Tells the node about the tasks that have ended, and about decisions on clients' inquiries.
     mutating func takeTaskAnswers() {
         guard let tasks else { return }

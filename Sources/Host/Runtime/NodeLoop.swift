@@ -405,7 +405,7 @@ extension NodeLoop {
         case .unload(let model):
             compute.require { [engine] in engine.unload(model) }
         case .stage(let work): start(work)
-        case .task(let work): tasks?.start(work, disk: disk)
+        case .task(let work): start(work)
         case .readChunk(let token, let piece, let index):
             submit(disk, otherwise: .disk(.chunk(token, nil))) { [store] answers in
                 let bytes = (try? store?.readChunk(index, of: piece)) ?? nil

@@ -23,18 +23,24 @@ final class TaskEngine: Sendable {
     private let answers: Mailbox<Answer>
     private let workloads: Workloads
     private let isBackground: Bool
+    /// Whether the tasks are other people's. A client runs only its own.
+    private let isLent: Bool
     private let state = Mutex(State())
 
     init?(_ settings: NodeLoopSettings, store: ModelStore?, doorbell: Doorbell) {
         guard let store else { return nil }
-        workloads = Workloads(
-            WorkloadContext(store: store, kernels: settings.kernels, jobs: settings.jobs))
+        var context = WorkloadContext(store: store, kernels: settings.kernels, jobs: settings.jobs)
+        isLent = settings.presence != nil
+        if isLent { context.memoryByteLimit = Int(clamping: settings.node.memoryByteCount) }
+        workloads = Workloads(context)
         isBackground = settings.isBackground
         answers = Mailbox(capacity: 4 * Limits.taskSlotCount, doorbell: doorbell)
     }
 
     /// Starts what a node asks for as a worker. Decisions read the store, so they run on `disk`.
-    func start(_ work: TaskWork, disk: WorkerThread) {
+    ///
+    /// - Parameter spareMemory: The memory that the node has for a program's model and tasks.
+    func start(_ work: TaskWork, disk: WorkerThread, spareMemory: (Digest) -> UInt64) {
         switch work {
         // If a queue is full, the client asks again.
         case .inquire(let inquiry, let client):
@@ -44,7 +50,9 @@ final class TaskEngine: Sendable {
                     .decided(inquiry, client: client, refusal),
                     leaving: Limits.taskSlotCount)
             }
-        case .run(let token, let task): run(task, token)
+        case .run(let token, let task):
+            let limit = isLent ? Int(clamping: spareMemory(task.description.program.digest)) : nil
+            run(task, token, TaskControl(memoryByteLimit: limit))
         case .setPaused(let isPaused, let exempt):
             for (token, task) in state.withLock({ $0.running }) where token.client != exempt {
                 task.control.give(isPaused ? .pause : .run)
@@ -53,8 +61,7 @@ final class TaskEngine: Sendable {
         }
     }
 
-    private func run(_ task: TaskBundle, _ token: TaskToken) {
-        let control = TaskControl()
+    private func run(_ task: TaskBundle, _ token: TaskToken, _ control: TaskControl) {
         do {
             let thread = try PlainThread(name: "bored-task", isBackground: isBackground) { [self] in
                 answers.require(.ended(token, TaskEnding(workloads.run(task, control: control))))

@@ -18,8 +18,13 @@ public final class TaskControl: ParallelFor {
 
     private let current = Atomic(Order.run)
     private let changes = Wakeup()
+    /// The memory that all tasks of this one's program may use together, including their model.
+    public let memoryByteLimit: Int
 
-    public init() {}
+    /// - Parameter memoryByteLimit: Nil for the owner's own tasks, which get half of the machine's.
+    public init(memoryByteLimit: Int? = nil) {
+        self.memoryByteLimit = memoryByteLimit ?? Int(clamping: MachineMemory.byteCount / 2)
+    }
 
     public var order: Order { current.load(ordering: .acquiring) }
 

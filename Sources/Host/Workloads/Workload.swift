@@ -26,6 +26,8 @@ public struct WorkloadContext: Sendable {
     public var store: ModelStore
     public var kernels: Kernels
     public var jobs: JobPermission
+    /// The memory that a node's owner lends. Nil if the tasks are the owner's.
+    public var memoryByteLimit: Int?
 
     public init(store: ModelStore, kernels: Kernels, jobs: JobPermission = .nobody) {
         self.store = store

@@ -8,6 +8,7 @@ public struct Workloads: Sendable {
         RerankingWorkload.self,
         WebAssemblyWorkload.self,
         TileWorkload.self,
+        TrainingWorkload.self,
     ]
 
     private let workloads: [any Workload]

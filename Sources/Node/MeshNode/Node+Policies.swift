@@ -70,6 +70,12 @@ extension Node {
         min(settings.memoryByteCount, duties.rules.memoryByteLimit ?? .max)
     }
 
+    /// The part of a node's offered memory that other models leave for one model and its tasks.
+    public func spareMemoryByteCount(for model: Digest) -> UInt64 {
+        let offered = offeredMemoryByteCount
+        return offered - min(offered, placement.byteCountTaken(besides: model))
+    }
+
     private mutating func obey(_ policy: SignedPolicy, at now: Instant) {
         guard let rollout = try? Rollout(decoding: policy.rules) else {
             return note(.policyUnreadable(sequence: policy.sequence))

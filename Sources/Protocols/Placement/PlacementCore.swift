@@ -31,6 +31,13 @@ public struct PlacementCore: ~Copyable {
 
     // MARK: queries
 
+    /// The memory that the layers of all models but one take on this node.
+    public func byteCountTaken(besides model: Digest) -> UInt64 {
+        zip(placements.keys, placements.values).reduce(0) {
+            $0 + ($1.0 == model ? 0 : $1.1.takenByteCount)
+        }
+    }
+
     /// For each model, the layers that this node holds, and any that it is loading or about to
     /// release. A node with several models lists an empty plan for each that it holds nothing of.
     public var holdings: [PlacedLayers] {

@@ -28,7 +28,7 @@ public enum Program {
     /// All subcommands of `bored`, in the order that `bored --help` lists them.
     static let commands: [any Command.Type] = [
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
-        JobRunCommand.self,
+        JobRunCommand.self, TrainCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
         APIKeyAddCommand.self, APIKeyListCommand.self, APIKeyRevokeCommand.self,
         FleetNewCommand.self, FleetInviteCommand.self, FleetAdmitCommand.self,

@@ -53,6 +53,10 @@ final class JobStatusFile {
             return object
         }
         line.add("workers", workers)
+        write(line)
+    }
+
+    func write(_ line: JSONLine) {
         try? Files.write(Array(line.text.utf8), to: path, mode: 0o600, isDurable: false)
     }
 
