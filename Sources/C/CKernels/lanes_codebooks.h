@@ -16,12 +16,14 @@ struct byte_table {
 } __attribute__((aligned(64)));
 
 static void fill_table(struct byte_table *table, const uint8_t *bytes) {
-    for (int row = 0; row < 16; row++)
-        for (int i = 0; i < ROW_BYTES; i++) {
-            table->rows[row][i] = bytes[16 * row + i % 16];
-            // A lookup XORs the wanted row with all earlier rows in its half of the table.
-            if (row % 8) table->rows[row][i] ^= bytes[16 * (row - 1) + i % 16];
-        }
+    for (int row = 0; row < 16; row++) {
+        uint8_t own[16];
+        // A lookup XORs the wanted row with all earlier rows in its half of the table.
+        for (int i = 0; i < 16; i++)
+            own[i] = bytes[16 * row + i] ^ (row % 8 ? bytes[16 * (row - 1) + i] : 0);
+        // One loop with the index i % 16 gives wrong tables with Clang 21 at -O3.
+        for (int i = 0; i < ROW_BYTES; i += 16) memcpy(table->rows[row] + i, own, 16);
+    }
 }
 
 INLINE lanes_u look_up_256(const struct byte_table *table, lanes_u indices) {
