@@ -364,6 +364,12 @@ let package = Package(
                 "Identity", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Images",
                 "Transformers", "Vision", "TestModels",
             ]),
+        tests(
+            "Training",
+            [
+                "Primitives", "JSON", "Tensors", "Checkpoints", "Transformers", "Adapters",
+                "Training", "TestModels",
+            ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
         tests("Mailboxes", ["Primitives", "Mailboxes", "Platform", "Networking"]),

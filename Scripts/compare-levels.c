@@ -43,6 +43,14 @@ static void multiply(int level, struct bored_product *p) {
     bored_multiply(level, p);
 }
 
+static void unpack(int level, int format, const uint8_t *panel, size_t count) {
+    size_t stride = (count + 31) / 32 * 32;
+    float *y = bored_allocate(32 * stride * 4);
+    bored_unpack_panel(level, format, panel, 0, count, y, stride);
+    for (size_t row = 0; row < 32; row++) absorb(y + row * stride, count * 4);
+    bored_free(y, 32 * stride * 4);
+}
+
 static void products(int level) {
     for (int round = 0; round < 40; round++) {
         size_t n = 1 + next() % 200, k = 1 + next() % 400, rows = 1 + next() % 15;
@@ -55,6 +63,12 @@ static void products(int level) {
             1, 0,
         };
         multiply(level, &p);
+        absorb(y, rows * n * 4);
+        if (round < 4) unpack(level, BORED_FLOAT16, (uint8_t *)halves, k);
+        struct bored_float_product floats = {
+            rows, k, n, x, round % 2 ? k : 1, round % 2 ? 1 : rows, w, n, y, n, round % 3,
+        };
+        bored_multiply_floats(level, &floats);
         absorb(y, rows * n * 4);
         bored_free(x, rows * k * 4);
         bored_free(w, count * 4);
@@ -111,6 +125,7 @@ static void quantized_products(int level) {
         };
         multiply(level, &p);
         absorb(y, rows * n * 4);
+        if (round < FORMATS) unpack(level, format, packed, k);
         bored_free(x, rows * k * 4);
         bored_free(y, rows * n * 4);
         bored_free(weights, n * blocks * size);
@@ -206,6 +221,24 @@ static void functions(int level) {
     absorb(&digest, (size_t)(bored_read_probe(level, x, sizeof x) & 7));
 }
 
+static void training(int level) {
+    enum { COUNT = 333 };
+    float *x = numbers(COUNT), *y = numbers(COUNT), *z = numbers(COUNT), *w = numbers(COUNT);
+    uint8_t bytes[2 * COUNT];
+    bored_rms_norm_gradient(x, y, 1e-5f, COUNT, z);
+    bored_swiglu_gradient(level, z, COUNT, x, y);
+    struct bored_softmax softmax = bored_softmax(level, 9.0f, COUNT, x);
+    bored_softmax_gradient(x, 0.3f, COUNT, y);
+    bored_bf16_from_float(y, COUNT, bytes);
+    bored_add_bf16(bytes, COUNT, z);
+    double squares = bored_sum_of_squares(z, COUNT);
+    struct bored_adam adam = {0.3f, 0.9f, 0.999f, 1e-8f, 0.99f, 0.1f, 0.2f};
+    bored_adam_update(adam, z, COUNT, y, x, w);
+    absorb(&softmax, sizeof softmax);
+    absorb(&squares, sizeof squares);
+    absorb(w, COUNT * 4);
+}
+
 int main(int count, char **arguments) {
     static const char *const names[] = {
         [BORED_SCALAR] = "scalar", [BORED_AVX2] = "avx2", [BORED_AVX512] = "avx512",
@@ -224,6 +257,7 @@ int main(int count, char **arguments) {
     quantized_products(level);
     attention(level);
     functions(level);
+    training(level);
     // Only checks that the probe's instructions exist on this CPU.
     bored_multiply_probe(level, 1, 1, &(int32_t){1});
     printf("%s %016llx\n", name, (unsigned long long)digest);

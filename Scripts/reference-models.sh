@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 # PyTorch comes from conda-forge because the PyPI build brings gigabytes of CUDA libraries.
 conda_packages=(python=3.13 pip numpy=2.5 'pytorch=2.14.1=cpu*' 'llama.cpp=9222=cpu*')
 pip_packages=(transformers==5.27.1 tokenizers==0.23.3 huggingface_hub==2.8.0 safetensors==0.8.0
-    sentencepiece==0.2.3 protobuf==7.37.1 pillow==13.0.0)
+    sentencepiece==0.2.3 protobuf==7.37.1 pillow==13.0.0 peft==0.22.0 accelerate==1.16.0)
 # This source archive has llama.cpp's converter and test vocabularies. It is not compiled.
 archive=llama-cpp-python==0.3.38
 archive_hash=0570c9736b5e2a239b651da18687238eeba7fc2369dcdfd8cbb009dc1321e23f

@@ -125,7 +125,8 @@ public struct TrainingTask: Sendable {
     {
         var reader = ByteReader(result.output.prefix(8))
         let numbers = result.output.dropFirst(8)
-        guard result.status == 0, let loss = (try? reader.readUInt64()).map(Double.init(bitPattern:)),
+        guard result.status == 0,
+            let loss = (try? reader.readUInt64()).map(Double.init(bitPattern:)),
             (0..<1e30).contains(loss),
             numbers.count == (work.isTraining ? 2 * layout.parameterCount : 0),
             BFloat16Array.isFinite(numbers)

@@ -41,8 +41,11 @@ public final class TrainingWorkload: Workload {
         guard let manifest = manifest(bundle.description.program.digest),
             let model = model(manifest, control)
         else { return control.isAbandoned ? .stopped : .gaveUp("the task's model can't be loaded") }
-        guard let task = try? TrainingTask(decoding: bundle.description.parameters, shape: model.shape),
-            case let layout = AdapterLayout(shape: model.shape, rank: task.rank, targets: task.targets),
+        guard
+            let task = try? TrainingTask(
+                decoding: bundle.description.parameters, shape: model.shape),
+            case let layout = AdapterLayout(
+                shape: model.shape, rank: task.rank, targets: task.targets),
             layout.parameterCount <= Limits.adapterParameterCount,
             bundle.inputs.map(\.bytes.count) == [2 * layout.parameterCount],
             BFloat16Array.isFinite(bundle.inputs[0].bytes[...])

@@ -97,7 +97,9 @@ public struct TrainingPlan: Sendable {
     public mutating func batch(at step: Int) -> [TrainingExample] {
         let (epoch, index) = step.quotientAndRemainder(dividingBy: stepsPerEpoch)
         if shuffled?.epoch != epoch {
-            shuffled = (epoch, Self.permutation(of: training.count, settings.seed, stream: 2 + epoch))
+            shuffled = (
+                epoch, Self.permutation(of: training.count, settings.seed, stream: 2 + epoch)
+            )
         }
         let order = shuffled?.order ?? []
         return order[(index * settings.batchSize)...].prefix(settings.batchSize).map {

@@ -66,8 +66,9 @@ private func closingLine(from start: Int, in code: [String]) -> Int? {
 let cores: Set<String> = [
     "Primitives", "Identity", "Wire", "Discovery", "Sessions", "Reachability", "Kademlia", "Gossip",
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
-    "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images", "Vision",
-    "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
+    "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images", "Vision", "Adapters",
+    "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway", "Training",
+    "Datasets",
 ]
 
 /// The Swift constructs that the sans-I/O cores must not use, such as clocks and tasks, each with
