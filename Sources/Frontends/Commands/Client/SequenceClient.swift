@@ -48,11 +48,7 @@ final class SequenceClient {
     /// - Parameter isLarge: whether the job is worth spreading over the mesh.
     func openPool(isLarge: Bool) throws -> any TaskPool {
         let isForPeers = settings.flag("peers-only")
-        guard local.sharesInputs || !isForPeers else {
-            throw UsageError(
-                "--peers-only needs a mesh that you have chosen, for example with --peer, and "
-                    + "cannot be combined with --alone or --private.")
-        }
+        try settings.checkPeersOnly(local)
         if local.sharesInputs, isLarge || isForPeers {
             service = try AnswerService(
                 try ServiceOptions.service(settings, as: ClientIdentity(), asking: model.name))
@@ -65,5 +61,15 @@ final class SequenceClient {
         do { return try body() } catch let error as GatewayError {
             throw CommandError(error.message)
         }
+    }
+}
+
+extension Settings {
+    /// Throws if `--peers-only` is given although the inputs may not leave this computer.
+    func checkPeersOnly(_ local: ServiceSettings) throws(UsageError) {
+        guard flag("peers-only"), !local.sharesInputs else { return }
+        throw UsageError(
+            "--peers-only needs a mesh that you have chosen, for example with --peer, and cannot "
+                + "be combined with --alone or --private.")
     }
 }

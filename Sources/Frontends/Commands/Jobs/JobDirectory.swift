@@ -23,13 +23,13 @@ final class JobDirectory {
             throw CommandError("\(path) is a file, but --output takes a directory.")
         }
         do throws(SystemError) { try Files.makeDirectory(path) } catch {
-            throw Self.failure(error, in: path)
+            throw .cannotWrite(error, in: path)
         }
         if Files.byteCount(recordPath) == nil, try Self.hasResults(in: path) { throw foreign }
         do throws(SystemError) {
             record = try TerminalFile(recordPath, O_RDWR | O_CREAT | O_NOFOLLOW, mode: 0o644)
         } catch {
-            throw Self.failure(error, in: path)
+            throw .cannotWrite(error, in: path)
         }
         guard record.lock() else {
             throw CommandError(
@@ -54,7 +54,7 @@ final class JobDirectory {
             try record.cut(to: 0)
             try record.write(line.text + "\n")
         } catch {
-            throw Self.failure(error, in: path)
+            throw .cannotWrite(error, in: path)
         }
         record.synchronize()
     }
@@ -79,7 +79,7 @@ final class JobDirectory {
             try Files.rename(temporary, to: file(index), isDurable: false)
         } catch {
             try? Files.remove(temporary)
-            throw Self.failure(error, in: path)
+            throw .cannotWrite(error, in: path)
         }
     }
 
@@ -106,8 +106,11 @@ final class JobDirectory {
             if let index = UInt32(name), String(index) == name { body(Int(index)) }
         }
     }
+}
 
-    private static func failure(_ error: SystemError, in path: String) -> CommandError {
+extension CommandError {
+    /// The error for an output directory that a resumable command can't write to.
+    static func cannotWrite(_ error: SystemError, in path: String) -> CommandError {
         guard error.isOfFullDisk else {
             return CommandError("Cannot write to \(path): \(error.reason).")
         }

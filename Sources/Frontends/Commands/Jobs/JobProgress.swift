@@ -25,7 +25,12 @@ public struct JobProgress {
 
     /// Counts a task that has ended, with or without a result.
     public mutating func add(succeeded: Bool, at now: Instant) {
-        if succeeded { doneCount += 1 } else { failedCount += 1 }
+        if !succeeded { failedCount += 1 }
+        add(doneCount: succeeded ? 1 : 0, at: now)
+    }
+
+    mutating func add(doneCount count: Int, at now: Instant) {
+        doneCount += count
         guard now.since(samples[samples.count - 1].time) >= .seconds(1) else { return }
         samples.append((now, endedCount))
         if samples.count > 60 { samples.removeFirst() }

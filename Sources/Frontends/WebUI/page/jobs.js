@@ -1,4 +1,5 @@
-// The owner's maps of running jobs: a grid of tasks for each `bored job run`.
+// The owner's running jobs: a grid of tasks for each `bored job run`, and a loss curve for each
+// `bored train`.
 
 import { call } from "./gateway.js";
 import { $, make, many } from "./nodes.js";
@@ -28,7 +29,7 @@ export async function refresh() {
   if (JSON.stringify(jobs) === drawn) return;
   drawn = JSON.stringify(jobs);
   $("jobs").hidden = $("show-jobs").hidden = !jobs.length;
-  $("jobs-list").replaceChildren(...jobs.map(card));
+  $("jobs-list").replaceChildren(...jobs.map(job => job.kind === "training" ? trainingCard(job) : card(job)));
 }
 document.addEventListener("visibilitychange", refresh);
 
@@ -65,4 +66,27 @@ function card(job) {
     make("h3", "", job.module), make("p", "hush output", `Results in ${job.output}`),
     make("div", "figures", make("span", "", done + failed), make("span", "", pace)),
     grid, legend, job.tasksPerCell > 1 ? make("p", "hush", `Each square stands for ${many(job.tasksPerCell, "task")}.`) : null);
+}
+
+function trainingCard(run) {
+  const done = `${run.doneCount.toLocaleString("en")} of ${many(run.stepCount, "step")}`;
+  const pace = run.tokensPerSecond === null ? "Starting…" : `${Math.round(run.tokensPerSecond)} tokens/s, ${duration(run.secondsLeft)} left`;
+  const series = [["training", "Training", run.trainingLoss], ["held-out", "Held-out", run.heldOutLoss]].filter(([, , points]) => points.length);
+  const labels = series.map(([, name, points]) => `${name} loss: ${points.at(-1)[1].toFixed(3)}`);
+  const highest = Math.max(0.01, ...series.flatMap(([, , points]) => points.map(([, loss]) => loss)));
+  const space = "http://www.w3.org/2000/svg", curve = document.createElementNS(space, "svg");
+  const attributes = { class: "curve", viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": ["Loss curve", ...labels].join(". ") };
+  for (const [name, value] of Object.entries(attributes)) curve.setAttribute(name, value);
+  for (const [className, , points] of series) {
+    const line = curve.appendChild(document.createElementNS(space, "polyline"));
+    line.setAttribute("class", className);
+    // Repeating the first point makes a single one visible.
+    line.setAttribute("points", [points[0], ...points].map(([step, loss]) => `${100 * step / run.stepCount},${100 - 100 * loss / highest}`).join(" "));
+  }
+  const workers = run.workers.map(({ name, doneCount }) => `${name}: ${many(doneCount, "task")}`).join(", ");
+  return make("div", "card",
+    make("h3", "", `Fine-tuning ${run.model}`), make("p", "hush output", `Adapter in ${run.output}`),
+    make("div", "figures", make("span", "", done), make("span", "", pace)), curve,
+    make("div", "legend", ...series.map(([className], place) => make("span", "", make("i", className), labels[place]))),
+    make("p", "hush output", `${series.length ? `The loss axis runs from 0 to ${highest.toFixed(2)}. ` : ""}${workers}`));
 }

@@ -1,0 +1,144 @@
+import Adapters
+import Datasets
+import JSON
+import Primitives
+import Service
+import Store
+import Training
+
+/// `bored train`: fine-tunes a model with LoRA, on the mesh or on this computer.
+enum TrainCommand: Command {
+    private static let usual = TrainingSettings()
+
+    private static let dataOptions: [OptionSpecification] = [
+        .init(
+            "examples", .value("FILE"),
+            "chats, instructions or texts to learn, as JSON lines, JSON or plain text"),
+        .init("output", .value("DIR"), "write the adapter, its loss curve and checkpoints to DIR"),
+        .init(
+            "format", .value("NAME"),
+            "format of the examples: "
+                + DatasetFormat.allCases.map(\.rawValue).joined(separator: ", ")
+                + " (default: detected)"),
+        .init(
+            "max-length", .value("N"),
+            "tokens in one example (default: 2048, or the model's context length if less)"),
+        .init("skip-bad-lines", .flag, "train without the lines that can't be used"),
+        .init(
+            "held-out", .value("N"),
+            "examples that only measure progress (default: 5 %, but at most 32)"),
+    ]
+
+    private static let runOptions: [OptionSpecification] = [
+        .init("steps", .value("N"), "optimizer steps to take, instead of --epochs"),
+        .init("epochs", .value("N"), "passes over the examples (default: 2)"),
+        .init("batch-size", .value("N"), "examples in each step", standard: "\(usual.batchSize)"),
+        .init(
+            "learning-rate", .value("RATE"), "peak learning rate", standard: "\(usual.learningRate)"
+        ),
+        .init("rank", .value("N"), "rank of the adapter's matrices", standard: "\(usual.rank)"),
+        .init("alpha", .value("N"), "LoRA's alpha (default: twice the rank)"),
+        .init(
+            "targets", .value("LIST"),
+            "projections to adapt, such as q_proj,v_proj (default: all seven)"),
+        .init("seed", .value("N"), "seed for the initial adapter and the order", standard: "0"),
+        .init(
+            "tasks", .value("N"),
+            "tasks in each step, and so the most cores that can help (default: 4, or the batch "
+                + "size if less)"),
+        .init(
+            "local-steps", .value("N"),
+            "steps that a task takes by itself; more save traffic, but learn less", standard: "1"),
+        .init("peers-only", .flag, "leave the computing to other nodes"),
+    ]
+
+    static let specification = CommandSpecification(
+        "train", "fine-tune a model on your examples, with LoRA", operands: "MODEL",
+        operandCount: 1...1,
+        options: OptionSpecification.joined(
+            dataOptions, runOptions, SequenceClient.options, [.json]),
+        notes: [
+            "MODEL is a stored model, a GGUF file or a safetensors directory. The nodes of your",
+            "mesh that have all of it share the work, and can read the examples. The adapter is",
+            "the same whichever nodes take part. To resume, run the same command again.",
+            "example: bored train smollm2 --examples chats.jsonl --output adapter --steps 200",
+            "then: bored model import smollm2 --adapter adapter --name mine",
+            "exit codes: 0 done, 1 failed, 64 usage error, 130 interrupted.",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        do {
+            return try train(settings)
+        } catch  where settings.wantsJSON {
+            var line = JSONLine()
+            line.add("error", "\(error)")
+            Console.line(line.text)
+            throw error
+        }
+    }
+
+    private static func train(_ settings: Settings) throws -> Int32 {
+        guard let examples = settings.string("examples"), let output = settings.string("output"),
+            !examples.isEmpty, !output.isEmpty
+        else { throw UsageError("bored train needs --examples FILE and --output DIR.") }
+        let wanted = try settings.training()
+        _ = try settings.check()
+        let local = try ServiceOptions.service(
+            settings, as: ClientIdentity(), isAlone: settings.flag("alone"))
+        try settings.checkPeersOnly(local)
+        let job = try TrainingJob(settings, wanted, examples: examples, local: local)
+        var runner = try TrainingRunner(
+            job, in: try TrainingDirectory(output, for: job), wantsJSON: settings.wantsJSON,
+            status: JobStatusFile(in: try settings.dataDirectory()))
+        if !runner.isComplete {
+            let workers = try TrainingWorkers(settings, local: local, for: job)
+            defer { workers.close() }
+            try runner.run(on: workers)
+        }
+        try runner.finish()
+        return 0
+    }
+}
+
+extension Settings {
+    /// The options that determine the adapter of `bored train`.
+    fileprivate func training() throws(UsageError) -> TrainingSettings {
+        var own = TrainingSettings()
+        let steps = try integer("steps", in: 1...Limits.trainingStepCount)
+        let epochs = try integer("epochs", in: 1...Limits.trainingStepCount)
+        guard steps == nil || epochs == nil else {
+            throw UsageError("bored train takes --steps or --epochs, not both.")
+        }
+        own.length = steps.map { .steps($0) } ?? epochs.map { .epochs($0) } ?? own.length
+        own.batchSize = try integer("batch-size", in: 1...Limits.trainingBatchSize) ?? own.batchSize
+        own.taskCount =
+            try integer("tasks", in: 1...Limits.roundTaskCount) ?? min(own.taskCount, own.batchSize)
+        guard own.taskCount <= own.batchSize else {
+            throw UsageError(
+                "\(own.taskCount) tasks need a --batch-size of at least \(own.taskCount), because "
+                    + "each takes whole examples.")
+        }
+        own.localStepCount = try integer("local-steps", in: 1...Limits.localStepCount) ?? 1
+        own.learningRate =
+            try number("learning-rate", in: 1e-9...1).map { Float($0) } ?? own.learningRate
+        own.rank = try integer("rank", in: 1...Limits.loraRank) ?? own.rank
+        own.alpha = try number("alpha", in: 0.01...4_096).map { Float($0) } ?? Float(2 * own.rank)
+        own.heldOutCount = try integer("held-out", in: 0...Limits.heldOutExampleCount)
+        own.seed = try seed("seed") ?? own.seed
+        own.targets = try targets() ?? own.targets
+        return own
+    }
+
+    private func targets() throws(UsageError) -> Set<AdapterTarget>? {
+        guard let text = string("targets"), text != "all-linear" else { return nil }
+        let words = text.split { $0 == "," || $0 == " " }
+        let targets = words.compactMap { word in
+            AdapterTarget.allCases.first { [word, word + "_proj"].contains($0.moduleName[...]) }
+        }
+        guard !words.isEmpty, targets.count == words.count else {
+            let names = AdapterTarget.allCases.map(\.moduleName).joined(separator: ",")
+            throw UsageError("--targets takes some of \(names), not '\(text)'.")
+        }
+        return Set(targets)
+    }
+}
