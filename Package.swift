@@ -211,6 +211,7 @@ let package = Package(
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
                 "Tasks", "Workloads", "Checkpoints", "Images", "ImageDecoding", "Vision",
+                "Datasets",
             ]),
         module(
             "Frontends/Commands",
@@ -363,6 +364,12 @@ let package = Package(
             [
                 "Identity", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Images",
                 "Transformers", "Vision", "TestModels",
+            ]),
+        tests(
+            "Datasets",
+            [
+                "Primitives", "JSON", "Checkpoints", "Tokenizers", "Training", "Datasets",
+                "Gateway", "TestVectors",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
