@@ -1,0 +1,48 @@
+/// A record in a file of training data that can't be used.
+public struct BadLine: Hashable, Sendable, CustomStringConvertible {
+    /// The line on which the record starts, counted from 1.
+    public var line: Int
+    /// The record's number in the file, counted from 1, or nil if it starts its line.
+    public var item: Int?
+    /// What is wrong, as a sentence.
+    public var cause: String
+    /// What to do about it, as a sentence.
+    public var remedy: String
+
+    public var description: String {
+        "Line \(line)\(item.map { ", example \($0)" } ?? ""): \(cause) \(remedy)"
+    }
+}
+
+/// The reason why a whole file of training data is rejected.
+public struct DatasetError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The file's name, the cause and the remedy, in whole sentences.
+    public let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// What is wrong with a record, wherever it is in the file.
+struct Problem: Error {
+    var cause: String
+    var remedy: String
+    /// The record's length in tokens, if a higher maximum length would admit it.
+    var neededLength: Int?
+
+    init(_ cause: String, _ remedy: String) {
+        self.cause = cause
+        self.remedy = remedy
+    }
+
+    static let notUTF8 = Problem("The text is not valid UTF-8.", "Save the file as UTF-8.")
+    static let media = Problem(
+        "The example has an image, audio or a file.", "Remove it: only text can be trained on.")
+}
+
+/// Quotes text from the user's file for a message: shortened, and without control characters.
+func quoted(_ text: String) -> String {
+    let scalars = text.unicodeScalars.prefix(40).map { scalar in
+        scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value) ? " " : scalar
+    }
+    return "'" + String(String.UnicodeScalarView(scalars)) + "'"
+}

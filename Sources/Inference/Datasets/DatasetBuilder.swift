@@ -1,0 +1,177 @@
+import Primitives
+import Tokenizers
+import Training
+
+/// Encodes the records of a file one by one, and collects the examples and what to tell the user.
+struct DatasetBuilder {
+    private let name: String
+    private let model: DatasetModel
+    private let maximumLength: Int
+    private var dataset = Dataset()
+    private var (tokenCount, groupCount) = (0, 0)
+    private var formatCounts: [DatasetFormat: Int] = [:]
+    private var remarks: [Remark: (firstLine: Int, count: Int)] = [:]
+    private var ignoredNames: [String] = []
+    /// The records that a higher maximum length would admit.
+    private var overlong = (count: 0, length: 0)
+
+    init(name: String, model: DatasetModel, maximumLength: Int) {
+        self.name = name
+        self.model = model
+        self.maximumLength = maximumLength
+    }
+
+    mutating func addRecords(in text: [UInt8], format: DatasetFormat?) throws(DatasetError) {
+        var scanner = RecordScanner(text)
+        while let record = scanner.next() {
+            do throws(Problem) {
+                var reader = RecordReader(try record.value.get())
+                let (format, sample) = try reader.read(as: format)
+                try add(sample, format: format, line: record.line)
+                for name in reader.ignoredNames
+                where ignoredNames.count < Limits.namedIgnoredFieldCount
+                    && !ignoredNames.contains(name)
+                {
+                    ignoredNames.append(name)
+                }
+            } catch {
+                let bad = add(error, line: record.line, item: record.item)
+                guard !record.hidesOthers else {
+                    throw DatasetError("The array in \(name) can't be read to its end. \(bad)")
+                }
+            }
+            try checkSize()
+        }
+    }
+
+    /// Adds a whole file as one document. A line with invalid UTF-8 is bad, and becomes empty.
+    mutating func addDocument(_ text: [UInt8]) throws(DatasetError) {
+        var valid: [UInt8] = []
+        var (start, line) = (0, 1)
+        while start < text.count {
+            let end = text[start...].firstIndex(of: lineFeed) ?? text.count
+            if String(validating: text[start..<end], as: UTF8.self) == nil {
+                add(.notUTF8, line: line)
+            } else {
+                valid += text[start..<end]
+            }
+            if end < text.count { valid.append(lineFeed) }
+            (start, line) = (end + 1, line + 1)
+        }
+        guard !valid.allSatisfy(isSpace) else { return }
+        do { try addDocument(valid, format: .plain, line: 1) } catch { add(error, line: 1) }
+        try checkSize()
+    }
+
+    private mutating func add(_ sample: Sample, format: DatasetFormat, line: Int) throws(Problem) {
+        switch sample {
+        case .document(let text): try addDocument(Array(text.utf8), format: format, line: line)
+        case .chat(let chat):
+            let (examples, remarks) = try ChatEncoder(model: model, maximumLength: maximumLength)
+                .encode(chat)
+            for example in examples { add(example, line: line) }
+            groupCount += 1
+            count(format, remarks, line: line)
+        }
+    }
+
+    private mutating func addDocument(
+        _ text: [UInt8], format: DatasetFormat, line: Int
+    ) throws(Problem) {
+        let (pieces, remarks) = try DocumentEncoder(model: model, maximumLength: maximumLength)
+            .encode(text)
+        count(format, remarks, line: line)
+        var line = line
+        for piece in pieces {
+            add(piece, line: line)
+            groupCount += 1
+            guard format == .plain else { continue }
+            // The last token is the next piece's first.
+            for id in piece.ids.dropLast() {
+                line += model.tokenizer.bytes(of: id, skipSpecial: true).count { $0 == lineFeed }
+            }
+        }
+    }
+
+    private mutating func add(_ example: TrainingExample, line: Int) {
+        dataset.examples.append(example)
+        dataset.lines.append(line)
+        dataset.groups.append(groupCount)
+        tokenCount += example.ids.count
+    }
+
+    private mutating func count(_ format: DatasetFormat, _ found: Set<Remark>, line: Int) {
+        formatCounts[format, default: 0] += 1
+        for remark in found { remarks[remark, default: (line, 0)].count += 1 }
+    }
+
+    @discardableResult
+    private mutating func add(_ problem: Problem, line: Int, item: Int? = nil) -> BadLine {
+        let bad = BadLine(line: line, item: item, cause: problem.cause, remedy: problem.remedy)
+        dataset.badLineCount += 1
+        if dataset.badLines.count < Limits.describedBadLineCount { dataset.badLines.append(bad) }
+        if let length = problem.neededLength {
+            overlong = (overlong.count + 1, max(overlong.length, length))
+        }
+        return bad
+    }
+
+    private func checkSize() throws(DatasetError) {
+        let (tokens, examples) = (Limits.datasetTokenCount, Limits.datasetExampleCount)
+        guard tokenCount > tokens || dataset.examples.count > examples else { return }
+        let limit = tokenCount > tokens ? "\(tokens) tokens" : "\(examples) examples"
+        throw DatasetError("\(name) has more than \(limit). Use a part of it.")
+    }
+
+    // MARK: the report
+
+    /// Throws if no record was usable.
+    func finish() throws(DatasetError) -> Dataset {
+        let formats = DatasetFormat.allCases.compactMap { format in
+            formatCounts[format].map { (format: format, count: $0) }
+        }
+        guard let commonest = formats.max(by: { $0.count < $1.count }) else {
+            let reasons = dataset.badLines.prefix(3).map(\.description) + lengthNote
+            throw DatasetError(
+                reasons.isEmpty
+                    ? "\(name) has no examples. Add some to it."
+                    : (["\(name) has no usable example."] + reasons).joined(separator: "\n"))
+        }
+        var dataset = dataset
+        dataset.format = commonest.format
+        if formats.count > 1 {
+            let counts = formats.map { "\($0.format) (\($0.count))" }.joined(separator: ", ")
+            dataset.notes.append("The file mixes formats: \(counts).")
+        }
+        if formats.contains(where: { $0.format != .text && $0.format != .plain }) {
+            dataset.notes += templateNote
+        }
+        for remark in Remark.allCases {
+            guard let (line, count) = remarks[remark] else { continue }
+            let others = count > 1 ? " and \(count - 1) more" : ""
+            dataset.notes.append(remark.note(at: "Line \(line)\(others)"))
+        }
+        if !ignoredNames.isEmpty {
+            let names = ignoredNames.map(quoted).joined(separator: ", ")
+            dataset.notes.append("These fields are ignored: \(names).")
+        }
+        dataset.notes += lengthNote
+        return dataset
+    }
+
+    private var templateNote: [String] {
+        guard let template = model.template else {
+            return ["The model has no chat template, so prompts and responses are joined as text."]
+        }
+        return template.isUsual
+            ? ["The model has no chat template of its own, so that of its family is used."] : []
+    }
+
+    private var lengthNote: [String] {
+        guard overlong.count > 1 else { return [] }
+        return [
+            "\(overlong.count) examples are longer than \(maximumLength) tokens. They all fit with "
+                + "--max-length \(overlong.length)."
+        ]
+    }
+}

@@ -1,0 +1,197 @@
+import JSON
+
+/// What one record holds, whatever its format.
+enum Sample {
+    case chat(Conversation)
+    case document(String)
+}
+
+/// A chat to train on, with its messages as `MessageReader` returns them.
+struct Conversation {
+    var messages: [JSONValue]
+    var tools: [JSONValue] = []
+    /// Further variables for the chat template, such as `enable_thinking`.
+    var variables = JSONObject()
+    /// The texts for a model without a chat template, if the record's format defines them.
+    var plain: (prompt: String, response: String)?
+}
+
+/// Detects the format of one record, and reads its fields. The case of their names is ignored.
+struct RecordReader {
+    static let promptNames = ["prompt", "question", "query", "input"]
+    static let responseNames = ["completion", "response", "output", "answer"]
+    private static let chatNames = ["messages", "conversations", "conversation"]
+
+    private let record: JSONValue
+    /// The fields that are not null and have not been read yet.
+    private var fields: [(name: String, value: JSONValue)]
+
+    init(_ record: JSONValue) {
+        self.record = record
+        let object = record.array == nil ? record.object : JSONValue.of(["messages": record]).object
+        fields = zip(object?.keys ?? [], object?.values ?? []).filter { $1 != .null }
+            .map { ($0.lowercased(), $1) }
+    }
+
+    /// The fields that `read` did not use.
+    var ignoredNames: [String] { fields.map(\.name) }
+
+    /// The format that the record's fields suggest. A `text` decides last, because data sets often
+    /// add one that repeats the other fields.
+    var format: DatasetFormat? {
+        if let chat = field(Self.chatNames) {
+            return chat.value.array?.first?["from"] == nil ? .chat : .sharegpt
+        }
+        if field(["instruction"]) != nil { return .alpaca }
+        let (prompt, response) = (field(Self.promptNames), field(Self.responseNames))
+        if prompt != nil && response != nil { return .completion }
+        if field(["text"]) != nil, response == nil { return .text }
+        return prompt != nil || response != nil ? .completion : nil
+    }
+
+    mutating func read(as forced: DatasetFormat?) throws(Problem) -> (DatasetFormat, Sample) {
+        try refuseOtherKinds(isForced: forced != nil)
+        guard let format = forced ?? format else { throw unknownFormat }
+        var chat: Conversation
+        switch format {
+        case .text, .plain: return (format, .document(try text(["text"])))
+        case .chat, .sharegpt:
+            guard let list = take(Self.chatNames) else {
+                throw Self.missing(format == .chat ? "messages" : "conversations")
+            }
+            chat = Conversation(messages: try MessageReader.messages(list.value, named: list.name))
+        case .alpaca: chat = try alpaca()
+        case .completion: chat = try completion()
+        }
+        if chat.messages.first?["role"]?.string != "system",
+            let system = try optionalText(["system", "system_prompt"])
+        {
+            chat.messages.insert(MessageReader.message("system", system), at: 0)
+            chat.plain = chat.plain.map { (system + "\n\n" + $0.prompt, $0.response) }
+        }
+        if let tools = take(["tools", "functions"]) {
+            chat.tools = try MessageReader.tools(tools.value)
+        }
+        chat.variables = take(["chat_template_kwargs"])?.value.object ?? JSONObject()
+        return (format, .chat(chat))
+    }
+
+    // MARK: formats
+
+    private mutating func alpaca() throws(Problem) -> Conversation {
+        let instruction = try text(["instruction"])
+        let input = try optionalText(["input", "context"])
+        let output = try text(["output", "response", "completion", "answer"])
+        let request = instruction + (input.map { "\n\n" + $0 } ?? "")
+        var chat = Conversation(messages: try history() + Self.exchange(request, output))
+        let inputSection = input.map { "### Input:\n\($0)\n\n" } ?? ""
+        if chat.messages.count == 2 {
+            chat.plain = (
+                "### Instruction:\n\(instruction)\n\n\(inputSection)### Response:\n", output
+            )
+        }
+        return chat
+    }
+
+    private mutating func completion() throws(Problem) -> Conversation {
+        var messages = try history()
+        var texts: [String] = []
+        for (names, role) in [(Self.promptNames, "user"), (Self.responseNames, "assistant")] {
+            if field(names)?.value.array != nil, let list = take(names) {
+                messages += try MessageReader.messages(
+                    list.value, named: list.name, areLearned: role == "assistant")
+            } else {
+                let text = try text(names)
+                texts.append(text)
+                messages.append(MessageReader.message(role, text))
+            }
+        }
+        let isPair = texts.count == 2 && messages.count == 2
+        return Conversation(messages: messages, plain: isPair ? (texts[0], texts[1]) : nil)
+    }
+
+    /// Reads earlier exchanges, as LLaMA-Factory writes them: pairs of strings.
+    private mutating func history() throws(Problem) -> [JSONValue] {
+        guard let history = take(["history"])?.value, history != .string("") else { return [] }
+        let pairs = history.array?.map { $0.array?.compactMap(\.string) ?? [] }
+        guard let pairs, pairs.allSatisfy({ $0.count == 2 && !$0[1].isBlank }) else {
+            throw Problem(
+                "'history' is not a list of pairs.",
+                #"Write each earlier exchange as ["request", "response"]."#)
+        }
+        return pairs.flatMap { Self.exchange($0[0], $0[1]) }
+    }
+
+    private static func exchange(_ request: String, _ response: String) -> [JSONValue] {
+        [MessageReader.message("user", request), MessageReader.message("assistant", response)]
+    }
+
+    // MARK: refusals
+
+    private func refuseOtherKinds(isForced: Bool) throws(Problem) {
+        guard record.object != nil || record.array != nil else {
+            throw Problem("The example is \(record.typeName).", "Write it as a JSON object.")
+        }
+        let media = ["image", "images", "audio", "audios", "video", "videos"]
+        for field in fields where media.contains(field.name) {
+            guard field.value == .array([]) || field.value == .string("") else { throw .media }
+        }
+        guard !isForced else { return }
+        let isRated = field(["label"])?.value.bool != nil && field(["completion"]) != nil
+        guard !isRated, field(["rejected", "rejected_response", "non_preferred_output"]) == nil
+        else {
+            throw Problem(
+                "The example is preference data, which is not supported.",
+                "Keep only the good responses, as 'prompt' and 'completion' or as 'messages'.")
+        }
+    }
+
+    private var unknownFormat: Problem {
+        let nested = fields.first { $0.value.array?.first.flatMap { Self($0).format } != nil }
+        if let nested, nested.value.array?.first?.object != nil {
+            return Problem(
+                "The examples are nested in \(quoted(nested.name)).",
+                "Make that list the whole file.")
+        }
+        let names = fields.prefix(6).map { quoted($0.name) }.joined(separator: ", ")
+        return Problem(
+            fields.isEmpty
+                ? "The example is empty." : "The fields \(names) match no known format.",
+            "Use 'messages', 'prompt' and 'completion', 'instruction' and 'output', or 'text'.")
+    }
+
+    private static func missing(_ name: String) -> Problem {
+        Problem("'\(name)' is missing or empty.", "Add it, or remove the example.")
+    }
+
+    // MARK: fields
+
+    /// The first of the named fields that the record has.
+    private func field(_ names: [String]) -> (name: String, value: JSONValue)? {
+        names.lazy.compactMap { name in fields.first { $0.name == name } }.first
+    }
+
+    private mutating func take(_ names: [String]) -> (name: String, value: JSONValue)? {
+        guard let found = field(names) else { return nil }
+        fields.removeAll { $0.name == found.name }
+        return found
+    }
+
+    private mutating func text(_ names: [String]) throws(Problem) -> String {
+        let name = field(names)?.name ?? names[0]
+        guard let text = try optionalText(names) else { throw Self.missing(name) }
+        return text
+    }
+
+    private mutating func optionalText(_ names: [String]) throws(Problem) -> String? {
+        guard let (name, value) = take(names) else { return nil }
+        // pandas writes NaN for an empty cell.
+        if value.number?.isNaN == true { return nil }
+        guard let text = value.asText else {
+            throw Problem(
+                "'\(name)' is \(value.typeName).",
+                "Write it as a string, with any JSON in it escaped.")
+        }
+        return text.isBlank ? nil : text
+    }
+}
