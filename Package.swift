@@ -211,6 +211,7 @@ let package = Package(
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
                 "Tasks", "Workloads", "Checkpoints", "Images", "ImageDecoding", "Vision",
+                "Datasets",
             ]),
         module(
             "Frontends/Commands",
@@ -368,7 +369,13 @@ let package = Package(
             "Training",
             [
                 "Primitives", "JSON", "Tensors", "Checkpoints", "Transformers", "Adapters",
-                "Training", "TestModels",
+                "Training", "TestModels", "TestVectors",
+            ]),
+        tests(
+            "Datasets",
+            [
+                "Primitives", "JSON", "Checkpoints", "Tokenizers", "Training", "Datasets",
+                "Gateway", "TestVectors",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
