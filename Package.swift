@@ -422,7 +422,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
                 "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests", "Images",
-                "Vision",
+                "Vision", "Adapters", "Training",
             ]),
     ]
 )

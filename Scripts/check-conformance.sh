@@ -10,6 +10,7 @@ work=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -rf "$work"' EXIT
 
 "${python[@]}" Scripts/exact_1.py | cmp - Tests/Vectors/exact-1.json
+"${python[@]}" Scripts/exact_training.py | cmp - Tests/Vectors/training.json
 "${python[@]}" Scripts/protocol_vectors.py | tee "$work/vectors"
 if grep -q SKIPPED "$work/vectors"; then exit 1; fi
 

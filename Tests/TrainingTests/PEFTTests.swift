@@ -49,12 +49,7 @@ import Transformers
         throws
     {
         let expected = try ReferenceModels.decode(Reference.self, "gradients/\(number).json")
-        let builder = try PieceBuilder(
-            try ReferenceModels.checkpoint(expected.model), tokenizerBytes: [])
-        let model = try TrainableModel(
-            shape: builder.shape,
-            pieces: try (0..<builder.pieceCount).map { WeightBytes(copying: try builder.build($0)) }
-        )
+        let model = try TrainableModel(ReferenceModels.checkpoint(expected.model))
         let targets = AdapterTarget.allCases.filter { expected.targets.contains($0.moduleName) }
         let layout = AdapterLayout(shape: model.shape, rank: expected.rank, targets: Set(targets))
         let adapter = Adapter(
@@ -65,10 +60,7 @@ import Transformers
             expected.examples.map {
                 TrainingExample(ids: $0.ids, targets: $0.targets.map { $0[0]..<$0[1] })
             })
-        let (loss, gradient) = try #require(
-            model.run(
-                work, adapter, memory: model.memory(for: work, layout: layout),
-                kernels: Kernels(level: .detected)))
+        let (loss, gradient) = try model.result(of: work, adapter)
         let errors = layout.pairs.flatMap { [$0.a, $0.b] }.map {
             relativeError(gradient[$0], wanted[$0])
         }

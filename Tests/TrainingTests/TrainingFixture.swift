@@ -1,4 +1,5 @@
 import Adapters
+import Checkpoints
 import Primitives
 import Tensors
 import Testing
@@ -50,9 +51,25 @@ struct TrainingFixture {
     func run(
         _ work: TrainingWork, level: KernelLevel = .detected, byteLimit: Int = .max
     ) throws -> (loss: Double, numbers: [Float]) {
-        let memory = model.memory(for: work, layout: adapter.layout).limited(to: byteLimit)
-        return try #require(
-            model.run(work, adapter, memory: memory, kernels: Kernels(level: level)))
+        try model.result(of: work, adapter, level: level, byteLimit: byteLimit)
+    }
+}
+
+extension TrainableModel {
+    init(_ checkpoint: Checkpoint) throws {
+        let builder = try PieceBuilder(checkpoint, tokenizerBytes: [])
+        let pieces = try (0..<builder.pieceCount).map {
+            WeightBytes(copying: try builder.build($0))
+        }
+        try self.init(shape: builder.shape, pieces: pieces)
+    }
+
+    func result(
+        of work: TrainingWork, _ adapter: Adapter, level: KernelLevel = .detected,
+        byteLimit: Int = .max
+    ) throws -> (loss: Double, numbers: [Float]) {
+        let memory = memory(for: work, layout: adapter.layout).limited(to: byteLimit)
+        return try #require(run(work, adapter, memory: memory, kernels: Kernels(level: level)))
     }
 }
 

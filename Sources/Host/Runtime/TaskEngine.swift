@@ -1,4 +1,5 @@
 import Mailboxes
+import MeshNode
 import Platform
 import Primitives
 import Store

@@ -1,4 +1,5 @@
 import Adapters
+import MeshNode
 import Platform
 import Primitives
 import Runtime
