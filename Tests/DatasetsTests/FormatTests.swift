@@ -27,7 +27,7 @@ struct FormatTests {
             .sharegpt,
             """
             {"system": "Be brief", "tools": "", "conversations": [{"from": "human", "value": "Hi"},
-              {"from": "gpt", "value": "Yes"}]}
+              {"from": "GPT ", "value": "Yes"}]}
             """, brief
         ),
         (.alpaca, #"{"instruction": "Hi", "input": "", "output": "Yes", "text": "Hi Yes"}"#, plain),
@@ -68,14 +68,18 @@ struct FormatTests {
         let expected = try model.read(TemplateTests.toolChat).examples
         let others = [
             #"""
-            {"tools": "[{\"name\": \"time\"}]", "conversations": [{"from": "human", "value": "When?"},
-              {"from": "function_call", "value": "{\"name\": \"time\", \"arguments\": {\"zone\": 1}}"},
+            {"tools": "[{\"name\": \"time\"}]",
+             "conversations": [{"from": "human", "value": "When?"},
+              {"from": "function_call",
+               "value": "{\"name\": \"time\", \"arguments\": {\"zone\": 1}}"},
               {"from": "observation", "value": "noon"}, {"from": "gpt", "value": "At noon."}]}
             """#,
             #"""
             {"functions": [{"name": "time"}], "messages": [{"role": "user", "content": "When?"},
-              {"role": "assistant", "function_call": {"name": "time", "arguments": "{\"zone\": 1}"}},
-              {"role": "function", "content": "noon"}, {"role": "assistant", "content": "At noon."}]}
+              {"role": "assistant",
+               "function_call": {"name": "time", "arguments": "{\"zone\": 1}"}},
+              {"role": "function", "content": "noon"},
+              {"role": "assistant", "content": "At noon."}]}
             """#,
         ]
         for record in others { #expect(try model.read(record).examples == expected) }
@@ -133,6 +137,10 @@ struct FormatTests {
         (reply(#""role": "assistant", "content": null"#), "has no content"),
         (reply(#""role": "assistant", "content": {"a": 1}"#), "content that is not text"),
         (reply(#""role": "assis\u001btant", "content": "a""#), "unknown role 'assis tant'"),
+        (
+            reply(#""role": "gpt", "content": "a", "weight": 0}, {"role": "gpt", "content": "b""#),
+            "two consecutive"
+        ),
         (reply(#""content": "a""#), "has no role"),
         (reply(#""role": "user", "content": [{"type": "image_url"}]"#), "has an image"),
         (reply(#""role": "user", "content": [{"type": "tool_use"}]"#), "of type 'tool_use'"),

@@ -98,6 +98,16 @@ struct TemplateTests {
         #expect(dataset.notes.contains { $0.contains("starts a new response differently") })
     }
 
+    @Test func `a turn that is closed differently when it is the last keeps that form`() throws {
+        let model = try TestModel(
+            source: "{% for m in messages %}<|im_start|>{{ m.role }}\n{{ m.content }}"
+                + "{{ '' if loop.last else '!' }}<|im_end|>\n{% endfor %}"
+                + "{% if add_generation_prompt %}<|im_start|>assistant\n{% endif %}")
+        let dataset = try model.read(chat("a", "b"))
+        #expect(model.texts(dataset) == [chatML("a", "b")])
+        #expect(dataset.notes == [])
+    }
+
     static let toolChat = """
         {"tools": [{"type": "function", "function": {"name": "time"}}], "messages": [\
         {"role": "user", "content": "When?"}, {"role": "assistant", "content": null, "tool_calls": \
@@ -114,6 +124,18 @@ struct TemplateTests {
         #expect(text.contains("</tool_call><|im_end|>»\n<|im_start|>user\n<tool_response>\nnoon"))
         let skipped = Self.toolChat.replacing(#""content": null"#, with: #""weight": 0"#)
         #expect(try model.read(skipped).examples.map(\.targets.count) == [1])
+    }
+
+    @Test func `tool calls keep their weights when messages are merged`() throws {
+        let call = #""function_call": {"name": "time"}"#
+        let record = """
+            [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b", "weight": 0},
+             {"role": "assistant", \(call), "weight": 0}, {"role": "tool", "content": "c"},
+             {"role": "assistant", \(call)}, {"role": "assistant", "content": "d"}]
+            """
+        let text = try #require(TestModel().texts(of: record).first)
+        #expect(text.count { $0 == "«" } == 1)
+        #expect(text.contains("«<tool_call>") && text.hasSuffix("</tool_call>\n\nd<|im_end|>»"))
     }
 
     @Test(.publishedTemplates) func `call IDs are renumbered for Mistral, as in serving`() throws {

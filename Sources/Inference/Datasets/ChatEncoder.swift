@@ -16,6 +16,13 @@ struct ChatEncoder {
             throw Problem(
                 "The chat has more than \(Limits.datasetMessageCount) messages.", Self.split)
         }
+        let weights = chat.messages.map { $0["weight"] }
+        guard zip(weights, weights.dropFirst()).allSatisfy({ $0 == nil || $1 == nil || $0 == $1 })
+        else {
+            throw Problem(
+                "Only one of two consecutive assistant messages is to be learned.",
+                "Merge them, or put a user message between them.")
+        }
         if model.template == nil, chat.tools.isEmpty, let (prompt, response) = chat.plain {
             let turn = try model.turn(prompt: prompt, response: response, mark: nil)
             try check(length: turn.ids.count)

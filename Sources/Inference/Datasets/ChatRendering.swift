@@ -1,7 +1,7 @@
 import JSON
 import Tokenizers
 
-/// A response and its prompt as tokens. The response is `ids[start...]`, and ends with an EOS token.
+/// A response and its prompt as tokens. The response is `ids[start...]`, up to its EOS token.
 struct Turn {
     var ids: [Int]
     var start: Int
@@ -85,16 +85,21 @@ struct ChatRendering {
         prompt: String, ending header: String, replacedBy rest: String
     ) throws(Problem) -> Turn {
         let promptIDs = try model.encode(prompt, mark: mark)
-        let headerIDs = try model.encode(continuation: header, mark: mark)
-        let restIDs = try model.encode(continuation: rest, mark: mark)
+        var headerIDs = try model.encode(continuation: header, mark: mark)[...]
+        var restIDs = try model.encode(continuation: rest, mark: mark)[...]
+        // The previous turn may be closed differently, so compare from its end token on.
+        if let end = headerIDs.firstIndex(where: model.isEnd) {
+            headerIDs = headerIDs[end...]
+            restIDs = restIDs.drop { !model.isEnd($0) }
+        }
         let sharedCount = zip(headerIDs, restIDs).prefix { $0 == $1 }.count
-        let dropped = headerIDs[sharedCount...]
+        let dropped = headerIDs.dropFirst(sharedCount)
         guard sharedCount > 0, promptIDs.suffix(dropped.count) == dropped else {
             throw Self.unwritten
         }
-        remarks.insert(.otherOpening)
+        if !dropped.isEmpty { remarks.insert(.otherOpening) }
         let start = promptIDs.count - dropped.count
-        let ids = Array(promptIDs[..<start]) + Array(restIDs[sharedCount...])
+        let ids = Array(promptIDs[..<start]) + Array(restIDs.dropFirst(sharedCount))
         return try model.ended(Turn(ids: ids, start: start))
     }
 

@@ -19,8 +19,8 @@ public struct Dataset: Sendable {
 
     init() {}
 
-    /// Reads and tokenizes a file. Throws if it is of an unsupported kind, exceeds a limit or has no
-    /// usable example.
+    /// Reads and tokenizes a file. Throws if it is of an unsupported kind, exceeds a limit or has
+    /// no usable example.
     ///
     /// - Parameters:
     ///   - name: The file's name, for messages and as a hint at its format.

@@ -31,8 +31,8 @@ struct DocumentEncoder {
         return (pieces(of: ids), remarks)
     }
 
-    /// A later piece starts with the BOS token, if the model uses one, and the previous piece's last
-    /// token, from which its first target is predicted.
+    /// A later piece starts with the BOS token, if the model uses one, and the previous piece's
+    /// last token, from which its first target is predicted.
     private func pieces(of ids: [Int]) -> [TrainingExample] {
         let prefix = model.tokenizer.model.prefixIDs
         var pieces: [TrainingExample] = []

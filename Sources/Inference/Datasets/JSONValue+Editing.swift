@@ -8,7 +8,7 @@ extension JSONValue {
         return .object(object)
     }
 
-    /// An object's member, unless it is null. Tables exported as JSON have nulls for what is absent.
+    /// An object's member, unless it is null. Tables exported as JSON have nulls for empty cells.
     func given(_ name: String) -> JSONValue? { self[name].flatMap { $0 == .null ? nil : $0 } }
 
     /// A copy of an object with one member replaced or added.

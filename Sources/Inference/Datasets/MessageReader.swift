@@ -74,7 +74,8 @@ enum MessageReader {
         guard let written = (value.given("role") ?? value.given("from"))?.string else {
             throw Problem("has no role.", "Write it as an object with 'role' and 'content'.")
         }
-        guard let role = roles[written.lowercased()] else {
+        let spelling = written.lowercased().filter { $0 != " " }
+        guard let role = roles[spelling] else {
             throw Problem(
                 "has the unknown role \(quoted(written)).", "Use system, user, assistant or tool.")
         }
@@ -83,7 +84,7 @@ enum MessageReader {
         }
         var content = value.given("content") ?? value.given("value") ?? value.given("refusal")
         var listed = value.given("tool_calls") ?? value.given("function_call")
-        if written.lowercased() == "function_call" { (listed, content) = (content, nil) }
+        if spelling == "function_call" { (listed, content) = (content, nil) }
         let calls = role == "assistant" ? try calls(listed) : []
         guard content != nil || role == "tool" || !calls.isEmpty else {
             throw Problem("has no content.", "Add its text, or remove it.")

@@ -23,7 +23,8 @@ enum Remark: CaseIterable {
                 "the model's chat template starts a new response differently from a finished one, "
                     + "whose form is learned."
             case .greeting:
-                "an assistant message before the user's first message is context, and is not learned."
+                "an assistant message before the user's first message is context, and is not "
+                    + "learned."
             case .unanswered: "the messages after the last response are not used."
             }
         return "\(place): \(text)"
