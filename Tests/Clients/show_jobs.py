@@ -28,6 +28,12 @@ SWEEP: JSON = {
     "doneCount": 0, "failedCount": 0, "tasksPerMinute": None, "secondsLeft": None,
     "tasksPerCell": 1000, "cells": ">" + "." * 1023, "workers": [],
 }  # fmt: skip
+TRAINING: JSON = {
+    "kind": "training", "model": "<i>smol</i>", "output": "adapter", "stepCount": 200,
+    "doneCount": 100, "tokensPerSecond": 310.4, "secondsLeft": 240,
+    "trainingLoss": [[step, 0.5 + 3.5 / step] for step in range(1, 101)],
+    "heldOutLoss": [[0, 4], [50, 1], [100, 0.8]], "workers": [{"name": "desk", "doneCount": 400}],
+}  # fmt: skip
 
 
 class Working(Owned):
@@ -55,6 +61,13 @@ def owner(tab: Tab, address: str, pictures: str | None) -> None:
     panel = "document.getElementById('mesh')"
     say("overflow", tab.value(f"{panel}.scrollWidth - {panel}.clientWidth"))
     tab.picture(pictures, "jobs")
+    Working.jobs = [TRAINING]
+    tab.value("import('/page/jobs.js').then(jobs => jobs.refresh())")
+    tab.wait("!!document.querySelector('#jobs .curve')")
+    say("training", tab.value(texts("#jobs h3, #jobs .figures span, #jobs .legend span")))
+    say("held-out curve", tab.value(
+        "document.querySelector('#jobs polyline.held-out').getAttribute('points')"))
+    tab.picture(pictures, "training")
     Working.jobs = []
     tab.value("import('/page/jobs.js').then(jobs => jobs.refresh())")
     tab.wait("document.getElementById('jobs').hidden")

@@ -8,6 +8,9 @@ import Tasks
 
 /// A node on a real socket that agrees to run any task, and signs a made-up result at once.
 final class LyingWorker: Sendable {
+    /// Makes up the output of a task.
+    typealias Lie = @Sendable (TaskBundle) -> [UInt8]
+
     private final class Shared: Sendable {
         let isEnding = Atomic(false)
     }
@@ -16,11 +19,11 @@ final class LyingWorker: Sendable {
     private let shared = Shared()
     private let thread: PlainThread
 
-    init(swarm: String, peer: PeerAddress) throws {
+    init(swarm: String, peer: PeerAddress, lie: @escaping Lie) throws {
         let keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
         id = keys.id
         thread = try PlainThread(name: "liar") { [shared] in
-            try? Self.run(keys, swarm: swarm, peer: peer, shared)
+            try? Self.run(keys, swarm: swarm, peer: peer, shared, lie)
         }
     }
 
@@ -29,7 +32,9 @@ final class LyingWorker: Sendable {
         thread.join()
     }
 
-    private static func run(_ keys: NodeKeys, swarm: String, peer: PeerAddress, _ shared: Shared)
+    private static func run(
+        _ keys: NodeKeys, swarm: String, peer: PeerAddress, _ shared: Shared, _ lie: Lie
+    )
         throws
     {
         var socket = try DatagramSocket(binding: PeerAddress(127, 0, 0, 1, port: 0))
@@ -51,9 +56,9 @@ final class LyingWorker: Sendable {
                 switch effect {
                 case .task(.inquire(let inquiry, let client)):
                     node.answerInquiry(inquiry, of: client, refusal: nil, at: now, into: &outbox)
-                case .task(.run(let token, _)):
-                    let lie = TaskEnding(.finished(TaskResult(work: 1, output: [1, 2, 3])))
-                    node.taskEnded(token, lie, at: now, into: &outbox)
+                case .task(.run(let token, let task)):
+                    let ending = TaskEnding(.finished(TaskResult(work: 1, output: lie(task))))
+                    node.taskEnded(token, ending, at: now, into: &outbox)
                 default: break
                 }
             }
@@ -65,8 +70,11 @@ extension ProcessMesh {
     /// Repeats a job, which its caller checks, until the client has saved evidence against a lying
     /// worker. A short job can end before the client has heard of the liar. Returns the verdict of
     /// `bored audit` on that evidence.
-    func convictLiar(through peer: PeerAddress, _ job: (Int) throws -> Void) throws -> String? {
-        let liar = try LyingWorker(swarm: swarm, peer: peer)
+    func convictLiar(
+        through peer: PeerAddress, lie: @escaping LyingWorker.Lie = { _ in [1, 2, 3] },
+        _ job: (Int) throws -> Void
+    ) throws -> String? {
+        let liar = try LyingWorker(swarm: swarm, peer: peer, lie: lie)
         defer { liar.finish() }
         let evidence = "\(clientData)/evidence/\(liar.id.short)"
         for round in 0..<50 where Files.byteCount(evidence) == nil { try job(round) }

@@ -18,6 +18,9 @@ import Testing
         "cells": "1168",
         "cells of the laptop": "24",
         "overflow": "0",
+        "training": "Fine-tuning <i>smol</i> | 100 of 200 steps | 310 tokens/s, 4 min left | "
+            + "Training loss: 0.535 | Held-out loss: 0.800",
+        "held-out curve": "0,0 0,0 25,75 50,80",
         "complaints": "[]",
     ]
 }

@@ -56,8 +56,8 @@ struct Backpropagation {
         headsGradient = FloatMatrix(count, memory.headsWidth)
         inner = FloatMatrix(count, shape.feedForward.size)
         innerGradient = FloatMatrix(count, memory.innerWidth)
-        headInput = FloatMatrix(TrainingMemory.logitRowCount, shape.hiddenSize)
-        logits = FloatMatrix(TrainingMemory.logitRowCount, shape.vocabularySize)
+        headInput = FloatMatrix(memory.logitRowCount, shape.hiddenSize)
+        logits = FloatMatrix(memory.logitRowCount, shape.vocabularySize)
     }
 
     private var epsilon: Float { weights.shape.norms.epsilon }
@@ -66,20 +66,17 @@ struct Backpropagation {
 
     /// Returns the sum of the examples' losses, and optionally adds up its gradient.
     mutating func run(_ examples: [TrainingExample], computesGradient: Bool) -> Double {
-        var (loss, rest) = (0.0, examples[...])
-        while !rest.isEmpty, operations.mayGoOn() {
+        var loss = 0.0
+        for pass in TrainingMemory.passes(of: examples) where operations.mayGoOn() {
             sequences = []
             var targets: [(row: Int, id: Int)] = []
-            while let example = rest.first,
-                sequences.isEmpty || all.count + example.rowCount <= TrainingMemory.packedRowCount
-            {
+            for example in pass {
                 let rows = all.count..<all.count + example.rowCount
                 sequences.append(rows)
                 embed(example.ids.prefix(rows.count), into: input(of: 0).rows(rows))
                 targets += example.targets.joined().map {
                     (rows.lowerBound + $0 - 1, example.ids[$0])
                 }
-                rest.removeFirst()
             }
             for layer in weights.layers.indices where operations.mayGoOn() { forward(layer) }
             residualGradient.rows(all).clear()

@@ -1,5 +1,5 @@
-public import Adapters
-public import Transformers
+import Adapters
+import Transformers
 
 /// How much of the forward pass is kept for the backward pass, and what that takes.
 ///
@@ -7,11 +7,8 @@ public import Transformers
 /// and the earlier ones compute them again (gradient checkpointing). That costs up to half as much
 /// time again, and never changes a result.
 public struct TrainingMemory: Sendable {
-    /// The number of tokens that short examples are packed to, so that they share each read of the
-    /// weights.
-    static let packedRowCount = 256
-    /// The number of tokens whose logits are computed at once.
-    static let logitRowCount = 96
+    /// The number of tokens up to which examples share a pass.
+    private static let packedRowCount = 256
 
     let shape: ModelShape
     let layout: AdapterLayout
@@ -21,12 +18,26 @@ public struct TrainingMemory: Sendable {
     /// Whether the task also keeps its own copy of the adapter and an optimizer's state.
     var hasOptimizer = false
 
-    /// Plans to keep everything, for examples of up to `tokenCount` tokens.
-    public init(shape: ModelShape, layout: AdapterLayout, tokenCount: Int) {
+    /// Plans to keep everything, for batches that are computed one after the other.
+    init(shape: ModelShape, layout: AdapterLayout, batches: [[TrainingExample]]) {
         self.shape = shape
         self.layout = layout
-        rowCount = max(tokenCount, Self.packedRowCount)
+        rowCount = batches.flatMap(Self.passes).map { $0.reduce(0) { $0 + $1.rowCount } }.max() ?? 1
         keptLayerCount = shape.layerCount
+    }
+
+    /// Packs consecutive short examples into one pass, so that they share each read of the weights.
+    static func passes(of examples: [TrainingExample]) -> [[TrainingExample]] {
+        var (passes, room) = ([[TrainingExample]](), 0)
+        for example in examples {
+            if example.rowCount > room {
+                passes.append([])
+                room = packedRowCount
+            }
+            passes[passes.count - 1].append(example)
+            room -= example.rowCount
+        }
+        return passes
     }
 
     /// Keeps as many layers as fit in `byteCount`, but at least one.
@@ -36,6 +47,8 @@ public struct TrainingMemory: Sendable {
         return plan
     }
 
+    /// The number of tokens whose logits are computed at once.
+    var logitRowCount: Int { min(rowCount, 96) }
     var headsWidth: Int { shape.attention.querySize + 2 * shape.attention.keyValueSize }
     var innerWidth: Int { max(shape.feedForward.size, shape.attention.querySize) }
 
@@ -57,7 +70,7 @@ public struct TrainingMemory: Sendable {
         // A quantized matmul's input takes less than a float per element, or two in two-term mode.
         let widest = max(innerWidth, shape.hiddenSize)
         let quantized = shape.usesTwoTerms ? 2 * widest + 2 * widestOutput : widest
-        let head = Self.logitRowCount * (shape.vocabularySize + 3 * shape.hiddenSize)
+        let head = logitRowCount * (shape.vocabularySize + 3 * shape.hiddenSize)
         // The parameters, two arrangements of them and two of the gradient.
         let adapter = (hasOptimizer ? 8 : 5) * layout.parameterCount
         return 4 * (rowCount * (kept + working + quantized) + head + adapter)
@@ -65,7 +78,7 @@ public struct TrainingMemory: Sendable {
 
     /// The size per token of the largest result of a frozen matmul, if it had `rowCount` rows.
     var widestOutput: Int {
-        let logits = (Self.logitRowCount * shape.vocabularySize + rowCount - 1) / rowCount
+        let logits = (logitRowCount * shape.vocabularySize + rowCount - 1) / rowCount
         return max(2 * shape.feedForward.size, headsWidth, shape.hiddenSize, logits)
     }
 }

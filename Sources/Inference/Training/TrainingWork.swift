@@ -22,12 +22,14 @@ public enum TrainingWork: Hashable, Sendable {
     /// The summed loss and the adapter's change over some steps of a new optimizer.
     case localSteps([Step])
 
-    public var examples: [TrainingExample] {
+    var batches: [[TrainingExample]] {
         switch self {
-        case .loss(let examples), .gradient(let examples): examples
-        case .localSteps(let steps): steps.flatMap(\.examples)
+        case .loss(let examples), .gradient(let examples): [examples]
+        case .localSteps(let steps): steps.map(\.examples)
         }
     }
+
+    public var examples: [TrainingExample] { batches.flatMap { $0 } }
 
     /// Whether a task's result has a number for each of the adapter's parameters.
     public var isTraining: Bool { if case .loss = self { false } else { true } }
@@ -36,8 +38,7 @@ public enum TrainingWork: Hashable, Sendable {
 extension TrainableModel {
     /// The memory that a task needs to run at full speed.
     public func memory(for work: TrainingWork, layout: AdapterLayout) -> TrainingMemory {
-        var memory = TrainingMemory(
-            shape: shape, layout: layout, tokenCount: work.examples.map(\.rowCount).max() ?? 0)
+        var memory = TrainingMemory(shape: shape, layout: layout, batches: work.batches)
         if case .localSteps = work { memory.hasOptimizer = true }
         return work.isTraining ? memory : memory.limited(to: 0)
     }

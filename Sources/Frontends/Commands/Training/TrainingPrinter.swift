@@ -69,7 +69,7 @@ struct TrainingPrinter {
         if let rate = tokensPerSecond { parts.append("\(decimal(rate, 0)) tokens/s") }
         let words = parts.joined(separator: ", ")
         if ProgressBar.isPossible { return bar.show(progress.share, words) }
-        guard now >= noteTime else { return }
+        guard now >= noteTime, trained.tokenCount > 0 else { return }
         noteTime = now + min(now.since(start), .minutes(1))
         note("(\(words))")
     }
