@@ -134,7 +134,7 @@ let package = Package(
             "Inference/Adapters", ["Primitives", "JSON", "Tensors", "Checkpoints", "Transformers"]),
         module(
             "Inference/Training",
-            ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters", "CKernels"]),
+            ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters"]),
         module(
             "Inference/Datasets", ["Primitives", "JSON", "Templates", "Tokenizers", "Training"]),
 

@@ -71,8 +71,8 @@ import Workloads
 
     @Test func `tasks take turns when memory is short, with the same result`() throws {
         let expected = workloads.run(task, control: TaskControl())
-        guard
-            case .gaveUp(let reason) = workloads.run(task, control: TaskControl(memoryByteLimit: 0)),
+        let starved = workloads.run(task, control: TaskControl(memoryByteLimit: 0))
+        guard case .gaveUp(let reason) = starved,
             let needed = reason.split(separator: " ").compactMap({ Int($0) }).first
         else { throw SystemError(code: 0, call: "the task ran without memory") }
         let outcomes = Mutex<[TaskOutcome]>([])

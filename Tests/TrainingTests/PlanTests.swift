@@ -1,5 +1,6 @@
 import Adapters
 import Primitives
+import Tensors
 import Testing
 import Training
 import Transformers

@@ -1,6 +1,7 @@
 public import Adapters
 public import Primitives
 public import Tasks
+import Tensors
 public import Training
 import Transformers
 

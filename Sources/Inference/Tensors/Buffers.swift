@@ -29,7 +29,7 @@ import CKernels
     }
 
     // Valid for `count` floats while `self` lives. Every caller checks its own bounds.
-    package var base: UnsafeMutablePointer<Float> {
+    var base: UnsafeMutablePointer<Float> {
         unsafe memory.base.assumingMemoryBound(to: Float.self)
     }
 

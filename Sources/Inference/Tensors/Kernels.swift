@@ -91,7 +91,7 @@ public struct Kernels: Sendable {
         )
     }
 
-    package var code: CInt { level.code }
+    var code: CInt { level.code }
 
     /// The number of 32-row weight panels that the matmul kernel processes together, for a batch of
     /// `rowCount` tokens.

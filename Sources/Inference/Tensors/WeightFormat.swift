@@ -32,7 +32,7 @@ public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
     public static var q6K: WeightFormat { .init(code: BORED_Q6_K) }
     public static var mxfp4: WeightFormat { .init(code: BORED_MXFP4) }
 
-    package var code: CInt { CInt(rawValue) - 1 }
+    var code: CInt { CInt(rawValue) - 1 }
     private var row: bored_format { bored_describe_format(code) }
 
     /// The weight format's name in GGUF tools, such as `Q4_K`.

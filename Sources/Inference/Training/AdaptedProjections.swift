@@ -17,7 +17,7 @@ struct AdaptedProjections {
             }
         }
 
-        func frozen(in layer: DenseWeights.Layer) -> DenseWeights.Projection {
+        func frozen(in layer: DenseWeights.Layer) -> FrozenProjection {
             switch self {
             case .attentionInput: layer.attentionInput
             case .attentionOutput: layer.attentionOutput
@@ -44,9 +44,8 @@ struct AdaptedProjections {
         (self.weights, self.operations) = (weights, operations)
         (layout, scale) = (adapter.layout, adapter.scale)
         let count = layout.parameterCount
-        (plain, transposed) = (FloatMatrix(1, count), FloatMatrix(1, count))
+        (plain, transposed) = (FloatMatrix(adapter.parameters), FloatMatrix(1, count))
         (gradient, lowGradient) = (FloatMatrix(1, count), FloatMatrix(rowCount, layout.rank))
-        unsafe plain.row(0).update(from: adapter.parameters, count: count)
         for pair in layout.pairs {
             operations.transpose(a(pair), into: transposedA(pair))
             operations.transpose(b(pair), into: transposedB(pair))
@@ -124,6 +123,6 @@ struct AdaptedProjections {
             let dB = gradient.columns(pair.b).folded(rowCount: layout.rank)
             operations.transpose(dB, into: b(pair))
         }
-        return plain.storage.buffer.array()
+        return plain.numbers
     }
 }

@@ -3,7 +3,7 @@ import Checkpoints
 import Tensors
 import Transformers
 
-/// The forward and backward passes of LoRA fine-tuning, as "Training" in Protocol.md specifies them.
+/// The forward and backward passes of LoRA fine-tuning ("Training" in Protocol.md).
 ///
 /// Every sum runs over the examples and their tokens in order, so the results do not depend on how
 /// examples are packed into passes, or on which activations are kept.
@@ -73,7 +73,9 @@ struct Backpropagation {
             for example in pass {
                 let rows = all.count..<all.count + example.rowCount
                 sequences.append(rows)
-                embed(example.ids.prefix(rows.count), into: input(of: 0).rows(rows))
+                operations.embed(
+                    example.ids.prefix(rows.count), weights.embedding, into: input(of: 0).rows(rows)
+                )
                 targets += example.targets.joined().map {
                     (rows.lowerBound + $0 - 1, example.ids[$0])
                 }
@@ -90,14 +92,6 @@ struct Backpropagation {
             }
         }
         return loss
-    }
-
-    private func embed(_ ids: ArraySlice<Int>, into rows: FloatMatrix) {
-        for (row, id) in ids.enumerated() {
-            operations.kernels.copyRow(
-                id, of: weights.embedding, into: &rows.storage.buffer,
-                at: rows.layout.advanced(by: row).offset)
-        }
     }
 
     // MARK: kept activations

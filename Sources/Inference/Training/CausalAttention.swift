@@ -75,10 +75,8 @@ struct CausalAttention {
 
     private func rotate(_ heads: FloatMatrix, by table: RotaryTable?) {
         guard let table else { return }
-        operations.kernels.rotate(
-            &heads.storage.buffer, layout: heads.layout, rowCount: heads.rowCount,
-            headCount: shape.headCount + shape.keyValueHeadCount, headSize: shape.headSize,
-            firstPosition: 0, table: table)
+        let rotated = heads.columns(0..<shape.querySize + shape.keyValueSize)
+        operations.rotate(rotated, headSize: shape.headSize, by: table)
     }
 
     private func grow(_ queries: FloatMatrix) {

@@ -1,3 +1,5 @@
+import Tensors
+
 /// The losses of a run so far, in nats per target token.
 public struct LossHistory: Hashable, Sendable {
     public struct Point: Hashable, Sendable {

@@ -1,5 +1,6 @@
 public import Adapters
 public import Primitives
+import Tensors
 public import Transformers
 
 /// Everything that changes during a run. A checkpoint is its encoding.

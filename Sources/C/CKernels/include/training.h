@@ -20,7 +20,7 @@ struct bored_float_product {
 };
 void bored_multiply_floats(int level, const struct bored_float_product *product);
 
-/// Dequantizes the inputs `first ..< first + count` of one panel to 32 rows of Float32, one for each
+/// Dequantizes the inputs `first ..< first + count` of one panel to 32 rows of Float32, one per
 /// output. `first` is a multiple of the format's block size, and `stride` has room for `count`
 /// rounded up to a multiple of 32.
 void bored_unpack_panel(

@@ -5,6 +5,7 @@ import Primitives
 import Runtime
 import Service
 import Tasks
+import Tensors
 import Training
 import Wire
 import Workloads

@@ -2,30 +2,24 @@ package import Tensors
 
 /// The weights of a model made of plain Llama blocks, which is what the backward pass supports.
 package struct DenseWeights: Sendable {
-    /// Matrices that share an input. Their outputs follow each other, and so do their biases.
-    package struct Projection: Sendable {
-        package let matrices: [PanelMatrix]
-        package let biases: [FloatVector]
-    }
-
     package struct Layer: Sendable {
         package let attentionNorm: FloatVector
         /// The projection to queries, keys and values.
-        package let attentionInput: Projection
+        package let attentionInput: FrozenProjection
         package let queryNorm: FloatVector?
         package let keyNorm: FloatVector?
-        package let attentionOutput: Projection
+        package let attentionOutput: FrozenProjection
         package let feedForwardNorm: FloatVector
         /// The projection to the gate and up values.
-        package let feedForwardInput: Projection
-        package let feedForwardOutput: Projection
+        package let feedForwardInput: FrozenProjection
+        package let feedForwardOutput: FrozenProjection
     }
 
     package let shape: ModelShape
     package let embedding: PanelMatrix
     package let layers: [Layer]
     package let finalNorm: FloatVector
-    package let head: Projection
+    package let head: FrozenProjection
 
     /// Creates views into a model's first piece and one piece per layer.
     package init(shape: ModelShape, pieces: [WeightBytes]) throws(ModelError) {
@@ -36,18 +30,19 @@ package struct DenseWeights: Sendable {
         self.shape = shape
         embedding = first.matrix(.embedding)
         finalNorm = first.vector(.finalNorm)
-        head = Projection(first, [shape.head.isTied ? .embedding : .head], biases: [])
+        head = FrozenProjection(first, [shape.head.isTied ? .embedding : .head], biases: [])
         layers = try (1...shape.layerCount).map { index throws(ModelError) in
             let view = try PieceView(pieces[index], index: index, shape: shape)
             return Layer(
                 attentionNorm: view.vector(.attentionNorm),
-                attentionInput: Projection(
+                attentionInput: FrozenProjection(
                     view, [.query, .key, .value], biases: [.queryBias, .keyBias, .valueBias]),
                 queryNorm: view.optionalVector(.queryNorm), keyNorm: view.optionalVector(.keyNorm),
-                attentionOutput: Projection(view, [.output], biases: [.outputBias]),
+                attentionOutput: FrozenProjection(view, [.output], biases: [.outputBias]),
                 feedForwardNorm: view.vector(.feedForwardNorm),
-                feedForwardInput: Projection(view, [.gate, .up], biases: [.gateBias, .upBias]),
-                feedForwardOutput: Projection(view, [.down], biases: [.downBias]))
+                feedForwardInput: FrozenProjection(
+                    view, [.gate, .up], biases: [.gateBias, .upBias]),
+                feedForwardOutput: FrozenProjection(view, [.down], biases: [.downBias]))
         }
     }
 
@@ -66,10 +61,10 @@ package struct DenseWeights: Sendable {
     }
 }
 
-extension DenseWeights.Projection {
+extension FrozenProjection {
     fileprivate init(_ view: PieceView, _ roles: [PieceLayout.Role], biases: [PieceLayout.Role]) {
-        matrices = view.products(roles)
-        self.biases = biases.compactMap { view.optionalVector($0) }
+        self.init(
+            matrices: view.products(roles), biases: biases.compactMap { view.optionalVector($0) })
     }
 }
 

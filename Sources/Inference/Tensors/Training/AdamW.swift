@@ -5,10 +5,10 @@ import CKernels
 public struct AdamW: Sendable {
     private static let (beta1, beta2, epsilon, weightDecay) = (0.9, 0.999, 1e-8, 0.01)
 
-    public internal(set) var firstMoment: [Float]
-    public internal(set) var secondMoment: [Float]
+    package var firstMoment: [Float]
+    package var secondMoment: [Float]
     /// Each beta to the power of the number of updates, by repeated multiplication.
-    var powers = (first: 1.0, second: 1.0)
+    package var powers = (first: 1.0, second: 1.0)
 
     public init(parameterCount: Int) {
         firstMoment = Array(repeating: 0, count: parameterCount)

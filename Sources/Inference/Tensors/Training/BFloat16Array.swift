@@ -22,7 +22,7 @@ public enum BFloat16Array {
     }
 
     /// Adds encoded numbers to as many others.
-    static func add(_ bytes: ArraySlice<UInt8>, to sums: inout [Float]) {
+    package static func add(_ bytes: ArraySlice<UInt8>, to sums: inout [Float]) {
         precondition(bytes.count == 2 * sums.count)
         unsafe bytes.withUnsafeBufferPointer {
             unsafe bored_add_bf16($0.baseAddress, sums.count, &sums)

@@ -1,22 +1,32 @@
 import CKernels
-import Tensors
-import Transformers
+
+/// Weight matrices that share an input and are not trained. Their outputs follow each other, and so
+/// do their biases.
+package struct FrozenProjection: Sendable {
+    let matrices: [PanelMatrix]
+    let biases: [FloatVector]
+
+    package init(matrices: [PanelMatrix], biases: [FloatVector]) {
+        self.matrices = matrices
+        self.biases = biases
+    }
+}
 
 /// The operations that the forward and backward passes of training are made of. They run on the
 /// calling thread. Once the pool is abandoned, the matmuls return early and leave wrong values.
 ///
 /// Each one checks the sizes of its operands before it passes their rows to a kernel.
-final class MatrixOperations {
+package final class MatrixOperations {
     /// The number of outputs and inputs of a frozen matrix that are dequantized at once. The block
     /// stays in L2, and the padding keeps its rows in different cache sets.
     private static let block = (outputCount: 128, inputCount: 256, padding: 16)
 
-    let kernels: Kernels
+    private let kernels: Kernels
     private let pool: any ParallelFor
     private var scratch: ProductScratch
     private let unpacked = FloatMatrix(block.outputCount, block.inputCount + block.padding)
 
-    init(kernels: Kernels, pool: any ParallelFor, scratch: consuming ProductScratch) {
+    package init(kernels: Kernels, pool: any ParallelFor, scratch: consuming ProductScratch) {
         self.kernels = kernels
         self.pool = pool
         self.scratch = scratch
@@ -24,7 +34,7 @@ final class MatrixOperations {
 
     /// Waits while the work is paused, which a pool does before it runs a part. Returns whether the
     /// work is still wanted.
-    func mayGoOn() -> Bool {
+    package func mayGoOn() -> Bool {
         pool.run(partCount: 1) { _ in }
         return !pool.isAbandoned
     }
@@ -32,7 +42,7 @@ final class MatrixOperations {
     // MARK: matmuls
 
     /// y = x w, or y += x w. If `isTransposed`, the transpose of `x` takes its place.
-    func multiply(
+    package func multiply(
         _ x: FloatMatrix, isTransposed: Bool = false, _ w: FloatMatrix, into y: FloatMatrix,
         accumulates: Bool = false
     ) {
@@ -53,7 +63,7 @@ final class MatrixOperations {
 
     /// Applies frozen matrices and their biases, as inference does. `x` and `y` must be in
     /// different allocations.
-    func project(_ x: FloatMatrix, by frozen: DenseWeights.Projection, into y: FloatMatrix) {
+    package func project(_ x: FloatMatrix, by frozen: FrozenProjection, into y: FloatMatrix) {
         var first = 0
         for matrix in frozen.matrices {
             let own = y.columns(first..<first + matrix.outputCount)
@@ -72,7 +82,7 @@ final class MatrixOperations {
 
     /// Computes the gradient of a frozen projection's input from that of its output. The weights
     /// are dequantized a block at a time, so no transposed copy of the model is needed.
-    func projectBack(_ dy: FloatMatrix, by frozen: DenseWeights.Projection, into dx: FloatMatrix) {
+    package func projectBack(_ dy: FloatMatrix, by frozen: FrozenProjection, into dx: FloatMatrix) {
         for inputs in (0..<dx.columnCount).parts(of: Self.block.inputCount) {
             var first = 0
             for matrix in frozen.matrices {
@@ -103,25 +113,42 @@ final class MatrixOperations {
 
     // MARK: elementwise and row by row
 
-    func transpose(_ x: FloatMatrix, into y: FloatMatrix) {
+    /// Writes the embedding of each token to its row.
+    package func embed(_ ids: ArraySlice<Int>, _ table: PanelMatrix, into y: FloatMatrix) {
+        precondition(ids.count == y.rowCount && table.inputCount == y.columnCount)
+        for (row, id) in ids.enumerated() {
+            kernels.copyRow(
+                id, of: table, into: &y.storage.buffer, at: y.layout.advanced(by: row).offset)
+        }
+    }
+
+    /// Applies RoPE to the heads of a sequence that starts at position 0.
+    package func rotate(_ x: FloatMatrix, headSize: Int, by table: RotaryTable) {
+        kernels.rotate(
+            &x.storage.buffer, layout: x.layout, rowCount: x.rowCount,
+            headCount: x.columnCount / headSize, headSize: headSize, firstPosition: 0, table: table)
+    }
+
+    package func transpose(_ x: FloatMatrix, into y: FloatMatrix) {
         precondition(x.rowCount == y.columnCount && x.columnCount == y.rowCount)
         unsafe bored_transpose(x.row(0), x.stride, x.rowCount, x.columnCount, y.row(0), y.stride)
     }
 
     /// z = x + y
-    func add(_ x: FloatMatrix, _ y: FloatMatrix, into z: FloatMatrix) {
+    package func add(_ x: FloatMatrix, _ y: FloatMatrix, into z: FloatMatrix) {
         precondition(x.hasSize(of: z) && y.hasSize(of: z))
         for row in 0..<z.rowCount {
             unsafe bored_sum(x.row(row), y.row(row), z.columnCount, z.row(row))
         }
     }
 
-    func scale(_ x: FloatMatrix, by factor: Float) {
+    package func scale(_ x: FloatMatrix, by factor: Float) {
         for row in 0..<x.rowCount { unsafe bored_scale(factor, x.columnCount, x.row(row)) }
     }
 
     /// Applies RMSNorm to each row or, if the weights are narrower, to each of its heads.
-    func norm(_ x: FloatMatrix, _ weight: FloatVector, epsilon: Float, into y: FloatMatrix) {
+    package func norm(_ x: FloatMatrix, _ weight: FloatVector, epsilon: Float, into y: FloatMatrix)
+    {
         precondition(x.hasSize(of: y) && x.columnCount % weight.count == 0)
         for row in 0..<x.rowCount {
             for first in Swift.stride(from: 0, to: x.columnCount, by: weight.count) {
@@ -133,7 +160,9 @@ final class MatrixOperations {
     }
 
     /// Turns the gradient of `norm`'s output into that of its input `x`.
-    func normBack(_ x: FloatMatrix, _ weight: FloatVector, epsilon: Float, _ dy: FloatMatrix) {
+    package func normBack(
+        _ x: FloatMatrix, _ weight: FloatVector, epsilon: Float, _ dy: FloatMatrix
+    ) {
         precondition(x.hasSize(of: dy) && x.columnCount % weight.count == 0)
         for row in 0..<x.rowCount {
             for first in Swift.stride(from: 0, to: x.columnCount, by: weight.count) {
@@ -144,7 +173,7 @@ final class MatrixOperations {
     }
 
     /// y = SiLU(gate) * up, where each row of `x` has the gate values and then the up values.
-    func swiGLU(_ x: FloatMatrix, into y: FloatMatrix) {
+    package func swiGLU(_ x: FloatMatrix, into y: FloatMatrix) {
         let width = y.columnCount
         precondition(x.rowCount == y.rowCount && x.columnCount == 2 * width)
         for row in 0..<y.rowCount where mayGoOn() {
@@ -155,7 +184,7 @@ final class MatrixOperations {
     }
 
     /// Replaces the input of `swiGLU` with its gradient.
-    func swiGLUBack(_ x: FloatMatrix, _ dy: FloatMatrix) {
+    package func swiGLUBack(_ x: FloatMatrix, _ dy: FloatMatrix) {
         let width = dy.columnCount
         precondition(x.rowCount == dy.rowCount && x.columnCount == 2 * width)
         for row in 0..<x.rowCount where mayGoOn() {
@@ -167,7 +196,7 @@ final class MatrixOperations {
     /// Replaces some columns of a row with the softmax of their scaled values, and the others with
     /// zeros. Returns the largest scaled value and the denominator.
     @discardableResult
-    func softmax(_ x: FloatMatrix, row: Int, over columns: Range<Int>, scale: Float)
+    package func softmax(_ x: FloatMatrix, row: Int, over columns: Range<Int>, scale: Float)
         -> (highest: Float, sum: Float)
     {
         precondition(!columns.isEmpty)
@@ -178,7 +207,7 @@ final class MatrixOperations {
     }
 
     /// Turns a row of the gradient of `softmax`'s output `y` into that of its input.
-    func softmaxBack(
+    package func softmaxBack(
         _ y: FloatMatrix, row: Int, over columns: Range<Int>, scale: Float, _ dy: FloatMatrix
     ) {
         precondition(y.hasSize(of: dy))

@@ -1,8 +1,6 @@
-import Tensors
-
 /// A view of a row-major Float32 matrix. Views of the same allocation share its elements, and every
 /// view lies inside its allocation.
-@safe struct FloatMatrix {
+@safe package struct FloatMatrix {
     final class Storage {
         var buffer: FloatBuffer
 
@@ -11,14 +9,20 @@ import Tensors
 
     let storage: Storage
     let layout: RowLayout
-    let rowCount: Int
-    let columnCount: Int
+    package let rowCount: Int
+    package let columnCount: Int
 
     /// Allocates a matrix of zeros.
-    init(_ rowCount: Int, _ columnCount: Int) {
+    package init(_ rowCount: Int, _ columnCount: Int) {
         self.init(
             Storage(count: rowCount * columnCount), RowLayout(stride: columnCount), rowCount,
             columnCount)
+    }
+
+    /// Creates a matrix of one row.
+    package init(_ numbers: [Float]) {
+        self.init(1, numbers.count)
+        unsafe row(0).update(from: numbers, count: numbers.count)
     }
 
     private init(_ storage: Storage, _ layout: RowLayout, _ rowCount: Int, _ columnCount: Int) {
@@ -30,24 +34,24 @@ import Tensors
 
     var stride: Int { layout.stride }
 
-    func rows(_ rows: Range<Int>) -> FloatMatrix {
+    package func rows(_ rows: Range<Int>) -> FloatMatrix {
         precondition(rows.lowerBound >= 0 && rows.upperBound <= rowCount)
         return FloatMatrix(storage, layout.advanced(by: rows.lowerBound), rows.count, columnCount)
     }
 
-    func columns(_ columns: Range<Int>) -> FloatMatrix {
+    package func columns(_ columns: Range<Int>) -> FloatMatrix {
         precondition(columns.lowerBound >= 0 && columns.upperBound <= columnCount)
         let start = RowLayout(offset: layout.offset + columns.lowerBound, stride: stride)
         return FloatMatrix(storage, start, rowCount, columns.count)
     }
 
     /// The columns of one of several parts of equal width, such as an attention head.
-    func part(_ index: Int, width: Int) -> FloatMatrix {
+    package func part(_ index: Int, width: Int) -> FloatMatrix {
         columns(index * width..<(index + 1) * width)
     }
 
     /// Views a single row as a matrix with `rowCount` rows.
-    func folded(rowCount: Int) -> FloatMatrix {
+    package func folded(rowCount: Int) -> FloatMatrix {
         precondition(self.rowCount == 1 && columnCount % rowCount == 0)
         let width = columnCount / rowCount
         return FloatMatrix(
@@ -60,7 +64,7 @@ import Tensors
         return unsafe storage.buffer.base + layout.offset + index * stride
     }
 
-    subscript(row: Int, column: Int) -> Float {
+    package subscript(row: Int, column: Int) -> Float {
         get { storage.buffer[index(row, column)] }
         nonmutating set { storage.buffer[index(row, column)] = newValue }
     }
@@ -74,11 +78,17 @@ import Tensors
         rowCount == other.rowCount && columnCount == other.columnCount
     }
 
-    func clear() {
+    package func clear() {
         for index in 0..<rowCount { unsafe row(index).update(repeating: 0, count: columnCount) }
     }
 
-    func copy(_ other: FloatMatrix) {
+    /// The elements of a matrix of one row.
+    package var numbers: [Float] {
+        precondition(rowCount == 1)
+        return storage.buffer.array(layout.offset..<layout.offset + columnCount)
+    }
+
+    package func copy(_ other: FloatMatrix) {
         precondition(hasSize(of: other))
         for index in 0..<rowCount {
             unsafe row(index).update(from: other.row(index), count: columnCount)
@@ -88,7 +98,7 @@ import Tensors
 
 extension Range<Int> {
     /// Cuts a range into consecutive parts of `size` elements. The last may be smaller.
-    func parts(of size: Int) -> some Sequence<Range<Int>> {
+    package func parts(of size: Int) -> some Sequence<Range<Int>> {
         Swift.stride(from: lowerBound, to: upperBound, by: size).lazy.map {
             $0..<Swift.min($0 + size, upperBound)
         }
