@@ -12,6 +12,39 @@ enum prefetch {
     PREFETCH_FAR_LINE,
 };
 
+#if LANES == 8
+/// The microkernel's loop for half a panel, over a multiple of four inputs. Returns their count.
+///
+/// A tile this small has so few multiply-adds per input that index arithmetic would limit it
+/// whenever the core's other hardware thread takes half of the instruction slots.
+INLINE size_t add_unrolled(
+    const int rows, const uint16_t *weights, size_t count, const float *x, size_t x_stride,
+    const uint16_t *next, lanes_f (*sums)[STREAMS * VECTORS]) {
+    enum { STEP = 4, HALF = VECTORS / 2 };
+    const float *inputs[ROWS];
+    UNROLLED for (int r = 0; r < rows; r++) {
+        inputs[r] = x + r * x_stride;
+        // Otherwise the compiler derives each row's address from the previous one, for every input.
+        __asm__("" : "+r"(inputs[r]));
+    }
+    const size_t end = count / STEP * STEP;
+    for (size_t i = 0; i < end; i += STEP, weights += STEP * BORED_WIDTH)
+        UNROLLED for (int j = 0; j < STEP; j++) {
+            if (j % 2 == 0) __builtin_prefetch(next + (i + j) * (BORED_WIDTH / 2));
+            const loose_h *halves = (const loose_h *)(weights + j * BORED_WIDTH);
+            lanes_f w[HALF];
+            UNROLLED for (int v = 0; v < HALF; v++)
+                w[v] = __builtin_convertvector(halves[v], lanes_f);
+            UNROLLED for (int r = 0; r < rows; r++)
+                UNROLLED for (int v = 0; v < HALF; v++)
+                    sums[r][v] = FMA(SPLAT(inputs[r][i + j]), w[v], sums[r][v]);
+            UNROLLED for (int r = 0; r < rows; r++)
+                UNROLLED for (int v = 0; v < HALF; v++) KEEP(sums[r][v]);
+        }
+    return end;
+}
+#endif
+
 /// The microkernel: accumulates a register tile of `rows` rows by `vectors` output vectors over
 /// `count` inputs. A tile wider than 32 outputs spans several panels, whose weights are
 /// `panel_stride` Float16 elements apart and whose outputs are `output_stride` floats apart.
@@ -28,7 +61,12 @@ INLINE void tile(
             sums[r][v] = resume ? LOAD(y + r * y_stride + v / VECTORS * output_stride
                                        + v % VECTORS * LANES)
                                 : SPLAT(0.0f);
-    for (size_t i = 0; i < count; i++) {
+    size_t i = 0;
+#if LANES == 8
+    if (prefetch == PREFETCH_HALF_LINE)
+        i = add_unrolled(rows, weights, count, x, x_stride, next, sums);
+#endif
+    for (; i < count; i++) {
         if (prefetch == PREFETCH_HALF_LINE) __builtin_prefetch(next + i / 2 * BORED_WIDTH);
         if (prefetch == PREFETCH_LINE || prefetch == PREFETCH_TWO_PANELS)
             __builtin_prefetch(next + i * BORED_WIDTH);
