@@ -115,6 +115,43 @@ import Workloads
         #expect(pool.state.withLock { $0.taskCount <= 9 && $0.closeCount == 1 })
     }
 
+    @Test func `a canceled local request is charged only for the batches that started`() throws {
+        let canceled = GatewayError(.failed, "canceled")
+        var (begun, doneCount) = ([Int](), 0)
+        #expect(throws: canceled) {
+            try models[0].outputs(
+                for: [TokenSequence](repeating: TokenSequence(ids: [1, 2]), count: 100), pool: nil,
+                begin: { begun.append($0) },
+                check: { count throws(GatewayError) in
+                    doneCount = count
+                    if count > 0 { throw canceled }
+                })
+        }
+        #expect(doneCount == 16 && begun == Array(0..<16))
+    }
+
+    @Test func `an invalid input fails alone among those that no worker took`() throws {
+        let pool = try LocalTaskPool(workloads, threadCount: 1)
+        let feed = SequenceFeed<Int>(models[0], pool: pool)
+        for id in [1, 259, 2] { feed.add(TokenSequence(ids: [id]), tag: id, remainingCount: 100) }
+        var failed: [Int] = []
+        while !feed.isEmpty {
+            for case (let id, .failure) in feed.next(within: .seconds(1)) { failed.append(id) }
+        }
+        #expect(failed == [259] && feed.shares == ["this computer": 3])
+    }
+
+    @Test func `a local pool uses the weights that are already loaded`() throws {
+        let store = ModelStore(in: try DataDirectory(mesh.clientData + "/empty"))
+        let pool = try ServiceSettings(alone: store).openPool(for: models[0], on: nil)
+        let feed = SequenceFeed<Int>(models[0], pool: pool, computesLocally: false)
+        let inputs = try inputs(1, for: models[0])
+        feed.add(inputs[0], tag: 0, remainingCount: 0)
+        var outputs: [[Float]] = []
+        while !feed.isEmpty { outputs += try feed.next(within: .seconds(1)).map { try $1.get() } }
+        #expect(try outputs == models[0].outputs(for: inputs, pool: nil))
+    }
+
     @Test func `a worker rejects invalid parameters`() {
         let (embedding, reranking) = (models[0].program, models[1].program)
         #expect(status([2, 2, 1, 258, 1, 7], embedding) == 0)

@@ -110,7 +110,7 @@ final class Embedder: Sendable {
         defer { job.meter?.settle() }
         let pool =
             model.isWorthSpreading(inputs)
-            ? try settings.openPool(for: model.program, on: job.service) : nil
+            ? try settings.openPool(for: model, on: job.service) : nil
         return try model.outputs(
             for: inputs, pool: pool, begin: { job.meter?.begin(prompt: $0) },
             check: { _ throws(GatewayError) in try checkIsWanted(job) })

@@ -12,7 +12,14 @@ public final class LocalTaskPool: TaskPool {
     private let control: TaskControl
     private let threads: [PlainThread]
 
-    public init(_ workloads: Workloads, threadCount: Int) throws(SystemError) {
+    public convenience init(_ workloads: Workloads, threadCount: Int) throws(SystemError) {
+        try self.init(threadCount: threadCount) { workloads.run($0, control: $1) }
+    }
+
+    /// Starts a pool whose threads pass each task to `run`.
+    public init(
+        threadCount: Int, run: @escaping @Sendable (TaskBundle, TaskControl) -> TaskOutcome
+    ) throws(SystemError) {
         let count = min(max(1, threadCount), Limits.taskSlotCount)
         let (changes, control) = (Wakeup(), TaskControl())
         let waiting = Mailbox<(task: TaskBundle, number: Int)>(capacity: 2 * count) {
@@ -27,7 +34,7 @@ public final class LocalTaskPool: TaskPool {
                         while !waiting.isClosed {
                             changes.wait { waiting.count > 0 || waiting.isClosed }
                             guard let (task, number) = waiting.next() else { continue }
-                            let outcome = workloads.run(task, control: control)
+                            let outcome = run(task, control)
                             finished.require(FinishedTask(number: number, outcome))
                         }
                     })

@@ -67,16 +67,40 @@ public enum SequenceModel: Sendable {
     /// How many numbers a model computes per input: an embedding's dimensions, or one logit.
     public var outputCount: Int { shape.isReranker ? 1 : shape.hiddenSize }
 
-    /// Computes the embedding or the relevance logit of one token sequence, which may be invalid.
-    public func output(for input: TokenSequence, pool: any ParallelFor) throws(InputError)
-        -> [Float]
-    {
+    /// Computes the embedding or the relevance logit of each token sequence, which may be invalid.
+    ///
+    /// - Parameter mayStart: is given the indices of each batch before it runs, and returns false
+    ///   to cancel the work.
+    public func outputs(
+        for inputs: [TokenSequence], pool: any ParallelFor, mayStart: (Range<Int>) -> Bool
+    ) throws(InputError) -> [[Float]] {
         switch self {
-        case .encoder(let encoder): return try encoder.embedding(of: input.ids, pool: pool)
+        case .encoder(let encoder):
+            return try encoder.embeddings(of: inputs.map(\.ids), pool: pool, mayStart: mayStart)
         case .reranker(let reranker):
-            let pair = RerankInput(ids: input.ids, documentStart: input.documentStart)
-            return [try reranker.score(pair, pool: pool)]
+            let pairs = inputs.map { RerankInput(ids: $0.ids, documentStart: $0.documentStart) }
+            return try reranker.scores(of: pairs, pool: pool, mayStart: mayStart).map { [$0] }
         }
+    }
+
+    /// Runs an embedding or reranking task that is meant for this model, on the calling thread.
+    public func run(_ task: TaskDescription, control: TaskControl) -> TaskOutcome {
+        let invalid = TaskResult(status: SequenceTask.Status.invalid.rawValue, work: 0)
+        guard let inputs = try? SequenceTask.inputs(of: task, for: self) else {
+            return .finished(invalid)
+        }
+        let numbers: [Float]
+        do throws(InputError) {
+            numbers = try outputs(for: inputs, pool: control) { _ in control.waitWhilePaused() }
+                .flatMap { $0 }
+        } catch {
+            return error == .abandoned ? .stopped : .finished(invalid)
+        }
+        guard numbers.allSatisfy(\.isFinite) else {
+            return .finished(TaskResult(status: SequenceTask.Status.notFinite.rawValue, work: 0))
+        }
+        return .finished(
+            TaskResult(work: work(of: inputs), output: SequenceTask.bytes(of: numbers)))
     }
 }
 

@@ -36,34 +36,11 @@ final class SequenceRunner: Sendable {
             guard let model = try model(task.description.program.digest, control) else {
                 return .gaveUp("the task's model is not in the store")
             }
-            return .finished(try Self.result(of: task.description, model, control))
+            return model.run(task.description, control: control)
         } catch {
             // The error may name local paths, which are not for the client.
             return control.isAbandoned ? .stopped : .gaveUp("the task's model can't be loaded")
         }
-    }
-
-    private static func result(
-        of task: TaskDescription, _ model: SequenceModel, _ control: TaskControl
-    ) throws(InputError) -> TaskResult {
-        let invalid = TaskResult(status: SequenceTask.Status.invalid.rawValue, work: 0)
-        guard let inputs = try? SequenceTask.inputs(of: task, for: model) else { return invalid }
-        var output: [UInt8] = []
-        for input in inputs {
-            guard control.waitWhilePaused() else { throw .abandoned }
-            let numbers: [Float]
-            do throws(InputError) { numbers = try model.output(for: input, pool: control) } catch {
-                guard error != .abandoned else { throw error }
-                return invalid
-            }
-            // A stopped task skips parts of its loops, which leaves wrong numbers.
-            guard !control.isAbandoned else { throw .abandoned }
-            guard numbers.allSatisfy(\.isFinite) else {
-                return TaskResult(status: SequenceTask.Status.notFinite.rawValue, work: 0)
-            }
-            output += SequenceTask.bytes(of: numbers)
-        }
-        return TaskResult(work: model.work(of: inputs), output: output)
     }
 
     /// The manifest of a model that suits a worker's kind of task and is wholly in its store.

@@ -118,7 +118,7 @@ struct BatchSequences {
         if let feed = feeds.first(where: { $0.model.program == model.program }) { return feed }
         guard isLarge, feeds.count < Limits.batchSpreadModelCount else { return nil }
         feeds.append(
-            SequenceFeed(model, pool: try settings.openPool(for: model.program, on: service)))
+            SequenceFeed(model, pool: try settings.openPool(for: model, on: service)))
         return feeds.last
     }
 }

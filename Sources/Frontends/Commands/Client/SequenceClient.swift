@@ -57,7 +57,7 @@ final class SequenceClient {
             service = try AnswerService(
                 try ServiceOptions.service(settings, as: ClientIdentity(), asking: model.name))
         }
-        return try local.openPool(for: model.program, on: service, runsLocally: !isForPeers)
+        return try local.openPool(for: model, on: service, runsLocally: !isForPeers)
     }
 
     /// Runs the body, and turns an error that is meant for API clients into a command's error.

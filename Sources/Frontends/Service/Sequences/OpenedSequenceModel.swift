@@ -44,17 +44,30 @@ package final class OpenedSequenceModel: Sendable {
 
     var threadCount: Int { threads.threadCount }
 
-    /// Computes the embedding or relevance logit of one input in this process, on all threads.
-    package func output(for input: TokenSequence) throws(GatewayError) -> [Float] {
-        let numbers: [Float]
-        do throws(InputError) { numbers = try weights.output(for: input, pool: threads) } catch {
-            throw GatewayError(.failed, "The tokenizer of \(name) does not match it: \(error).")
+    /// Computes the embeddings or relevance logits of inputs in this process, on all threads.
+    ///
+    /// - Parameter willStart: is given the indices of each batch before it runs. It throws to
+    ///   cancel the rest.
+    func compute(
+        _ inputs: [TokenSequence], willStart: (Range<Int>) throws(GatewayError) -> Void = { _ in }
+    ) throws(GatewayError) -> [[Float]] {
+        var cancellation: GatewayError?
+        func mayStart(_ batch: Range<Int>) -> Bool {
+            do throws(GatewayError) { try willStart(batch) } catch { cancellation = error }
+            return cancellation == nil
         }
-        guard numbers.allSatisfy(\.isFinite) else {
+        let outputs: [[Float]]
+        do throws(InputError) {
+            outputs = try weights.outputs(for: inputs, pool: threads, mayStart: mayStart)
+        } catch {
+            throw cancellation
+                ?? GatewayError(.failed, "The tokenizer of \(name) does not match it: \(error).")
+        }
+        guard outputs.joined().allSatisfy(\.isFinite) else {
             hasOverflowed.store(true, ordering: .relaxed)
             throw GatewayError(.failed, "\(NotFiniteError(model: name))")
         }
-        return numbers
+        return outputs
     }
 
     // MARK: Embedding

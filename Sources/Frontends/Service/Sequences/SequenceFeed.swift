@@ -70,10 +70,7 @@ package final class SequenceFeed<Tag> {
     {
         if hasRoom { seal() }
         submit()
-        if let (input, tag) = leftovers.popFirst() {
-            shares[TaskSize.ownName, default: 0] += 1
-            return [(tag, Result { () throws(GatewayError) in try model.output(for: input) })]
-        }
+        guard leftovers.isEmpty else { return computeLeftovers() }
         guard !running.isEmpty, let finished = pool.next(within: time),
             let group = running.removeValue(forKey: finished.number)
         else { return [] }
@@ -91,6 +88,27 @@ package final class SequenceFeed<Tag> {
         }
         leftovers += zip(group.inputs, group.tags).map { ($0, $1) }
         return []
+    }
+
+    /// Computes a few of the inputs that no worker took, so that the caller can soon check for
+    /// cancellation again.
+    private func computeLeftovers() -> [(tag: Tag, output: Result<[Float], GatewayError>)] {
+        var (inputs, tags) = ([TokenSequence](), [Tag]())
+        while let (input, tag) = leftovers.first,
+            inputs.isEmpty || model.size(of: inputs + [input]) <= TaskSize.smallest
+        {
+            inputs.append(input)
+            tags.append(tag)
+            leftovers.removeFirst()
+        }
+        shares[TaskSize.ownName, default: 0] += inputs.count
+        if inputs.count > 1, let outputs = try? model.compute(inputs) {
+            return zip(tags, outputs).map { ($0, .success($1)) }
+        }
+        // The inputs may belong to different requests, so an error must reach only its own.
+        return zip(tags, inputs).map { tag, input in
+            (tag, Result { () throws(GatewayError) in try model.compute([input])[0] })
+        }
     }
 
     private func seal() {
@@ -161,15 +179,13 @@ extension OpenedSequenceModel {
         for inputs: [TokenSequence], pool: (any TaskPool)?, begin: (Int) -> Void = { _ in },
         check: (Int) throws(GatewayError) -> Void = { _ in }
     ) throws(GatewayError) -> [[Float]] {
-        var outputs = [[Float]](repeating: [], count: inputs.count)
         guard let pool else {
-            for (index, input) in inputs.enumerated() {
-                try check(index)
-                begin(index)
-                outputs[index] = try output(for: input)
+            return try compute(inputs) { batch throws(GatewayError) in
+                try check(batch.lowerBound)
+                for index in batch { begin(index) }
             }
-            return outputs
         }
+        var outputs = [[Float]](repeating: [], count: inputs.count)
         let feed = SequenceFeed<Int>(self, pool: pool)
         var (addedCount, doneCount) = (0, 0)
         while doneCount < inputs.count {

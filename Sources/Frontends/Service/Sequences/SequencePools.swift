@@ -2,7 +2,7 @@ package import Gateway
 import Platform
 import Runtime
 import Store
-package import Tasks
+import Tasks
 package import Workloads
 
 extension ServiceSettings {
@@ -15,21 +15,21 @@ extension ServiceSettings {
     }
 
     /// Opens a task pool for an embedding or reranking job: on the mesh if the job's inputs may
-    /// leave this computer, and otherwise on its own threads.
+    /// leave this computer, and otherwise on its own threads, with the weights already loaded.
     ///
     /// - Parameters:
     ///   - service: the mesh client, or nil if there is none.
     ///   - runsLocally: whether this computer is one of the workers of a job on the mesh.
     package func openPool(
-        for program: TaskProgram, on service: AnswerService?, runsLocally: Bool = true
+        for model: OpenedSequenceModel, on service: AnswerService?, runsLocally: Bool = true
     ) throws(GatewayError) -> any TaskPool {
         if let service, sharesInputs {
-            return service.openTaskPool(for: program, runsLocally: runsLocally)
+            return service.openTaskPool(for: model.program, runsLocally: runsLocally)
         }
         do throws(SystemError) {
-            return try LocalTaskPool(
-                Workloads(WorkloadContext(store: store, kernels: loop.kernels)),
-                threadCount: loop.threadCount)
+            return try LocalTaskPool(threadCount: loop.threadCount) { task, control in
+                model.weights.run(task.description, control: control)
+            }
         } catch {
             throw GatewayError(.failed, "Can't start the threads for the request: \(error)")
         }

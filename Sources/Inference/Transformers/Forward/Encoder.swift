@@ -53,8 +53,27 @@ public struct Encoder: Sendable {
     public func embedding(
         of ids: [Int], pool: any ParallelFor = SerialFor()
     ) throws(InputError) -> [Float] {
-        var vector = try model.pooledRow(of: ids, documentStart: ids.count, pool: pool)
-        for matrix in dense { vector = try model.multiply(matrix, by: vector, pool: pool).array() }
+        try embeddings(of: [ids], pool: pool)[0]
+    }
+
+    /// Returns the embeddings of several untrusted token sequences, with the same bits as one at a
+    /// time. Short ones are computed in batches. Throws if any is invalid or the work is canceled.
+    ///
+    /// - Parameter mayStart: is given the indices of each batch before it runs, and returns false
+    ///   to cancel the work.
+    public func embeddings(
+        of sequences: [[Int]], pool: any ParallelFor = SerialFor(),
+        mayStart: (Range<Int>) -> Bool = { _ in true }
+    ) throws(InputError) -> [[Float]] {
+        let inputs = sequences.map { RerankInput(ids: $0, documentStart: $0.count) }
+        let width = dense.last?.outputCount ?? shape.hiddenSize
+        return try model.results(for: inputs, pool: pool, mayStart: mayStart) { rows, count in
+            for matrix in dense { model.apply(matrix, to: &rows, rowCount: count, pool: pool) }
+            return (0..<count).map { Self.normalized(rows.array($0 * width..<($0 + 1) * width)) }
+        }
+    }
+
+    private static func normalized(_ vector: [Float]) -> [Float] {
         let squares = vector.reduce(0.0) { $0 + Double($1) * Double($1) }
         let length = Float(squares.squareRoot())
         return length > 0 ? vector.map { $0 / length } : vector

@@ -38,8 +38,9 @@ extension PieceBuilder {
     }
 }
 
-/// The part that embedding models and rerankers share: it runs a token sequence through all layers
-/// and pools the hidden states into one vector. Each call has its own buffers.
+/// The part that embedding models and rerankers share: it runs token sequences through all layers,
+/// several at a time, and pools each one's hidden states into a vector. Each call has its own
+/// buffers. A sequence's bits do not depend on the others.
 struct PoolingModel: Sendable {
     let shape: ModelShape
     /// The piece with the model's weights outside its layers.
@@ -76,11 +77,38 @@ struct PoolingModel: Sendable {
 
     var kernels: Kernels { forward.kernels }
 
-    /// Runs untrusted token IDs through the model and returns their pooled hidden state. A
-    /// cross-encoder gives the tokens from `documentStart` on its second token type embedding.
-    func pooledRow(
-        of ids: [Int], documentStart: Int, pool: some ParallelFor
-    ) throws(InputError) -> [Float] {
+    /// Runs untrusted inputs through the model and returns one result for each. A cross-encoder
+    /// gives the tokens from `documentStart` on its second token type embedding.
+    ///
+    /// - Parameters:
+    ///   - mayStart: is given the indices of each batch before it runs, and can cancel the work.
+    ///   - finish: turns a batch's pooled hidden states, (inputs, hiddenSize), into its results.
+    func results<Result>(
+        for inputs: [RerankInput], pool: some ParallelFor, mayStart: (Range<Int>) -> Bool,
+        finish: (_ pooled: inout FloatBuffer, _ inputCount: Int) -> [Result]
+    ) throws(InputError) -> [Result] {
+        for input in inputs { try check(input) }
+        guard !inputs.isEmpty else { return [] }
+        let batches = PoolingBatches(inputs, threadCount: pool.threadCount)
+        // A decoder can take a long input in several steps.
+        let rowCount = min(batches.rowCountMaximum, shape.isEncoder ? .max : Limits.rowsPerStep)
+        var buffers = PoolingBuffers(shape: shape, rowCountMaximum: rowCount)
+        var results: [Result] = []
+        for range in batches.ranges {
+            guard mayStart(range) else { throw .abandoned }
+            var pooled = FloatBuffer(count: range.count * shape.hiddenSize)
+            switch ends {
+            case .encoder(let tables): try encode(inputs[range], tables, &buffers, &pooled, pool)
+            case .decoder(let ends): try decode(inputs[range], ends, &buffers, &pooled, pool)
+            }
+            results += finish(&pooled, range.count)
+            guard !pool.isAbandoned else { throw .abandoned }
+        }
+        return results
+    }
+
+    private func check(_ input: RerankInput) throws(InputError) {
+        let ids = input.ids
         guard !ids.isEmpty else { throw .empty }
         guard ids.count <= shape.inputTokenCountMaximum else {
             throw .tooLong(tokenCount: ids.count, limit: shape.inputTokenCountMaximum)
@@ -88,100 +116,107 @@ struct PoolingModel: Sendable {
         if let id = ids.first(where: { !(0..<shape.vocabularySize).contains($0) }) {
             throw .unknownToken(id)
         }
-        guard (0...ids.count).contains(documentStart) else {
-            throw .invalidDocumentStart(documentStart)
+        guard (0...ids.count).contains(input.documentStart) else {
+            throw .invalidDocumentStart(input.documentStart)
         }
-        let row =
-            switch ends {
-            case .encoder(let tables): try meanRow(ids, documentStart, tables, pool)
-            case .decoder(let ends): try lastRow(ids, ends, pool)
-            }
-        guard !pool.isAbandoned else { throw .abandoned }
-        return row
     }
 
-    /// Applies a dense layer without a bias to a pooled hidden state.
-    func multiply(
-        _ matrix: PanelMatrix, by row: [Float], pool: some ParallelFor
-    ) throws(InputError) -> FloatBuffer {
-        var input = FloatBuffer(count: row.count)
-        input.write(row)
-        var output = FloatBuffer(count: matrix.outputCount)
+    /// Replaces a batch's pooled hidden states with the outputs of a dense layer without a bias.
+    func apply(
+        _ matrix: PanelMatrix, to rows: inout FloatBuffer, rowCount: Int, pool: some ParallelFor
+    ) {
+        var output = FloatBuffer(count: rowCount * matrix.outputCount)
         var scratch = ProductScratch(
-            rowCount: 1, inputCount: row.count,
+            rowCount: rowCount, inputCount: matrix.inputCount,
             twoTermOutputCount: shape.termCount == 1 ? nil : matrix.outputCount)
         kernels.multiply(
-            matrix, by: input, rowCount: 1, into: &output, scratch: &scratch, pool: pool)
-        guard !pool.isAbandoned else { throw .abandoned }
-        return output
+            matrix, by: rows, rowCount: rowCount, into: &output, scratch: &scratch, pool: pool)
+        rows = output
     }
 
-    /// Runs an encoder on the tokens, then applies mean or CLS pooling.
-    private func meanRow(
-        _ ids: [Int], _ documentStart: Int, _ tables: EncoderTables, _ pool: some ParallelFor
-    ) throws(InputError) -> [Float] {
-        let (width, rowCount) = (shape.hiddenSize, shape.pooling == .firstRow ? 1 : ids.count)
-        var hidden = tables.rows(
-            of: ids, documentStart: documentStart, shape: shape, kernels: kernels)
-        var scratch = ForwardScratch(shape: shape, rowCountMaximum: ids.count)
-        try runEncoderLayers(&hidden, ids.count, outputRowCount: rowCount, &scratch, pool)
-        if let norm = tables.finalNorm {
-            forward.norm(hidden, norm, rowCount, into: &scratch.normed, pool)
-            hidden.copy(scratch.normed, count: rowCount * width)
-        }
-        var sum = FloatBuffer(count: width)
-        for row in 0..<rowCount { sum.add(row: row, of: hidden, times: 1, to: 0, width: width) }
-        return sum.array().map { $0 / Float(rowCount) }
-    }
-
-    /// Runs an encoder's layers in place, for the outputs of the first `outputRowCount` tokens.
-    /// Nothing reads a layer's keys and values after it, so layers that attend alike take turns
-    /// with one small KV cache.
-    private func runEncoderLayers(
-        _ hidden: inout FloatBuffer, _ rowCount: Int, outputRowCount: Int,
-        _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+    /// Runs an encoder on a batch, then applies mean or CLS pooling.
+    private func encode(
+        _ inputs: ArraySlice<RerankInput>, _ tables: EncoderTables, _ buffers: inout PoolingBuffers,
+        _ pooled: inout FloatBuffer, _ pool: some ParallelFor
     ) throws(InputError) {
-        var caches: [Bool: RequestKVCache] = [:]
+        let width = shape.hiddenSize
+        tables.embed(inputs, into: &buffers, shape: shape, kernels: kernels)
+        let rowCounts = try runEncoderLayers(inputs, &buffers, pool)
+        if let norm = tables.finalNorm {
+            let rowCount = rowCounts.reduce(0, +)
+            forward.norm(buffers.hidden, norm, rowCount, into: &buffers.scratch.normed, pool)
+            buffers.hidden.copy(buffers.scratch.normed, count: rowCount * width)
+        }
+        var first = 0
+        for (index, rowCount) in rowCounts.enumerated() {
+            let pooledCount = shape.pooling == .firstRow ? 1 : rowCount
+            for row in first..<first + pooledCount {
+                pooled.add(row: row, of: buffers.hidden, times: 1, to: index, width: width)
+            }
+            for place in index * width..<(index + 1) * width { pooled[place] /= Float(pooledCount) }
+            first += rowCount
+        }
+    }
+
+    /// Runs an encoder's layers in place, and returns how many rows of output each input has. With
+    /// CLS pooling, the last layer may compute only the first. Nothing reads a layer's keys and
+    /// values after it, so layers that attend alike take turns with the same small KV caches.
+    private func runEncoderLayers(
+        _ inputs: ArraySlice<RerankInput>, _ buffers: inout PoolingBuffers, _ pool: some ParallelFor
+    ) throws(InputError) -> [Int] {
+        var caches: [Bool: [RequestKVCache]] = [:]
+        var rowCounts = inputs.map(\.ids.count)
         for (index, weights) in layers.enumerated() {
             let hasWindow = shape.attention.hasWindow(layer: index)
-            let cache =
-                caches[hasWindow]
-                ?? RequestKVCache(
-                    shape: shape, layers: LayerRange(index, index + 1), capacity: rowCount)
-            caches[hasWindow] = cache
-            var segment = Segment(cache: cache, rowCount: rowCount)
-            if index == layers.count - 1, !hasWindow, !shape.encoder.hasPositionBias {
-                (segment.outputRowCount, segment.keepsFirstRows) = (outputRowCount, true)
+            let own = caches[hasWindow] ?? buffers.emptyCaches(for: inputs, layer: index)
+            caches[hasWindow] = own
+            let isNarrow =
+                index == layers.count - 1 && shape.pooling == .firstRow && !hasWindow
+                && !shape.encoder.hasPositionBias
+            let batch = zip(own, rowCounts).map { cache, rowCount in
+                var segment = Segment(cache: cache, rowCount: rowCount)
+                if isNarrow { (segment.outputRowCount, segment.keepsFirstRows) = (1, true) }
+                return segment
             }
             guard
                 forward.run(
-                    [weights], hidden: &hidden, batch: [segment], scratch: &scratch, pool: pool)
+                    [weights], hidden: &buffers.hidden, batch: batch, scratch: &buffers.scratch,
+                    pool: pool)
             else { throw .abandoned }
-            cache.truncate(to: 0)
+            for cache in own { cache.truncate(to: 0) }
+            rowCounts = batch.map(\.outputRowCount)
         }
+        return rowCounts
     }
 
-    /// Runs a decoder on the tokens and returns the last token's normalized hidden state, which has
-    /// attended to all the others (last-token pooling).
-    private func lastRow(
-        _ ids: [Int], _ ends: EmbeddingAndHead, _ pool: some ParallelFor
-    ) throws(InputError) -> [Float] {
-        let stepRowCount = min(ids.count, Limits.rowsPerStep)
-        var hidden = FloatBuffer(count: stepRowCount * shape.rowSize)
-        var scratch = ForwardScratch(shape: shape, rowCountMaximum: stepRowCount)
-        let cache = RequestKVCache(shape: shape, layers: shape.layers, capacity: ids.count)
-        for start in stride(from: 0, to: ids.count, by: stepRowCount) {
-            let step = ids[start..<min(start + stepRowCount, ids.count)]
-            ends.embed(step, into: &hidden, kernels: kernels)
-            let segment = Segment(cache: cache, rowCount: step.count, outputRowCount: 1)
+    /// Runs a decoder on a batch, and takes the normalized hidden state of each input's last token,
+    /// which has attended to all the others (last-token pooling).
+    private func decode(
+        _ inputs: ArraySlice<RerankInput>, _ ends: EmbeddingAndHead,
+        _ buffers: inout PoolingBuffers, _ pooled: inout FloatBuffer, _ pool: some ParallelFor
+    ) throws(InputError) {
+        let ids = inputs.flatMap(\.ids)
+        let caches = inputs.map {
+            RequestKVCache(shape: shape, layers: shape.layers, capacity: $0.ids.count)
+        }
+        // Only a batch of one input is longer than a step.
+        for start in stride(from: 0, to: ids.count, by: Limits.rowsPerStep) {
+            let step = ids[start...].prefix(Limits.rowsPerStep)
+            ends.embed(step, into: &buffers.hidden, kernels: kernels)
+            let batch = caches.map {
+                Segment(cache: $0, rowCount: min($0.capacity, step.count), outputRowCount: 1)
+            }
             guard
                 forward.run(
-                    layers, hidden: &hidden, batch: [segment], scratch: &scratch, pool: pool)
+                    layers, hidden: &buffers.hidden, batch: batch, scratch: &buffers.scratch,
+                    pool: pool)
             else { throw .abandoned }
         }
-        var normed = FloatBuffer(count: shape.hiddenSize)
-        forward.norm(hidden, ends.finalNorm, 1, into: &normed, pool)
-        return normed.array()
+        let width = shape.hiddenSize
+        buffers.scratch.normed.copyRows(
+            of: buffers.hidden, RowLayout(stride: shape.rowSize), to: RowLayout(stride: width),
+            rowCount: inputs.count, width: width)
+        forward.norm(buffers.scratch.normed, ends.finalNorm, inputs.count, into: &pooled, pool)
     }
 }
 
@@ -209,38 +244,55 @@ private struct EncoderTables: Sendable {
         position = shape.isRotated ? nil : view.matrix(.position)
     }
 
-    /// Sums the token, segment and position embeddings and normalizes the result, skipping whatever
-    /// the model lacks.
-    func rows(
-        of ids: [Int], documentStart: Int, shape: ModelShape, kernels: Kernels
-    ) -> FloatBuffer {
+    /// Sums a batch's token, segment and position embeddings in `buffers.hidden` and normalizes the
+    /// result, skipping whatever the model lacks.
+    func embed(
+        _ inputs: ArraySlice<RerankInput>, into buffers: inout PoolingBuffers, shape: ModelShape,
+        kernels: Kernels
+    ) {
         let width = shape.hiddenSize
-        var sum = FloatBuffer(count: ids.count * width)
+        let ids = inputs.flatMap(\.ids)
         for (row, id) in ids.enumerated() {
-            kernels.copyRow(id, of: embedding, into: &sum, at: row * width)
+            kernels.copyRow(id, of: embedding, into: &buffers.hidden, at: row * width)
         }
         if shape.embeddingScale != 1 {
-            kernels.scale(&sum, by: shape.embeddingScale, count: ids.count * width)
+            kernels.scale(&buffers.hidden, by: shape.embeddingScale, count: ids.count * width)
         }
-        let segments = [(segment, 0..<documentStart), (secondSegment, documentStart..<ids.count)]
-        for case (let vector?, let rows) in segments where !rows.isEmpty {
-            kernels.add(
-                bias: vector, to: &sum,
-                layout: RowLayout(stride: width).advanced(by: rows.lowerBound),
-                rowCount: rows.count)
-        }
-        if let position {
-            var positions = FloatBuffer(count: ids.count * width)
-            for row in ids.indices {
-                kernels.copyRow(row, of: position, into: &positions, at: row * width)
+        var first = 0
+        for input in inputs {
+            let (count, start) = (input.ids.count, input.documentStart)
+            for case (let vector?, let rows) in [
+                (segment, 0..<start), (secondSegment, start..<count),
+            ]
+            where !rows.isEmpty {
+                kernels.add(
+                    bias: vector, to: &buffers.hidden,
+                    layout: RowLayout(stride: width).advanced(by: first + rows.lowerBound),
+                    rowCount: rows.count)
             }
-            kernels.add(positions, count: ids.count * width, into: &sum)
+            addPositions(to: first..<first + count, of: &buffers, kernels: kernels)
+            first += count
         }
-        guard let norm else { return sum }
-        var normed = FloatBuffer(count: ids.count * width)
+        guard let norm else { return }
         kernels.norm(
-            sum, norm, epsilon: shape.norms.epsilon, rowCount: ids.count, width: width,
-            into: &normed, pool: SerialFor())
-        return normed
+            heads: &buffers.hidden, layout: RowLayout(stride: width), rowCount: ids.count,
+            headCount: 1, weight: norm.weight, bias: norm.bias, epsilon: shape.norms.epsilon)
+    }
+
+    /// Adds the learned position embeddings, if there are any, to the rows of one input.
+    private func addPositions(
+        to rows: Range<Int>, of buffers: inout PoolingBuffers, kernels: Kernels
+    ) {
+        guard let position else { return }
+        let width = position.inputCount
+        if buffers.positions.count < rows.count * width {
+            buffers.positions = FloatBuffer(count: rows.count * width)
+            for row in 0..<rows.count {
+                kernels.copyRow(row, of: position, into: &buffers.positions, at: row * width)
+            }
+        }
+        for (offset, row) in rows.enumerated() {
+            buffers.hidden.add(row: offset, of: buffers.positions, times: 1, to: row, width: width)
+        }
     }
 }

@@ -39,17 +39,33 @@ public struct Reranker: Sendable {
     public func score(
         _ input: RerankInput, pool: any ParallelFor = SerialFor()
     ) throws(InputError) -> Float {
-        var row = try model.pooledRow(of: input.ids, documentStart: input.documentStart, pool: pool)
-        if let pooler {
-            var pooled = try model.multiply(pooler.weights, by: row, pool: pool)
-            model.kernels.add(
-                bias: pooler.bias, to: &pooled, layout: RowLayout(stride: row.count), rowCount: 1)
-            // A soft cap of 1 is tanh.
-            model.kernels.softCap(&pooled, cap: 1, count: row.count)
-            row = pooled.array()
+        try scores(of: [input], pool: pool)[0]
+    }
+
+    /// Returns the relevance logits of several untrusted inputs, with the same bits as one at a
+    /// time. Short ones are computed in batches. Throws if any is invalid or the work is canceled.
+    ///
+    /// - Parameter mayStart: is given the indices of each batch before it runs, and returns false
+    ///   to cancel the work.
+    public func scores(
+        of inputs: [RerankInput], pool: any ParallelFor = SerialFor(),
+        mayStart: (Range<Int>) -> Bool = { _ in true }
+    ) throws(InputError) -> [Float] {
+        let width = shape.hiddenSize
+        return try model.results(for: inputs, pool: pool, mayStart: mayStart) { rows, count in
+            if let pooler {
+                model.apply(pooler.weights, to: &rows, rowCount: count, pool: pool)
+                model.kernels.add(
+                    bias: pooler.bias, to: &rows, layout: RowLayout(stride: width), rowCount: count)
+                // A soft cap of 1 is tanh.
+                model.kernels.softCap(&rows, cap: 1, count: count * width)
+            }
+            return (0..<count).map { logit(of: rows.array($0 * width..<($0 + 1) * width)) }
         }
-        let product = row.indices.reduce(Float(0)) { $0.addingProduct(row[$1], classifier[$1]) }
-        return product + classifierBias
+    }
+
+    private func logit(of row: [Float]) -> Float {
+        row.indices.reduce(Float(0)) { $0.addingProduct(row[$1], classifier[$1]) } + classifierBias
     }
 }
 
