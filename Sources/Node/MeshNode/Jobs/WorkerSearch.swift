@@ -21,11 +21,16 @@ public struct WorkerScope: Sendable {
 struct WorkerSearch: Sendable {
     /// The number of nodes that one job contacts at a time. Each may need a handshake.
     static let askCount = 12
-    private static let interval = Interval.milliseconds(100)
+    /// The time between searches doubles from the first value to the second. A new client learns
+    /// of its first nodes within a few round trips.
+    private static let intervals = (
+        first: Interval.milliseconds(5), last: Interval.milliseconds(100)
+    )
     private static let informantInterval = Interval.milliseconds(500)
     private static let savingInterval = Interval.seconds(10)
 
     private var scopes = OrderedTable<JobID, WorkerScope>()
+    private var interval = Self.intervals.first
     private var informantCount = 0
     private var nextInformantAt = Instant.origin
     private var nextSavingAt = Instant.origin
@@ -34,14 +39,15 @@ struct WorkerSearch: Sendable {
 
     mutating func add(_ job: JobID, scope: WorkerScope, at now: Instant) {
         scopes[job] = scope
-        nextDeadline = now
+        (nextDeadline, interval) = (now, Self.intervals.first)
     }
 
     mutating func remove(_ job: JobID) { scopes[job] = nil }
 
     /// Returns the open jobs, and schedules the next search for their workers.
     mutating func takeTurn(at now: Instant) -> [(JobID, WorkerScope)] {
-        nextDeadline = scopes.isEmpty ? .never : now + Self.interval
+        nextDeadline = scopes.isEmpty ? .never : now + interval
+        interval = min(interval * 2, Self.intervals.last)
         return Array(zip(scopes.keys, scopes.values))
     }
 
@@ -50,7 +56,9 @@ struct WorkerSearch: Sendable {
     mutating func takeInformant(among peers: [NodeID], at now: Instant) -> NodeID? {
         guard nextInformantAt <= now, !peers.isEmpty else { return nil }
         informantCount += 1
-        nextInformantAt = now + Self.informantInterval * min(1 + informantCount / peers.count, 20)
+        let usual = Self.informantInterval * min(1 + informantCount / peers.count, 20)
+        // The first answers miss the nodes that were started together with the job.
+        nextInformantAt = now + min(usual, Self.intervals.last * (1 << min(informantCount - 1, 7)))
         return peers[informantCount % peers.count]
     }
 
