@@ -151,7 +151,7 @@ struct AnswerLoop: ~Copyable {
             guard (try? loop.turn(until: end)) != nil else { break }
         }
         // If the goodbye fails, peers detect the departure themselves.
-        if !settings.isAlone { try? loop.leave() }
+        if !settings.isAlone { try? loop.leave(lingers: !jobs.hasHadAny) }
         guard waitsForWorkers else { return }
         longReader.finish()
         images?.workers.finish()

@@ -135,11 +135,14 @@ struct OpenJobs {
     }
 
     private var jobs: [Job] = []
+    /// Whether the client has ever opened a job.
+    private(set) var hasHadAny = false
 
     fileprivate mutating func add(
         _ pool: MeshTaskPool, _ id: JobID?, localNode: NodeID?, subject: String
     ) {
         jobs.append(Job(pool: pool, id: id, localNode: localNode, subject: subject))
+        hasHadAny = true
     }
 
     /// Passes new tasks to the node and ended ones back. Returns the other computers that have

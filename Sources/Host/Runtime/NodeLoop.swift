@@ -353,7 +353,12 @@ public struct NodeLoop: ~Copyable {
 
     /// Leaves the mesh: migrates stages to other nodes, notifies the peers, and waits briefly for
     /// their acknowledgments. `tell` receives the node's events in the meantime.
-    public mutating func leave(_ tell: (NodeEvent) -> Void = { _ in }) throws(SystemError) {
+    ///
+    /// - Parameter lingers: false to return as soon as the peers are notified and pending files are
+    ///   written.
+    public mutating func leave(lingers: Bool = true, _ tell: (NodeEvent) -> Void = { _ in })
+        throws(SystemError)
+    {
         defer { flushLedger() }
         let migrated = SystemClock.now() + RuntimeSettings.leaveMigrationTime
         if node.stageCount > 0 {
@@ -368,7 +373,18 @@ public struct NodeLoop: ~Copyable {
         }
         with { node, now, outbox in node.leave(at: now, into: &outbox) }
         let end = SystemClock.now() + NodeSettings.leaveTime
+        guard lingers else { return flushDisk(until: end) }
         while SystemClock.now() < end { _ = try turn(until: end) }
+    }
+
+    /// Performs a node's remaining effects, and waits for the disk thread to catch up with them.
+    private mutating func flushDisk(until end: Instant) {
+        perform()
+        socket.send(&outbox)
+        let changes = Wakeup()
+        let marks = Mailbox<Bool>(capacity: 1) { changes.signal() }
+        disk.require { marks.post(true) }
+        changes.wait(until: end) { marks.count > 0 }
     }
 
     /// Stops the helper threads of a node's event loop: port mapping, idle detection, tasks,
