@@ -3,10 +3,14 @@
 
 Two single-threaded nodes on loopback render the path tracer example. Set BORED to the program to
 measure. It needs the sandbox (make jobs), clang, wasi-libc and two idle cores.
+
+It also prints the CPU time of the tasks. If that grows with two workers, the cores slow each other
+down, as two hardware threads of one core do, and no scheduler could reach twice the speed.
 """
 
 import argparse
 import contextlib
+import os
 import socket
 import statistics
 import subprocess
@@ -53,6 +57,11 @@ class Worker:
         """Runs a command such as `bored pause` for this node. Returns whether it succeeded."""
         command = [example_job.find_bored(), word, "--data", str(self.data)]
         return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+    def task_cpu_seconds(self) -> float:
+        """The CPU time of the node's sandbox processes that have ended."""
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
 
     def has_sandbox(self) -> bool:
         for path in Path("/proc").glob("[0-9]*/stat"):
@@ -118,9 +127,16 @@ def main() -> None:
         for _ in range(rounds):
             with worker(folder / "first") as first:
                 one = job_seconds(module, first.address)
-                with worker(folder / "second", first.address):
+                cpu_one = first.task_cpu_seconds()
+                with worker(folder / "second", first.address) as second:
                     two = job_seconds(module, first.address)
+                    cpu_two = first.task_cpu_seconds() - cpu_one + second.task_cpu_seconds()
             print(f"one worker {one:.1f} s, two {two:.1f} s: {one / two:.2f} times as fast")
+            print(
+                f"  tasks took {cpu_one:.1f} and {cpu_two:.1f} CPU seconds, which leaves "
+                f"{one - cpu_one:.2f} and {two - cpu_two / 2:.2f} s for everything else",
+                flush=True,
+            )
         with worker(folder / "first") as first:
             stops = [1000 * stop_seconds(module, first) for _ in range(3 * rounds)]
         print(f"a task stops after {statistics.median(stops):.0f} ms (longest {max(stops):.0f})")
