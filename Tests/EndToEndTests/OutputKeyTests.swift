@@ -52,7 +52,8 @@ import Testing
         claimsReduced requestsStopped rejected vouchersDropped
         """,
         "policies": "adopted malformed forged",
-        "tasks": "run stopped gaveUp refused offered duplicated checked wrongResults malformed",
+        "tasks": "run stopped gaveUp refused offered duplicated checked wrongResults malformed "
+            + "moved referrals failedReferrals forwardedBytes",
         "engine": """
         batchesRun rowsRun rowsShared batchesHeld stepsGivenUp
         """,

@@ -1,8 +1,10 @@
 import Identity
 import Primitives
 import Tasks
+import Wire
 
-/// A few task cores that exchange messages at once, in virtual time.
+/// A few task cores in virtual time. Messages arrive at once, except parts of blobs from a node
+/// with a limited uplink.
 final class TaskRig {
     /// One node, and how its driver behaves.
     final class Member {
@@ -22,6 +24,20 @@ final class TaskRig {
         /// The client of each task that the node has started.
         var served: [NodeID] = []
         var sentByteCount = 0
+        var zone = PeerZone.internet
+        /// When clients first learn of the node.
+        var foundAt = Instant.origin
+        var reachesWorkers = true
+        var forwardsInputs = true
+        var uplinkBytesPerSecond: Int?
+        var sendsNewestFirst = false
+        /// The parts that wait for the uplink, for each peer in the order of their turns.
+        fileprivate var queues: [(peer: NodeID, parts: [[UInt8]])] = []
+        fileprivate var uplinkCredit = 0
+
+        func queuedCount(for peer: Member) -> Int {
+            queues.first { $0.peer == peer.id }?.parts.count ?? 0
+        }
 
         init(_ number: Int, slotCount: Int) {
             keys = NodeKeys.seeded(UInt64(number + 1), suite: .simulated)
@@ -86,14 +102,17 @@ final class TaskRig {
                 Self.program, publisher: publisher, patience: .seconds(15), at: now)
         else { preconditionFailure("a test opens few jobs") }
         let job = Job(id, client: client)
-        for number in 0..<taskCount {
-            let task = TaskBundle(
-                program: Self.program, parameters: [UInt8(number)], inputs: inputs)
-            job.tasks.append(task)
-            client.core.submit(task, number: number, to: id, at: now)
-        }
+        submit(taskCount: taskCount, inputs: inputs, to: job)
         jobs.append(job)
         return job
+    }
+
+    func submit(taskCount: Int, inputs: [Blob] = [], to job: Job) {
+        for index in 0..<taskCount {
+            let task = TaskBundle(program: Self.program, parameters: [UInt8(index)], inputs: inputs)
+            job.client.core.submit(task, number: job.tasks.count, to: job.id, at: now)
+            job.tasks.append(task)
+        }
     }
 
     func run(for time: Interval) {
@@ -111,11 +130,14 @@ final class TaskRig {
 
     private func step() {
         for job in jobs where job.client.core.wantedWorkerCount(of: job.id) > 0 {
-            for worker in workers { job.client.core.ask(worker.profile, for: job.id, at: now) }
+            for worker in workers where worker.foundAt <= now {
+                job.client.core.ask(worker.profile, for: job.id, at: now)
+            }
         }
         settle()
         now = now + Self.slice
         for member in members where !member.isSilent {
+            sendQueuedParts(of: member)
             for index in member.running.indices where !member.running[index].isPaused {
                 member.running[index].left = member.running[index].left - Self.slice
             }
@@ -143,18 +165,47 @@ final class TaskRig {
         switch event {
         case .send(let message):
             member.sentByteCount += message.bytes.count
-            guard let peer = members.first(where: { $0.id == message.recipient }),
-                !peer.isSilent, !member.isSilent
-            else { return }
-            peer.core.receive(
-                member.tamper(message.bytes), from: TaskPeer(member.profile),
-                check: { member.isTrusted ? .none : check }, at: now)
+            guard member.uplinkBytesPerSecond != nil,
+                message.bytes[0] == MessageKind.blobPart.rawValue
+            else { return deliver(message.bytes, from: member, to: message.recipient) }
+            if let index = member.queues.firstIndex(where: { $0.peer == message.recipient }) {
+                member.queues[index].parts.append(message.bytes)
+            } else {
+                member.queues.append((message.recipient, [message.bytes]))
+            }
         case .work(let work): perform(work, on: member)
         case .refuted(let proof): evidence.append(proof)
         case .misbehaved(let id): misbehaved.append(id)
         case .timedOut(let id): timedOut.append(id)
-        case .worked, .confirmed: break
+        case .worked, .confirmed, .referred: break
         }
+    }
+
+    /// Sends what a node's uplink carries in one slice, with a part for each peer in turn.
+    private func sendQueuedParts(of member: Member) {
+        member.uplinkCredit += (member.uplinkBytesPerSecond ?? 0) / 10
+        while var next = member.queues.first {
+            let index = member.sendsNewestFirst ? next.parts.count - 1 : 0
+            // A part's header is free, which keeps the expected times round.
+            let byteCount = min(next.parts[index].count, 256 * 1_024)
+            guard byteCount <= member.uplinkCredit else { return }
+            member.uplinkCredit -= byteCount
+            deliver(next.parts.remove(at: index), from: member, to: next.peer)
+            member.queues = member.queues.dropFirst() + (next.parts.isEmpty ? [] : [next])
+        }
+        member.uplinkCredit = 0
+    }
+
+    private func deliver(_ bytes: [UInt8], from member: Member, to recipient: NodeID) {
+        guard let peer = members.first(where: { $0.id == recipient }), !peer.isSilent,
+            !member.isSilent,
+            peer === client || member === client || peer.reachesWorkers && member.reachesWorkers
+        else { return }
+        var sender = TaskPeer(member.profile)
+        (sender.zone, sender.mayGetInputs) = (member.zone, peer.forwardsInputs)
+        peer.core.receive(
+            member.tamper(bytes), from: sender, check: { member.isTrusted ? .none : check }, at: now
+        )
     }
 
     private func perform(_ work: TaskWork, on member: Member) {

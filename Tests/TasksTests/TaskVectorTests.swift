@@ -22,6 +22,8 @@ import Testing
         #expect(try TaskResult(decoding: vectors["result"]) == result)
         let receipt = TaskReceipt(
             of: task.description, result: Blob(result.encoded).reference, keys: keys)
+        let referral = BlobReferral(
+            source: try NodeRecord(decoding: vectors["sourceRecord"]), partDigests: [digest])
         let messages: [String: TaskMessage] = [
             "askWorker": .askWorker(program, nil),
             "askWorkerSigned": .askWorker(
@@ -37,11 +39,23 @@ import Testing
             "closeTask": .closeTask(ticket: 7),
             "askBlob": .askBlob(ticket: 7, digest, offset: 0),
             "blobPart": .blobPart(ticket: 7, digest, offset: 0, input.bytes),
+            "sharesBlobs": .sharesBlobs,
+            "blobSource": .blobSource(ticket: 7, digest, window: 8, nil),
+            "blobSourceReferral": .blobSource(ticket: 7, digest, window: 16, referral),
+            "shareBlob": .shareBlob(ticket: 7, digest, peer: client),
+            "blobProgress": .blobProgress(ticket: 7, digest, partCount: 1),
         ]
         for (name, message) in messages {
             #expect(try message.encoded == vectors[name], "\(name)")
             #expect(try TaskMessage(decoding: vectors[name]) == message, "\(name)")
         }
+    }
+
+    @Test(arguments: [0, 17])
+    func `a window is between one and sixteen parts`(window: Int) {
+        let message = TaskMessage.blobSource(
+            ticket: 1, TaskRig.program.digest, window: window, nil)
+        #expect(throws: WireError.self) { try TaskMessage(decoding: message.encoded) }
     }
 
     @Test func `a worker's reason can't control a terminal`() throws {

@@ -27,6 +27,10 @@ DESCRIPTION = PROGRAM + blob(b"parameters") + varint(1) + reference(INPUT)
 TASK_ID = blake(DESCRIPTION, "bored task")
 RESULT = u32(2) + u64(1_000_000) + blob(b"log") + blob(b"output")
 RECEIPT = reference(RESULT) + sign(b"bored task done" + TASK_ID + reference(RESULT))
+# A node record without a region, addresses or extension.
+BODY = bytes([1, 32, 1]) + u64(1) + KEY + bytes([2]) * 32 + u64(0) + blob(b"") + varint(0) + blob(b"")
+WHERE = TICKET + blake(INPUT, "bored blob")
+REFERRAL = blob(BODY + sign(BODY)) + varint(1) + blake(INPUT, "bored blob")
 VECTORS = {
     "taskID": TASK_ID,
     "result": RESULT,
@@ -43,6 +47,12 @@ VECTORS = {
     "closeTask": b"\xa6" + TICKET,
     "askBlob": b"\xa7" + TICKET + blake(INPUT, "bored blob") + varint(0),
     "blobPart": b"\xa8" + TICKET + blake(INPUT, "bored blob") + varint(0) + blob(INPUT),
+    "sourceRecord": BODY + sign(BODY),
+    "sharesBlobs": b"\xa9",
+    "blobSource": b"\xaa" + WHERE + varint(8),
+    "blobSourceReferral": b"\xaa" + WHERE + varint(16) + REFERRAL,
+    "shareBlob": b"\xab" + WHERE + CLIENT,
+    "blobProgress": b"\xac" + WHERE + varint(1),
 }
 TEXT = json.dumps({name: value.hex() for name, value in VECTORS.items()}, indent=1)
 Path(__file__).with_suffix(".json").write_text(TEXT + "\n")

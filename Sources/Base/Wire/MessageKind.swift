@@ -103,6 +103,10 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case closeTask = 0xA6
     case askBlob = 0xA7
     case blobPart = 0xA8
+    case sharesBlobs = 0xA9
+    case blobSource = 0xAA
+    case shareBlob = 0xAB
+    case blobProgress = 0xAC
 
     /// The protocol modules to which a node dispatches incoming messages.
     public enum Module: Sendable {
@@ -135,7 +139,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
         case .askVouchers, .vouchers: .collection
         case .policyVersion, .askPolicy, .policy, .askStatus, .status: .policies
         case .askWorker, .workerStatus, .offerTask, .askTask, .taskStatus, .taskDone, .closeTask,
-            .askBlob, .blobPart:
+            .askBlob, .blobPart, .sharesBlobs, .blobSource, .shareBlob, .blobProgress:
             .tasks
         }
     }

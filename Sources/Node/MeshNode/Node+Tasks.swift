@@ -134,6 +134,8 @@ extension Node {
             peer.refusal =
                 isTransient || unpaidRefusal(of: id) == .unpaid
                 ? .forbidden : isDismissing(id) ? .busy : nil
+            peer.zone = sessions.address(of: id).map(PeerZone.init) ?? .internet
+            peer.mayGetInputs = !self.record.isMetered && !isDismissing(id)
         }
         let isChecked = isStranger(id)
         tasks.receive(
@@ -148,7 +150,7 @@ extension Node {
 
     /// Stops the tasks of the peers that this node no longer works for.
     mutating func dismissTasks() {
-        let unwanted = Set(tasks.clients.filter { isDismissing($0) })
+        let unwanted = Set(tasks.servedPeers.filter { isDismissing($0) })
         tasks.dismiss(where: unwanted.contains)
     }
 
@@ -160,6 +162,14 @@ extension Node {
             switch event {
             case .send(let message): deliver(message, at: now, into: &outbox)
             case .work(let work): emit(.task(work))
+            case .referred(let source):
+                // Without a record, the first request fails and the worker turns to its client.
+                if knownRecord(of: source.id)?.sequence ?? 0 < source.sequence,
+                    source.isAuthentic(
+                        suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
+                {
+                    directory.learn(source)
+                }
             case .worked(let work): accounting.journal.addTask(multiplyAddCount: work)
             case .confirmed(let peers): note(.right, of: peers)
             case .timedOut(let peer): note(.late, of: [peer])

@@ -6,6 +6,13 @@ public struct BlobReference: Hashable, Sendable {
     public let digest: Digest
     public let byteCount: Int
 
+    /// The number of parts in which a blob travels. An empty blob has one.
+    var partCount: Int { max(0, byteCount - 1) / Limits.blobPartByteCount + 1 }
+
+    func range(ofPart index: Int) -> Range<Int> {
+        index * Limits.blobPartByteCount..<min(byteCount, (index + 1) * Limits.blobPartByteCount)
+    }
+
     func write(into writer: inout ByteWriter) {
         writer.write(digest)
         writer.writeVarint(byteCount)
@@ -28,5 +35,14 @@ public struct Blob: Hashable, Sendable {
     public init(_ bytes: [UInt8]) {
         reference = BlobReference(digest: Digest.of(bytes, for: .blob), byteCount: bytes.count)
         self.bytes = bytes
+    }
+
+    public static func == (one: Blob, other: Blob) -> Bool { one.reference == other.reference }
+    public func hash(into hasher: inout Hasher) { hasher.combine(reference) }
+
+    var partDigests: [Digest] {
+        (0..<reference.partCount).map {
+            Digest.of(bytes.span.extracting(reference.range(ofPart: $0)), for: .blob)
+        }
     }
 }

@@ -21,7 +21,7 @@ extension Job {
                 task.reason = reason
             }
         }
-        close(ticket, &out)
+        close(ticket, at: now, &out)
         review(attempt.number, at: now, &out)
     }
 
@@ -106,11 +106,13 @@ extension Job {
         }
         let (winner, runs) = (task.ballot.winner, task.tickets.compactMap { attempts[$0] })
         if winner == nil, task.ballot.votes.count >= TaskSettings.voteCount {
-            return finish(number, .failure(.noAgreement), &out)
+            return finish(number, .failure(.noAgreement), at: now, &out)
         }
         let hasResult = winner != nil && runs.contains { $0.result == winner }
         let needsWorker = !hasResult && runs.allSatisfy { $0.result != nil }
-        if needsWorker, isHopeless { return finish(number, .failure(.gaveUp(task.reason)), &out) }
+        if needsWorker, isHopeless {
+            return finish(number, .failure(.gaveUp(task.reason)), at: now, &out)
+        }
         if needsWorker, !task.isQueued { queue.insert(number, at: 0) }
         if !needsWorker, task.isQueued { queue.removeAll { $0 == number } }
         task.isQueued = needsWorker
@@ -124,32 +126,44 @@ extension Job {
         guard !unfetched.isEmpty else { return }
         let current = downloads.compactMap { attempts[$0] }
         var busy = Set(current.map(\.worker))
-        var (memory, transit) = (0, 0)
-        func count(_ result: BlobReference) {
-            memory += result.byteCount
-            transit += min(result.byteCount, Limits.blobPartByteCount)
-        }
-        for result in current.compactMap(\.result) { count(result) }
+        var memory = current.reduce(0) { $0 + ($1.result?.byteCount ?? 0) }
+        var started: [UInt64] = []
         for number in exchange(&unfetched, with: []) {
             guard let task = tasks[number], let winner = task.ballot.winner else { continue }
-            let holders = task.tickets.filter { attempts[$0]?.result == winner }
+            var holders = task.tickets.filter { attempts[$0]?.result == winner }
+            if holders.contains(where: { isResponsive($0, at: now) }) {
+                for ticket in holders where !isResponsive(ticket, at: now) {
+                    close(ticket, at: now, &out)
+                }
+                holders.removeAll { !attempts.contains($0) }
+            }
             guard !holders.isEmpty, !holders.contains(where: downloads.contains) else { continue }
             // The latest worker to report is the most likely to be still there.
             let ticket = holders.last { attempts[$0].map { !busy.contains($0.worker) } ?? false }
-            guard memory < Limits.heldBlobByteCount, transit < Limits.transitByteCounts.results,
+            guard memory < Limits.heldBlobByteCount,
+                downloads.count < Limits.transitPartCounts.results,
                 let ticket, let worker = attempts[ticket]?.worker
             else {
                 unfetched.append(number)
                 continue
             }
-            let download = BlobDownload(winner, ticket: ticket, at: now)
+            let download = BlobDownload(winner, ticket: ticket, from: worker, at: now)
             attempts.update(ticket) { $0.download = download }
             downloads.append(ticket)
+            started.append(ticket)
             busy.insert(worker)
-            count(winner)
-            workers.awaitReply(from: worker, at: now)
-            out.send(download.request, to: worker)
+            memory += winner.byteCount
         }
+        for ticket in started { askForResult(ticket, &out) }
+    }
+
+    private func isResponsive(_ ticket: UInt64, at now: Instant) -> Bool {
+        attempts[ticket].flatMap { workers[$0.worker] }?.isResponsive(at: now) ?? false
+    }
+
+    private mutating func askForResult(_ ticket: UInt64, _ out: inout TaskOutput) {
+        let window = Self.window(of: Limits.transitPartCounts.results, among: downloads.count)
+        attempts.update(ticket) { $0.download?.ask(window: window, &out) }
     }
 
     mutating func takeResult(
@@ -160,18 +174,24 @@ extension Job {
         attempts.update(ticket) {
             progress = $0.download?.take(part, of: digest, offset: offset, at: now)
         }
-        guard let progress, let attempt = attempts[ticket] else { return }
+        if let progress { advanceResult(progress, ticket: ticket, at: now, &out) }
+    }
+
+    mutating func advanceResult(
+        _ progress: BlobDownload.Progress, ticket: UInt64, at now: Instant, _ out: inout TaskOutput
+    ) {
+        guard let attempt = attempts[ticket] else { return }
         switch progress {
         case .ignored: return
-        case .ask(let request): return out.send(request, to: attempt.worker)
+        case .advanced: return askForResult(ticket, &out)
         case .complete(let blob):
             guard tasks[attempt.number]?.ballot.winner == blob.reference else {
                 // A duplicate has contradicted the result in the meantime.
-                close(ticket, &out)
+                close(ticket, at: now, &out)
                 return review(attempt.number, at: now, &out)
             }
             guard let result = try? TaskResult(decoding: blob.bytes) else { break }
-            return finish(attempt.number, .success(result), from: attempt.worker, &out)
+            return finish(attempt.number, .success(result), from: attempt.worker, at: now, &out)
         case .failed: break
         }
         out.emit(.misbehaved(attempt.worker))

@@ -22,7 +22,31 @@ extension Job {
         }
     }
 
-    private var mayOffer: Bool { offerByteCount < Limits.transitByteCounts.offers }
+    /// Moves tasks that wait behind others to idle workers. A worker starts its tasks in the order
+    /// of their offers, so its latest one has not begun.
+    mutating func rebalance(at now: Instant, _ out: inout TaskOutput) {
+        var free = workers.withRoom(depth: 1, at: now)
+        for ticket in attempts.keys.reversed() where !free.isEmpty && mayOffer {
+            guard let attempt = attempts[ticket], attempt.result == nil,
+                let holder = workers[attempt.worker], holder.slotCount > 0,
+                holder.activeCount > holder.slotCount, isLatest(ticket, on: attempt.worker),
+                tasks[attempt.number]?.ballot.isDisputed == false,
+                let place = choose(among: free, for: attempt.number)
+            else { continue }
+            let worker = free.remove(at: place)
+            close(ticket, at: now, &out)
+            out.counters.moved += 1
+            offer(attempt.number, to: worker, at: now, &out)
+            if workers[worker]?.hasRoom(depth: 1, at: now) == true { free.append(worker) }
+        }
+    }
+
+    private func isLatest(_ ticket: UInt64, on worker: NodeID) -> Bool {
+        let latest = attempts.values.lastIndex { $0.worker == worker && $0.result == nil }
+        return latest.map { attempts.keys[$0] } == ticket
+    }
+
+    private var mayOffer: Bool { offerByteCount < Limits.transitOfferByteCount }
 
     /// The age at which an attempt takes unusually long for its job.
     var stragglerAge: Interval {
@@ -81,10 +105,17 @@ extension Job {
     mutating func duplicateStragglers(at now: Instant, _ out: inout TaskOutput) {
         var free = workers.withRoom(depth: 1, at: now)
         let age = stragglerAge
-        for attempt in attempts.values where attempt.result == nil && !free.isEmpty && mayOffer {
-            let runs = (tasks[attempt.number]?.tickets ?? []).compactMap { attempts[$0] }
-                .filter { $0.result == nil && workers[$0.worker]?.isResponsive(at: now) == true }
-            let ages = runs.map { now.since($0.startedAt) }
+        for attempt in attempts.values where !free.isEmpty && mayOffer {
+            guard let task = tasks[attempt.number] else { continue }
+            let runs = task.tickets.compactMap { attempts[$0] }
+                .filter { workers[$0.worker]?.isResponsive(at: now) == true }
+            // A decided result is computed again only if nobody who holds it answers.
+            if let result = attempt.result,
+                result != task.ballot.winner || runs.contains(where: { $0.result == result })
+            {
+                continue
+            }
+            let ages = runs.filter { $0.result == nil }.map { now.since($0.startedAt) }
             // Workers that never finish must not use up a task's copies.
             guard ages.allSatisfy({ $0 >= age }),
                 ages.count < TaskSettings.duplicateCount || ages.allSatisfy({ $0 >= age * 20 }),
@@ -112,7 +143,7 @@ extension Job {
         let failure: TaskFailure =
             ballot.votes.isEmpty || ballot.winner != nil
             ? .noWorker(workers.refusal) : ballot.isDisputed ? .noAgreement : .noSecondWorker
-        finish(number, .failure(failure), &out)
+        finish(number, .failure(failure), at: now, &out)
     }
 
     /// Whether a job has a worker that could confirm a task's results so far.

@@ -11,7 +11,7 @@ public struct TaskReport: Sendable {
 }
 
 /// A client's tasks for one program, and its attempts to get them run. `Job+Scheduling.swift` hands
-/// out the tasks, and `Job+Results.swift` takes in the results.
+/// out the tasks, `Job+Inputs.swift` their inputs, and `Job+Results.swift` takes in the results.
 struct Job: Sendable {
     struct OpenTask: Sendable {
         let bundle: TaskBundle
@@ -55,6 +55,8 @@ struct Job: Sendable {
     var unfetched: [Int] = []
     /// The tickets whose results are being fetched.
     var downloads: [UInt64] = []
+    /// How the large inputs of the current attempts reach their workers.
+    var trees: [BlobTree] = []
     /// The size of the offers that their workers have yet to confirm.
     var offerByteCount = 0
     /// A moving average of the time from offering one of a job's tasks to its receipt.
@@ -90,19 +92,12 @@ struct Job: Sendable {
         out.send(.askWorker(program, signature), to: profile.id)
     }
 
-    mutating func sendInput(
-        of ticket: UInt64, _ digest: Digest, offset: Int, _ out: inout TaskOutput
-    ) {
-        attempts.update(ticket) { attempt in
-            guard let part = attempt.inputs.part(of: digest, offset: offset, ticket: ticket)
-            else { return }
-            out.send(part, to: attempt.worker)
-        }
-    }
-
     /// Ends an attempt to run a task, and optionally tells the worker to forget it.
-    mutating func close(_ ticket: UInt64, tellsWorker: Bool = true, _ out: inout TaskOutput) {
+    mutating func close(
+        _ ticket: UInt64, tellsWorker: Bool = true, at now: Instant, _ out: inout TaskOutput
+    ) {
         guard let attempt = attempts.remove(ticket) else { return }
+        releaseInputs(of: attempt, ticket: ticket, at: now, &out)
         tasks.update(attempt.number) { $0.tickets.removeAll { $0 == ticket } }
         if attempt.result == nil { workers.removeTask(from: attempt.worker) }
         offerByteCount -= attempt.offerByteCount
@@ -115,16 +110,16 @@ struct Job: Sendable {
         _ worker: NodeID, tellsWorker: Bool, at now: Instant, _ out: inout TaskOutput
     ) {
         let lost = zip(attempts.keys, attempts.values).filter { $0.1.worker == worker }
-        for (ticket, _) in lost { close(ticket, tellsWorker: tellsWorker, &out) }
+        for (ticket, _) in lost { close(ticket, tellsWorker: tellsWorker, at: now, &out) }
         for (_, attempt) in lost.reversed() { review(attempt.number, at: now, &out) }
     }
 
     mutating func finish(
         _ number: Int, _ result: Result<TaskResult, TaskFailure>, from worker: NodeID? = nil,
-        _ out: inout TaskOutput
+        at now: Instant, _ out: inout TaskOutput
     ) {
         guard let task = tasks.remove(number) else { return }
-        for ticket in task.tickets { close(ticket, &out) }
+        for ticket in task.tickets { close(ticket, at: now, &out) }
         if task.isQueued { queue.removeAll { $0 == number } }
         reports.append(TaskReport(number: number, result: result, worker: worker))
     }
@@ -136,17 +131,25 @@ struct Job: Sendable {
             workers.rest(worker, refusal: nil, at: now)
             abandon(worker, tellsWorker: true, at: now, &out)
         }
-        for ticket in attempts.keys { renew(ticket, at: now, &out) }
+        let isTail =
+            attempts.count <= TaskSettings.tail.attemptCount
+            && !workers.withRoom(depth: 1, at: now).isEmpty
+        let interval = isTail ? TaskSettings.tail.renewalInterval : TaskSettings.renewalInterval
+        for ticket in attempts.keys { renew(ticket, every: interval, at: now, &out) }
+        serveLateWorkers(at: now, &out)
         for number in queue { checkStranded(number, at: now, &out) }
         assign(at: now, &out)
+        rebalance(at: now, &out)
         duplicateStragglers(at: now, &out)
     }
 
     /// Renews the lease of an attempt when that is due, and handles its overdue replies.
-    private mutating func renew(_ ticket: UInt64, at now: Instant, _ out: inout TaskOutput) {
-        guard let attempt = attempts[ticket],
-            now.since(attempt.renewedAt) >= TaskSettings.renewalInterval
-        else { return }
+    private mutating func renew(
+        _ ticket: UInt64, every interval: Interval, at now: Instant, _ out: inout TaskOutput
+    ) {
+        guard let attempt = attempts[ticket], now.since(attempt.renewedAt) >= interval else {
+            return
+        }
         let age = now.since(attempt.startedAt)
         guard attempt.offerByteCount == 0 || age < TaskSettings.transferTime,
             attempt.download?.isStalled(at: now) != true

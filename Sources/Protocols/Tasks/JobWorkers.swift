@@ -15,6 +15,16 @@ public struct WorkerProfile: Sendable {
     var id: NodeID { party.peer }
 }
 
+/// Where a peer is, seen from this node. Workers share inputs only within a zone, because the
+/// client reaches each zone at another speed, and a private address means nothing outside it.
+public enum PeerZone: Sendable {
+    case computer, localNetwork, internet
+
+    public init(_ address: PeerAddress) {
+        self = address.isLoopback ? .computer : address.isPrivate ? .localNetwork : .internet
+    }
+}
+
 /// The nodes that a job has asked to run its tasks, and how many tasks each of them can take.
 struct JobWorkers: Sendable {
     struct Worker: Sendable {
@@ -29,6 +39,12 @@ struct JobWorkers: Sendable {
         var awaitedSince: Instant?
         /// Whether a worker has been sent any of a job's inputs.
         var hasRead = false
+        /// Where a worker is, or nil if it can't share inputs with others.
+        var zone: PeerZone?
+        /// Until when a client refers no other worker to this one.
+        var avoidedUntil = Instant.origin
+        /// When a worker's failed referrals to others are forgotten, each after `avoidanceTime`.
+        var failuresEnd = Instant.origin
 
         var isAvailable: Bool { slotCount > 0 || activeCount > 0 }
 
@@ -39,6 +55,16 @@ struct JobWorkers: Sendable {
 
         func isResponsive(at now: Instant) -> Bool {
             now.since(awaitedSince ?? now) < TaskSettings.silenceTime
+        }
+
+        func mayBeSource(at now: Instant) -> Bool {
+            slotCount > 0 && avoidedUntil <= now && isResponsive(at: now)
+        }
+
+        /// Whether to refer a worker to another. After two failures it is the likelier cause, and
+        /// must not rule out one source after the other.
+        func mayBeReferred(at now: Instant) -> Bool {
+            failuresEnd.since(now) <= TaskSettings.avoidanceTime
         }
     }
 
@@ -79,6 +105,15 @@ struct JobWorkers: Sendable {
         table.update(profile.id) {
             if $0.restsUntil == nil { ($0.profile, $0.slotCount) = (profile, slotCount) }
         }
+    }
+
+    mutating func noteSharing(of id: NodeID, in zone: PeerZone) {
+        table.update(id) { $0.zone = zone }
+    }
+
+    mutating func noteFailedReferral(_ id: NodeID, to source: NodeID, at now: Instant) {
+        table.update(source) { $0.avoidedUntil = now + TaskSettings.avoidanceTime }
+        table.update(id) { $0.failuresEnd = max($0.failuresEnd, now) + TaskSettings.avoidanceTime }
     }
 
     /// Gives a node no new tasks for a while, because it has refused or is gone.

@@ -20,9 +20,19 @@ extension Limits {
     public static let jobCount = 64
     /// The size of the parts in which a blob travels.
     static let blobPartByteCount = 256 * 1_024
-    /// The bytes of offers that a job has in transit, and of the parts of results that it has asked
-    /// for. More would only wait in the queues of a slow link.
-    static let transitByteCounts = (offers: 1_024 * 1_024, results: 4 * 1_024 * 1_024)
+    /// The number of parts of one blob that a node asks for at a time.
+    static let blobWindowPartCount = 16
+    /// The bytes of offers that a job has in transit. More would only wait in the queues of a slow
+    /// link.
+    static let transitOfferByteCount = 1_024 * 1_024
+    /// The numbers of parts in flight that a job divides among its uploads of inputs, and among its
+    /// downloads of results.
+    static let transitPartCounts = (inputs: 32, results: 64)
+    /// The number of peers to which a worker forwards one input.
+    static let blobGrantCount = 4
+    /// The number of requests for parts that a worker keeps in case a client allows them. The
+    /// oldest is dropped.
+    static let unmatchedBlobRequestCount = 128
     /// The memory that a worker spends on its clients' blobs, and a job on results in transit.
     static let heldBlobByteCount = 256 * 1_024 * 1_024
     /// The number of clients and programs for which a worker remembers that it runs their tasks.

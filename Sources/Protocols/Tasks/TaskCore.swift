@@ -17,6 +17,9 @@ public struct TaskPeer: Sendable {
     public var isInCircle = false
     /// Why this node would not run any task for a peer now, such as the return of its owner.
     public var refusal: TaskRefusal?
+    public var zone = PeerZone.internet
+    /// Whether the owner's settings let this node forward its clients' inputs to a peer now.
+    public var mayGetInputs = true
 
     public init(_ profile: WorkerProfile) { (self.profile, party) = (profile, profile.party) }
 }
@@ -79,19 +82,55 @@ public struct TaskCore: Sendable {
         case .taskDone(let ticket, let receipt):
             withJob(of: ticket, on: id, at: now) { [suite = keys.suite] in
                 $0.take(receipt, of: ticket, suite: suite, check: check, at: now, &$1)
+                $0.assign(at: now, &$1)
+                $0.rebalance(at: now, &$1)
             }
+        case .askBlob(let ticket, let digest, _) where id == keys.id:
+            handOver(digest, ticket: ticket, at: now)
         // Blobs travel both ways, and each side ignores those that it doesn't expect.
         case .askBlob(let ticket, let digest, let offset):
-            worker.sendResult(of: token(ticket), digest, offset: offset, &output)
+            worker.sendPart(of: digest, offset: offset, ticket: ticket, to: peer, at: now, &output)
             withJob(of: ticket, on: id, at: now) {
-                $0.sendInput(of: ticket, digest, offset: offset, &$1)
+                $0.sendInput(
+                    of: ticket, digest, offset: offset, to: peer.profile.record, at: now, &$1)
             }
         case .blobPart(let ticket, let digest, let offset, let part):
-            worker.takeInput(part, of: digest, offset: offset, for: token(ticket), at: now, &output)
+            worker.takeInput(
+                part, of: digest, offset: offset, ticket: ticket, from: id, at: now, &output)
             withJob(of: ticket, on: id, at: now) {
                 $0.takeResult(part, of: digest, offset: offset, ticket: ticket, at: now, &$1)
             }
+        case .sharesBlobs:
+            for job in jobs.keys {
+                jobs.update(job) { $0.workers.noteSharing(of: id, in: peer.zone) }
+            }
+        case .blobSource(let ticket, let digest, let window, let referral):
+            worker.direct(token(ticket), digest, window: window, to: referral, &output)
+        case .shareBlob(let ticket, let digest, let other):
+            guard peer.mayGetInputs else { return }
+            worker.share(
+                .init(peer: other, ticket: ticket, digest: digest), for: peer.party, at: now,
+                &output)
+        case .blobProgress(let ticket, let digest, let partCount):
+            withJob(of: ticket, on: id, at: now) { job, _ in
+                job.takeProgress(partCount, of: digest, on: id, at: now)
+            }
         }
+    }
+
+    /// Passes a blob between this node's own job and worker, without copying or hashing it.
+    private mutating func handOver(_ digest: Digest, ticket: UInt64, at now: Instant) {
+        let token = TaskToken(client: keys.id, ticket: ticket)
+        if let result = worker.result(of: token, digest) {
+            return withJob(of: ticket, on: keys.id, at: now) {
+                $0.advanceResult(.complete(result), ticket: ticket, at: now, &$1)
+            }
+        }
+        var input: Blob?
+        withJob(of: ticket, on: keys.id, at: now) { job, _ in
+            input = job.attempts[ticket]?.inputs.blob(digest)
+        }
+        if let input { worker.advanceInput(.complete(input), of: token, at: now, &output) }
     }
 
     private mutating func takeStatus(
@@ -108,6 +147,7 @@ public struct TaskCore: Sendable {
                     job.workers.rest(profile.id, refusal: refusal ?? .busy, at: now)
                 }
                 job.assign(at: now, &output)
+                job.rebalance(at: now, &output)
             }
         }
     }
@@ -127,7 +167,7 @@ public struct TaskCore: Sendable {
 
     /// Drops the tasks of a peer whose session has ended, and moves this node's tasks off it.
     public mutating func peerLost(_ peer: NodeID, at now: Instant) {
-        worker.clientLost(peer, at: now, &output)
+        worker.peerLost(peer, at: now, &output)
         for id in jobs.keys {
             jobs.update(id) { job in
                 guard job.workers[peer] != nil else { return }
@@ -149,6 +189,11 @@ public struct TaskCore: Sendable {
     public var isWorkingForOthers: Bool { worker.isWorkingForOthers }
     /// The client of each task that this node holds.
     public var clients: [NodeID] { worker.clients }
+
+    /// The nodes that this one works for: its clients, and the peers that may fetch their inputs.
+    public var servedPeers: [NodeID] { worker.clients + worker.forwardingParties }
+    /// The size of the complete inputs that this node holds.
+    public var inputByteCount: Int { worker.inputByteCount }
 
     /// Limits the number of tasks that this node runs at once, or lifts the limit.
     public mutating func limitSlots(to count: Int?) { worker.slotLimit = count }
@@ -195,8 +240,10 @@ public struct TaskCore: Sendable {
 
     /// Cancels a job's unfinished tasks and forgets it.
     public mutating func closeJob(_ id: JobID) {
-        guard var job = jobs.remove(id) else { return }
-        for ticket in job.attempts.keys.reversed() { job.close(ticket, &output) }
+        guard let job = jobs.remove(id) else { return }
+        for (ticket, attempt) in zip(job.attempts.keys, job.attempts.values).reversed() {
+            output.send(.closeTask(ticket: ticket), to: attempt.worker)
+        }
     }
 
     /// Queues a task under a number that no other open task of its job has. The caller keeps the

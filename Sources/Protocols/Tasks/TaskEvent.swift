@@ -1,3 +1,4 @@
+public import Identity
 public import Primitives
 
 /// Identifies a task on its worker: the client, and that client's ticket for it.
@@ -41,6 +42,9 @@ public enum TaskEnding: Sendable {
 public enum TaskEvent: Sendable {
     case send(OutgoingMessage)
     case work(TaskWork)
+    /// The next messages go to this node, whose record a client has passed on and nobody has
+    /// verified.
+    case referred(NodeRecord)
     /// This node has finished a task for another node, at this cost in multiply-adds.
     case worked(UInt64)
     /// These workers' results for a task were confirmed by an independent worker.

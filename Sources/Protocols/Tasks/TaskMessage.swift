@@ -22,6 +22,14 @@ public enum TaskMessage: Hashable, Sendable {
     case closeTask(ticket: UInt64)
     case askBlob(ticket: UInt64, Digest, offset: Int)
     case blobPart(ticket: UInt64, Digest, offset: Int, [UInt8])
+    /// A worker's announcement that it understands the three messages below.
+    case sharesBlobs
+    /// Where a worker gets an input, and how many parts it asks for at a time. Without a referral,
+    /// it asks the client.
+    case blobSource(ticket: UInt64, Digest, window: Int, BlobReferral?)
+    /// A client's permission to send an input to the peer that has this ticket.
+    case shareBlob(ticket: UInt64, Digest, peer: NodeID)
+    case blobProgress(ticket: UInt64, Digest, partCount: Int)
 
     private static let gaveUpCode: UInt8 = 255
 
@@ -36,6 +44,10 @@ public enum TaskMessage: Hashable, Sendable {
         case .closeTask: .closeTask
         case .askBlob: .askBlob
         case .blobPart: .blobPart
+        case .sharesBlobs: .sharesBlobs
+        case .blobSource: .blobSource
+        case .shareBlob: .shareBlob
+        case .blobProgress: .blobProgress
         }
     }
 
@@ -66,12 +78,20 @@ public enum TaskMessage: Hashable, Sendable {
         case .taskDone(let ticket, let receipt):
             writer.write(ticket)
             receipt.write(into: &writer)
-        case .askBlob(let ticket, let digest, let offset),
-            .blobPart(let ticket, let digest, let offset, _):
+        case .askBlob(let ticket, let digest, let number),
+            .blobPart(let ticket, let digest, let number, _),
+            .blobSource(let ticket, let digest, let number, _),
+            .blobProgress(let ticket, let digest, let number):
             writer.write(ticket)
             writer.write(digest)
-            writer.writeVarint(offset)
+            writer.writeVarint(number)
             if case .blobPart(_, _, _, let bytes) = self { writer.writeBlob(bytes) }
+            if case .blobSource(_, _, _, let referral) = self { referral?.write(into: &writer) }
+        case .sharesBlobs: break
+        case .shareBlob(let ticket, let digest, let peer):
+            writer.write(ticket)
+            writer.write(digest)
+            writer.write(peer)
         }
         return writer.bytes
     }
@@ -103,6 +123,21 @@ public enum TaskMessage: Hashable, Sendable {
                 ticket: try reader.readUInt64(), try reader.read32(Digest.self),
                 offset: try reader.readCount(limit: TaskResult.byteCountMaximum),
                 try reader.readBlob(limit: Limits.blobPartByteCount))
+        case .sharesBlobs: self = .sharesBlobs
+        case .blobSource:
+            let (ticket, digest) = (try reader.readUInt64(), try reader.read32(Digest.self))
+            let window = try reader.readCount(limit: Limits.blobWindowPartCount)
+            guard window > 0 else { throw .invalid }
+            let referral = reader.isAtEnd ? nil : try BlobReferral(from: &reader)
+            self = .blobSource(ticket: ticket, digest, window: window, referral)
+        case .shareBlob:
+            self = .shareBlob(
+                ticket: try reader.readUInt64(), try reader.read32(Digest.self),
+                peer: try reader.read32(NodeID.self))
+        case .blobProgress:
+            self = .blobProgress(
+                ticket: try reader.readUInt64(), try reader.read32(Digest.self),
+                partCount: try reader.readCount(limit: BlobReferral.partCountMaximum))
         default: throw .invalid
         }
         try reader.finish()
@@ -126,6 +161,33 @@ public enum TaskMessage: Hashable, Sendable {
         // A close must not overtake its offer.
         let isBulk = kind == .offerTask || kind == .closeTask || kind == .blobPart
         return OutgoingMessage(to: peer, priority: isBulk ? .bulk : .control, bytes: encoded)
+    }
+}
+
+/// A worker from which another one can get an input, and the hashes that its parts must have.
+public struct BlobReferral: Hashable, Sendable {
+    fileprivate static let partCountMaximum = Limits.blobByteCount / Limits.blobPartByteCount
+
+    public let source: NodeRecord
+    public let partDigests: [Digest]
+
+    public init(source: NodeRecord, partDigests: [Digest]) {
+        (self.source, self.partDigests) = (source, partDigests)
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+        source = try reader.readRecord()
+        var digests: [Digest] = []
+        for _ in 0..<(try reader.readCount(limit: Self.partCountMaximum)) {
+            digests.append(try reader.read32(Digest.self))
+        }
+        partDigests = digests
+    }
+
+    fileprivate func write(into writer: inout ByteWriter) {
+        writer.write(source)
+        writer.writeVarint(partDigests.count)
+        for digest in partDigests { writer.write(digest) }
     }
 }
 

@@ -4,6 +4,9 @@ public import Primitives
 enum TaskSettings {
     /// How often a client renews the lease of a task that a worker holds for it.
     static let renewalInterval = Interval.seconds(10)
+    /// How often a client renews leases while it has an idle worker and at most this many
+    /// attempts, so that it soon notices a dead worker.
+    static let tail = (renewalInterval: Interval.seconds(2), attemptCount: 256)
     /// How long a worker keeps a task that its client does not ask about, and how long a client
     /// waits for a silent worker.
     static let leaseTime = Interval.seconds(35)
@@ -26,6 +29,26 @@ enum TaskSettings {
     static let giveUpCount = 3
     /// The number of results without agreement after which a task fails.
     static let voteCount = 5
+
+    /// The size from which workers get an input from each other. For less, the handshake and the
+    /// extra round trips cost more than they save.
+    static let sharedByteCount = 1_024 * 1_024
+    /// The number of workers to which the client, and each worker, sends a shared input at once.
+    static let fanOut = 2
+    /// The number of parts that a worker asks of another at a time. A slow source has to send them
+    /// even after the client has taken over.
+    static let referralWindow = 4
+    /// The time that a referred worker has to reach its source, and by which it may fall behind.
+    static let referralTime = Interval.seconds(3)
+    /// How long a referred worker waits for a part that no worker has received yet.
+    static let standstillTime = Interval.seconds(15)
+    /// How long a client avoids the source of a failed referral.
+    static let avoidanceTime = Interval.minutes(10)
+    /// A worker forwards 900 parts (225 MiB) an hour for one network of clients, plus eight times
+    /// the size of the results that these fetch from it.
+    static let forwarding = (
+        partTime: Interval.seconds(4), burst: Interval.hours(1), resultFactor: 8
+    )
 }
 
 /// Counts what a node has done with tasks, as a worker and as a client.
@@ -39,12 +62,18 @@ public struct TaskCounters: NamedCounters, Hashable {
     public var checked: UInt64 = 0
     public var wrongResults: UInt64 = 0
     public var malformed: UInt64 = 0
+    public var moved: UInt64 = 0
+    public var referrals: UInt64 = 0
+    public var failedReferrals: UInt64 = 0
+    public var forwardedBytes: UInt64 = 0
 
     public var named: KeyValuePairs<String, UInt64> {
         [
             "run": run, "stopped": stopped, "gaveUp": gaveUp, "refused": refused,
             "offered": offered, "duplicated": duplicated, "checked": checked,
-            "wrongResults": wrongResults, "malformed": malformed,
+            "wrongResults": wrongResults, "malformed": malformed, "moved": moved,
+            "referrals": referrals, "failedReferrals": failedReferrals,
+            "forwardedBytes": forwardedBytes,
         ]
     }
 }

@@ -17,7 +17,7 @@ struct TaskWorker: Sendable {
         /// The position of a task in the order of arrival.
         let sequence: Int
         var phase = Phase.queued
-        var download: BlobDownload?
+        var download: InputDownload?
         var expiresAt: Instant
 
         var isQueued: Bool { if case .queued = phase { true } else { false } }
@@ -30,6 +30,8 @@ struct TaskWorker: Sendable {
     /// An input that a client has sent. Other clients can't use it, or find out that it is here.
     private struct Input: Sendable {
         let client: NodeID
+        /// The program of the task for which an input was fetched.
+        let program: TaskProgram
         let blob: Blob
         var usedAt: Instant
     }
@@ -42,6 +44,7 @@ struct TaskWorker: Sendable {
     private var grants: [(client: NodeID, inquiry: TaskInquiry)] = []
     private var tasks = OrderedTable<TaskToken, HeldTask>()
     private var inputs: [Input] = []
+    private var forwarder = BlobForwarder()
     /// The tasks that occupy a core, including dropped ones whose end has yet to be reported.
     private var running: [(token: TaskToken, party: Party)] = []
     private var offerCount = 0
@@ -58,6 +61,9 @@ struct TaskWorker: Sendable {
 
     private var slotCount: Int { min(coreCount, slotLimit ?? .max) }
     var clients: [NodeID] { tasks.keys.map(\.client) }
+    /// The nodes for which, or to which, this worker may forward inputs.
+    var forwardingParties: [NodeID] { forwarder.parties }
+    var inputByteCount: Int { inputs.reduce(0) { $0 + $1.blob.bytes.count } }
     var isWorkingForOthers: Bool { running.contains { $0.token.client != keys.id } }
     var isPaused: Bool { pausedSince != nil }
 
@@ -80,6 +86,7 @@ struct TaskWorker: Sendable {
         grants.removeAll { $0.client == client && $0.inquiry.program == inquiry.program }
         if refusal == nil {
             grants = grants.suffix(Limits.taskGrantCount - 1) + [(client, inquiry)]
+            if client != keys.id { out.send(.sharesBlobs, to: client) }
         }
         let slots = refusal == nil ? slotCount : 0
         out.send(.workerStatus(inquiry.program, refusal: refusal, slotCount: slots), to: client)
@@ -119,6 +126,11 @@ struct TaskWorker: Sendable {
     private mutating func makeRoom(
         for description: TaskDescription, of party: Party, _ out: inout TaskOutput
     ) -> Bool {
+        // A job that has moved on to other inputs, such as the next round's, won't come back.
+        inputs = inputs.filter {
+            $0.client != party.peer || $0.program != description.program || isNeeded($0)
+                || description.inputs.contains($0.blob.reference)
+        }
         inputs = Array(inputs.filter(isNeeded) + inputs.filter { !isNeeded($0) }.suffix(8))
         func hasRoom() -> Bool {
             tasks.count < 8 * slotCount + 8
@@ -178,10 +190,10 @@ struct TaskWorker: Sendable {
                 continue
             }
             guard fetching.insert(token.client).inserted else { continue }
-            let download = BlobDownload(
-                task.description.inputs[missing], ticket: token.ticket, at: now)
-            tasks.update(token) { $0.download = download }
-            out.send(download.request, to: token.client)
+            let reference = task.description.inputs[missing]
+            tasks.update(token) {
+                $0.download = InputDownload(reference, for: token, at: now, &out)
+            }
         }
         while running.count < slotCount, resultByteCount < Limits.heldBlobByteCount,
             let index = ready.indices.min(by: {
@@ -260,32 +272,94 @@ struct TaskWorker: Sendable {
         advance(at: now, &out)
     }
 
-    mutating func sendResult(
-        of token: TaskToken, _ digest: Digest, offset: Int, _ out: inout TaskOutput
+    // MARK: blobs
+
+    /// The result that this worker holds for a task.
+    func result(of token: TaskToken, _ digest: Digest) -> Blob? {
+        if case .finished(_, let upload) = tasks[token]?.phase { upload.blob(digest) } else { nil }
+    }
+
+    /// Answers a request for a part of a result, or of an input that a client lets a peer have.
+    mutating func sendPart(
+        of digest: Digest, offset: Int, ticket: UInt64, to peer: TaskPeer, at now: Instant,
+        _ out: inout TaskOutput
     ) {
-        guard case .finished(let receipt, var upload) = tasks[token]?.phase,
-            let part = upload.part(of: digest, offset: offset, ticket: token.ticket)
-        else { return }
+        let token = TaskToken(client: peer.party.peer, ticket: ticket)
+        guard let task = tasks[token], case .finished(let receipt, var upload) = task.phase,
+            receipt.result.digest == digest
+        else {
+            guard peer.mayGetInputs, slotCount > 0 else { return }
+            forwarder.ask(.init(peer: token.client, ticket: ticket, digest: digest), offset: offset)
+            return forward(at: now, &out)
+        }
+        guard let part = upload.part(of: digest, offset: offset, ticket: ticket) else { return }
         tasks.update(token) { $0.phase = .finished(receipt, upload) }
+        forwarder.credit(
+            task.party, byteCount: min(receipt.result.byteCount - offset, Limits.blobPartByteCount))
         out.send(part, to: token.client)
     }
 
-    mutating func takeInput(
-        _ part: [UInt8], of digest: Digest, offset: Int, for token: TaskToken, at now: Instant,
+    /// Handles a client's permission to send one of its inputs to a peer.
+    mutating func share(
+        _ transfer: BlobForwarder.Transfer, for client: Party, at now: Instant,
         _ out: inout TaskOutput
     ) {
-        var progress: BlobDownload.Progress?
-        tasks.update(token) {
-            progress = $0.download?.take(part, of: digest, offset: offset, at: now)
+        let references =
+            inputs.filter { $0.client == client.peer }.map(\.blob.reference)
+            + tasks.values.filter { $0.party.peer == client.peer }
+            .compactMap(\.download?.transfer.reference)
+        guard let reference = references.first(where: { $0.digest == transfer.digest }) else {
+            return
         }
+        forwarder.grant(transfer, of: reference, by: client)
+        forward(at: now, &out)
+    }
+
+    private mutating func forward(at now: Instant, _ out: inout TaskOutput) {
+        forwarder.forward(at: now, &out) { [inputs, tasks] client, reference in
+            inputs.first { $0.client == client && $0.blob.reference == reference }?.blob.bytes
+                ?? tasks.values.first {
+                    $0.party.peer == client && $0.download?.transfer.reference == reference
+                }?.download?.transfer.bytes
+        }
+    }
+
+    /// Handles a client's word on where to get an input.
+    mutating func direct(
+        _ token: TaskToken, _ digest: Digest, window: Int, to referral: BlobReferral?,
+        _ out: inout TaskOutput
+    ) {
+        tasks.update(token) { $0.download?.direct(digest, window: window, to: referral, &out) }
+    }
+
+    mutating func takeInput(
+        _ part: [UInt8], of digest: Digest, offset: Int, ticket: UInt64, from peer: NodeID,
+        at now: Instant, _ out: inout TaskOutput
+    ) {
+        for token in tasks.keys where token.ticket == ticket {
+            var progress: BlobDownload.Progress?
+            tasks.update(token) {
+                progress = $0.download?.take(
+                    part, of: digest, offset: offset, from: peer, at: now, &out)
+            }
+            if let progress { advanceInput(progress, of: token, at: now, &out) }
+        }
+    }
+
+    mutating func advanceInput(
+        _ progress: BlobDownload.Progress, of token: TaskToken, at now: Instant,
+        _ out: inout TaskOutput
+    ) {
+        guard let program = tasks[token]?.description.program else { return }
         switch progress {
-        case nil, .ignored: return
-        case .ask(let request): return out.send(request, to: token.client)
+        case .ignored: return
+        case .advanced: return forward(at: now, &out)
         case .failed: drop(token, status: .gaveUp("an input does not match its hash"), &out)
         case .complete(let blob):
             tasks.update(token) { $0.download = nil }
-            inputs.append(Input(client: token.client, blob: blob, usedAt: now))
+            inputs.append(Input(client: token.client, program: program, blob: blob, usedAt: now))
         }
+        forward(at: now, &out)
         advance(at: now, &out)
     }
 
@@ -304,9 +378,12 @@ struct TaskWorker: Sendable {
         where token.client != keys.id && (task.isQueued || task.isRunning) {
             if isUnwanted(token.client) { drop(token, status: .refused(.busy), &out) }
         }
+        forwarder.revoke(where: isUnwanted)
     }
 
-    mutating func clientLost(_ client: NodeID, at now: Instant, _ out: inout TaskOutput) {
+    /// Drops a lost peer's tasks, and fetches from their clients the inputs that it was sending.
+    mutating func peerLost(_ client: NodeID, at now: Instant, _ out: inout TaskOutput) {
+        for token in tasks.keys { tasks.update(token) { $0.download?.abandon(client, &out) } }
         grants.removeAll { $0.client == client }
         guard clients.contains(client) else { return inputs.removeAll { $0.client == client } }
         inputs.removeAll { $0.client == client }
@@ -320,7 +397,7 @@ struct TaskWorker: Sendable {
             if tasks[token]?.expiresAt ?? .never <= now, token.client != keys.id {
                 drop(token, status: nil, &out)
             }
-            if tasks[token]?.download?.isStalled(at: now) == true {
+            if tasks[token]?.download?.transfer.isStalled(at: now) == true {
                 drop(token, status: .refused(.busy), &out)
             }
         }
@@ -329,6 +406,7 @@ struct TaskWorker: Sendable {
         }
         for index in inputs.indices where isNeeded(inputs[index]) { inputs[index].usedAt = now }
         inputs.removeAll { now.since($0.usedAt) >= TaskSettings.leaseTime }
+        forward(at: now, &out)
         advance(at: now, &out)
         nextDeadline = tasks.isEmpty && inputs.isEmpty ? .never : now + TaskSettings.renewalInterval
     }

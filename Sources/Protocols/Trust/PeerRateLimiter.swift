@@ -74,6 +74,10 @@ extension MessageKind {
         case .askWorker: 300
         case .offerTask: 30 + byteCount / 500
         case .askTask: 5
+        case .shareBlob: 30
+        // A referral costs a signature and a handshake. The short form is a reply that a transfer
+        // depends on.
+        case .blobSource: byteCount > 64 ? 300 : nil
         case .nodes, .adStored, .ads, .neighborReply, .disconnect, .shuffleReply, .probe,
             .probeReply, .probeRequest, .leave, .manifest, .chunkList, .chunk, .pieceRefused,
             .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage, .stageReceipt,
@@ -81,7 +85,7 @@ extension MessageKind {
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
-            .askBlob, .blobPart:
+            .askBlob, .blobPart, .sharesBlobs, .blobProgress:
             nil
         }
     }
