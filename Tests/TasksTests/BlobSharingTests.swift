@@ -82,7 +82,7 @@ import Testing
         let job = rig.start(taskCount: 14, inputs: [input()])
         rig.run(for: .seconds(1))
         source.isSilent = fault == .dead
-        #expect(rig.finish(job) < .seconds(11) && job.isRight)
+        #expect(rig.finish(job) < .seconds(12) && job.isRight)
         #expect(rig.client.core.output.counters.failedReferrals == 2)
         #expect(copyCount(of: rig.client) <= 4 && rig.misbehaved.isEmpty && rig.timedOut.isEmpty)
         rig.client.sentByteCount = 0

@@ -116,26 +116,31 @@ struct BlobTree: Sendable {
         }
     }
 
-    /// The first referred worker that has fallen behind the pace of the fastest one.
-    func firstLate(at now: Instant) -> Member? {
+    /// Of the referred workers that have fallen behind the pace of the fastest one, the one to
+    /// serve first.
+    func laggard(at now: Instant) -> Member? {
         let partTime = (arrivals.last ?? startedAt).since(startedAt) / max(1, arrivals.count)
+        // The more workers there are, the less the client could do better by serving them all.
+        let slowdown = min(max(2, members.count / 4), 4)
         var referred: [NodeID: Int] = [:]
         for member in members where member.source != nil && !isComplete(member) {
             referred[member.id] = member.progress.partCount
         }
-        return members.first { member in
+        let isBusy = uploadCount >= 2 * TaskSettings.fanOut
+        return members.filter { member in
             guard let source = member.source, !isComplete(member) else { return false }
             let (partCount, advancedAt) = member.progress
             // A worker that keeps up with a referred source is held up further up the tree.
             if let count = referred[source], count <= partCount + 1 { return false }
-            // If no worker has the next part, the client's own link may be what is slow.
-            guard partCount < arrivals.count else {
+            // If no worker has the next part, the client's own link may be what is slow. And if
+            // that link is busy, one more upload would mostly take from the others.
+            guard partCount < arrivals.count, !isBusy else {
                 return now.since(advancedAt) >= TaskSettings.standstillTime
             }
-            let allowance = TaskSettings.referralTime + partTime * (2 + member.depth)
-            let earned = partTime * (2 * (partCount - member.start.partCount))
+            let allowance = TaskSettings.referralTime + partTime * (slowdown + member.depth)
+            let earned = partTime * (slowdown * (partCount - member.start.partCount))
             return now.since(max(advancedAt, arrivals[partCount])) >= allowance
                 || now.since(member.start.at) >= allowance + earned
-        }
+        }.min { $0.progress.partCount < $1.progress.partCount }
     }
 }

@@ -10,6 +10,7 @@ extension Job {
         _ out: inout TaskOutput
     ) {
         guard let blob = attempts[ticket]?.inputs.blob(digest) else { return }
+        attempts.update(ticket) { $0.hasFetched = true }
         if blob.reference.partCount > 1, let zone = workers[record.id]?.zone {
             let tree = trees.firstIndex { $0.blob == blob && $0.zone == zone } ?? trees.count
             if tree == trees.count { trees.append(BlobTree(blob, zone: zone, at: now)) }
@@ -73,7 +74,7 @@ extension Job {
     /// Serves the workers whose sources are too slow.
     mutating func serveLateWorkers(at now: Instant, _ out: inout TaskOutput) {
         for tree in trees.indices {
-            while let member = trees[tree].firstLate(at: now) {
+            while let member = trees[tree].laggard(at: now) {
                 fail(member, in: tree, at: now, &out)
             }
         }

@@ -22,14 +22,14 @@ extension Job {
         }
     }
 
-    /// Moves tasks that wait behind others to idle workers. A worker starts its tasks in the order
-    /// of their offers, so its latest one has not begun.
+    /// Hands out queued tasks, and then moves tasks that wait behind others to idle workers.
     mutating func rebalance(at now: Instant, _ out: inout TaskOutput) {
+        assign(at: now, &out)
         var free = workers.withRoom(depth: 1, at: now)
         for ticket in attempts.keys.reversed() where !free.isEmpty && mayOffer {
             guard let attempt = attempts[ticket], attempt.result == nil,
                 let holder = workers[attempt.worker], holder.slotCount > 0,
-                holder.activeCount > holder.slotCount, isLatest(ticket, on: attempt.worker),
+                holder.activeCount > holder.slotCount, lastInLine(on: attempt.worker) == ticket,
                 tasks[attempt.number]?.ballot.isDisputed == false,
                 let place = choose(among: free, for: attempt.number)
             else { continue }
@@ -41,9 +41,14 @@ extension Job {
         }
     }
 
-    private func isLatest(_ ticket: UInt64, on worker: NodeID) -> Bool {
-        let latest = attempts.values.lastIndex { $0.worker == worker && $0.result == nil }
-        return latest.map { attempts.keys[$0] } == ticket
+    /// The ticket of the task that a worker would start last, or nil until all offers have
+    /// arrived. It starts them in the order of arrival, and fetches a shared input under the first.
+    private func lastInLine(on worker: NodeID) -> UInt64? {
+        let held = zip(attempts.keys, attempts.values).filter {
+            $1.worker == worker && $1.result == nil
+        }
+        guard held.allSatisfy({ $1.offerByteCount == 0 }) else { return nil }
+        return (held.last { !$1.hasFetched } ?? held.last)?.0
     }
 
     private var mayOffer: Bool { offerByteCount < Limits.transitOfferByteCount }

@@ -39,6 +39,8 @@ struct Job: Sendable {
         /// The result that a worker has signed and holds, or nil while the task is unfinished.
         var result: BlobReference?
         var download: BlobDownload?
+        /// Whether a worker has asked for an input under an attempt's ticket.
+        var hasFetched = false
     }
 
     let program: TaskProgram
@@ -138,7 +140,6 @@ struct Job: Sendable {
         for ticket in attempts.keys { renew(ticket, every: interval, at: now, &out) }
         serveLateWorkers(at: now, &out)
         for number in queue { checkStranded(number, at: now, &out) }
-        assign(at: now, &out)
         rebalance(at: now, &out)
         duplicateStragglers(at: now, &out)
     }

@@ -78,11 +78,13 @@ public struct TaskCore: Sendable {
         case .askTask(let ticket): worker.renew(token(ticket), at: now, &output)
         case .closeTask(let ticket): worker.close(token(ticket), at: now, &output)
         case .taskStatus(let ticket, let status):
-            withJob(of: ticket, on: id, at: now) { $0.take(status, of: ticket, at: now, &$1) }
+            withJob(of: ticket, on: id, at: now) {
+                $0.take(status, of: ticket, at: now, &$1)
+                $0.rebalance(at: now, &$1)
+            }
         case .taskDone(let ticket, let receipt):
             withJob(of: ticket, on: id, at: now) { [suite = keys.suite] in
                 $0.take(receipt, of: ticket, suite: suite, check: check, at: now, &$1)
-                $0.assign(at: now, &$1)
                 $0.rebalance(at: now, &$1)
             }
         case .askBlob(let ticket, let digest, _) where id == keys.id:
@@ -146,7 +148,6 @@ public struct TaskCore: Sendable {
                 } else {
                     job.workers.rest(profile.id, refusal: refusal ?? .busy, at: now)
                 }
-                job.assign(at: now, &output)
                 job.rebalance(at: now, &output)
             }
         }
