@@ -131,7 +131,8 @@ let package = Package(
             "Inference/Vision",
             ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
         module(
-            "Inference/Adapters", ["Primitives", "JSON", "Tensors", "Checkpoints", "Transformers"]),
+            "Inference/Adapters",
+            ["Primitives", "JSON", "Tensors", "Checkpoints", "Transformers", "CPCRE2"]),
         module(
             "Inference/Training",
             ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters", "CKernels"]),
@@ -154,7 +155,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Pipelines",
                 "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
-                "Platform", "Networking", "CModel", "Vision",
+                "Platform", "Networking", "CModel", "Vision", "Adapters",
             ]),
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
@@ -221,7 +222,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
-                "Images",
+                "Images", "Adapters",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -364,6 +365,12 @@ let package = Package(
                 "Identity", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Images",
                 "Transformers", "Vision", "TestModels",
             ]),
+        tests(
+            "Adapters",
+            [
+                "JSON", "Tensors", "Checkpoints", "Transformers", "Adapters", "ModelFiles",
+                "TestVectors",
+            ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
         tests("Mailboxes", ["Primitives", "Mailboxes", "Platform", "Networking"]),
@@ -409,7 +416,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
                 "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests", "Images",
-                "Vision",
+                "Vision", "Adapters",
             ]),
     ]
 )
