@@ -125,6 +125,11 @@ public struct ModelChoice: Hashable, Sendable {
             !file.path.contains("/") && SafetensorsDirectory.isWanted(file.path)
         }
         let weights = files.filter { $0.path.hasSuffix(".safetensors") }
+        if weights.allSatisfy({ $0.path.hasPrefix("adapter_") }),
+            files.contains(where: { $0.path == "adapter_config.json" })
+        {
+            throw DownloadError("\(listing.name) is \(OtherFiles.adapter(of: nil)).")
+        }
         guard !weights.isEmpty else {
             let isOld = listing.files.contains { $0.path.hasSuffix(".bin") }
             throw DownloadError(

@@ -106,6 +106,19 @@ public final class ModelDownload {
         }
     }
 
+    /// Downloads the LoRA adapter that `text` names. The result's path is that of its weights.
+    public func runForAdapter(_ text: String) throws(DownloadError) -> DownloadedModel {
+        doneByteCount = 0
+        switch try ModelAddress(text, endpoint: hub.settings.endpoint) {
+        case .file(let url): return try fetchFile(at: url)
+        case .repository(let address):
+            let endpoint = address.endpoint ?? hub.settings.endpoint
+            let listing = try listing(of: address, at: endpoint)
+            let choice = try ModelChoice(adapter: address.choice, from: listing)
+            return try fetch(choice, of: listing, at: endpoint)
+        }
+    }
+
     // MARK: inspecting
 
     /// Finds the files of the model that `text` names, without downloading them.
@@ -199,6 +212,12 @@ public final class ModelDownload {
         let listing = try listing(of: address, at: endpoint)
         let choice = try ModelChoice(address.choice, from: listing)
             .with(projectorChoice, from: listing)
+        return try fetch(choice, of: listing, at: endpoint)
+    }
+
+    private func fetch(_ choice: ModelChoice, of listing: RepositoryListing, at endpoint: String)
+        throws(DownloadError) -> DownloadedModel
+    {
         if let note = choice.note { self.note(note) }
         let place = place(of: listing)
         if choice.isFolder { tidy(place, for: choice.files) }

@@ -63,7 +63,7 @@ extension Checkpoint {
             + "model's GGUF file, with this one in the same directory or named by --mmproj"
         let others = [
             "mmproj": projector, "clip": projector,
-            "adapter": "an adapter (LoRA), which modifies another model",
+            "adapter": OtherFiles.adapter(of: nil),
             "imatrix": "an importance matrix, used to quantize a model",
             "controlvector": "a control vector, which modifies another model",
         ]

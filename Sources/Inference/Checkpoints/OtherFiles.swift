@@ -33,18 +33,22 @@ public enum OtherFiles {
     static func error(
         in files: HuggingFaceFiles, without missing: String
     ) -> CheckpointError {
-        let adapter = "adapter_config.json"
-        if let json = try? files.json(adapter) {
-            let base = json["base_model_name_or_path"]?.string.map { " (\($0.prefix(120)))" } ?? ""
-            return .notModel(
-                file: adapter,
-                but: "an adapter (LoRA), which modifies another model\(base); use a merged model")
+        let name = "adapter_config.json"
+        if let json = try? files.json(name) {
+            return .notModel(file: name, but: adapter(of: json["base_model_name_or_path"]?.string))
         }
         for file in files.files {
             guard let format = format(of: file.name) else { continue }
             return .otherFormat(file: file.name, format: format)
         }
         return .missingFile(name: missing, wantedBy: "a Hugging Face model")
+    }
+
+    /// Describes an adapter that was given as a model, and how to use it.
+    public static func adapter(of baseName: String?) -> String {
+        let base = baseName.map { " (\($0.prefix(120)))" } ?? ""
+        return "an adapter (LoRA), which modifies another model\(base). Merge it into that model "
+            + "with bored model import MODEL --adapter ADAPTER --name NAME"
     }
 
     /// The suffixes that download tools append to incomplete files.

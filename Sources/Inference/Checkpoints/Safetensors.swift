@@ -275,7 +275,7 @@ public enum SafetensorsDirectory {
 
 /// A parser for one safetensors file: an 8-byte header length, a JSON header, and the tensor data
 /// (huggingface/safetensors, "Format").
-private struct SafetensorsReader {
+struct SafetensorsReader {
     let file: NamedRegion
     let fileIndex: Int
 

@@ -18,17 +18,30 @@ enum ImportCommand: Command {
         operands: "PATH", operandCount: 1...1,
         options: [
             .init("name", .value("NAME"), "model name (default: the name in the file)"),
-            .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
+            .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model import my-model.gguf --service",
             "A model that can see is imported with its vision encoder, if that is supported.",
+            "With --adapter, PATH may also be a stored model, and --name is required.",
             "With --service, which requires sudo, the installed service starts serving the model.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try bring(
-            settings.operands[0], into: TargetDirectory(settings, isForChanges: true), settings)
+        let folder = try TargetDirectory(settings, isForChanges: true)
+        guard let adapter = try AdapterImport(settings, into: folder) else {
+            return try bring(settings.operands[0], into: folder, settings)
+        }
+        try adapter.merge(into: settings.operands[0])
+        return 0
+    }
+
+    static func requireUsableName(_ settings: Settings) throws {
+        guard let name = settings.string("name"), !ModelStore.isUsableName(name) else { return }
+        throw UsageError(
+            "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
+                + "characters. It must not start with '-' or '.', or end in .gguf, .json or "
+                + ".model.")
     }
 
     /// Imports the model at `path` into a data directory's store and prints a summary.
@@ -40,12 +53,7 @@ enum ImportCommand: Command {
     ) throws -> Int32 {
         let isDownloaded = download != nil
         let vision = try VisionOptions(settings).source(downloaded: download?.projectorPath)
-        if let name = settings.string("name"), !ModelStore.isUsableName(name) {
-            throw UsageError(
-                "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
-                    + "characters. It must not start with '-' or '.', or end in .gguf, .json or "
-                    + ".model.")
-        }
+        try requireUsableName(settings)
         let (opened, source) = try folder.read {
             (try ModelFiles.open(path, vision: vision), ModelFiles.Source(path))
         }
@@ -80,14 +88,8 @@ enum ImportCommand: Command {
     ) throws {
         checkpoint.warnAboutTokenizer()
         let conversions = checkpoint.conversions(keepsMXFP4: manifest.version > 1)
-        let time = decimal(SystemClock.now().since(start).seconds, 1)
-        let byteCount = manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }
         if settings.wantsJSON {
-            var line = JSONLine()
-            line.add("name", manifest.name)
-            line.add("digest", manifest.digest.description)
-            line.add("layers", manifest.layerCount)
-            line.add("bytes", Int(byteCount))
+            var line = JSONLine(manifest)
             line.add("conversions", conversions.map(object))
             line.add("acceptsImages", manifest.visionIndex != nil)
             Console.line(line.text)
@@ -98,14 +100,31 @@ enum ImportCommand: Command {
                 Console.line(
                     "vision encoder included\(file), \(size(manifest.pieces[index].byteCount))")
             }
-            Console.line(
-                "\(manifest.name) \(manifest.digest): \(manifest.layerCount) layers, "
-                    + "\(size(byteCount)), in \(time) s"
-            )
+            Console.line(summary(of: manifest, since: start))
             if (try? ModelShape(decoding: manifest.shape))?.isReranker == true {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
             }
         }
+        try offer(manifest, in: folder, settings, command: command)
+    }
+
+    /// The last line of an import's summary: the model's name, digest and size, and the time taken.
+    static func summary(of manifest: ModelManifest, since start: Instant) -> String {
+        let time = decimal(SystemClock.now().since(start).seconds, 1)
+        let byteCount = manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }
+        return "\(manifest.name) \(manifest.digest): \(manifest.layerCount) layers, "
+            + "\(size(byteCount)), in \(time) s"
+    }
+
+    /// Makes the installed service serve a model that was imported with `--service`, and otherwise
+    /// says how to do that.
+    ///
+    /// - Parameter command: the `bored model` subcommand that would add the model to the service,
+    ///   or nil if the service's store lacks what that command needs.
+    static func offer(
+        _ manifest: ModelManifest, in folder: TargetDirectory, _ settings: Settings,
+        command: String?
+    ) throws {
         let variants = try folder.change { ModelStore(in: $0).variants(of: manifest) }
         for variant in variants {
             Console.note(
@@ -115,9 +134,10 @@ enum ImportCommand: Command {
         }
         if folder.isOfService {
             try folder.serve(manifest, replacing: variants)
-        } else if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere
+        } else if let command, !settings.wantsJSON, settings.string("data") == nil,
+            TargetDirectory.isServiceHere
         {
-            let values = ["name", "mmproj"].flatMap { option in
+            let values = ["name", "mmproj", "adapter"].flatMap { option in
                 settings.string(option).map { ["--" + option, $0] } ?? []
             }
             let flags = ["compatible", "text-only"].filter(settings.flag).map { "--" + $0 }
@@ -159,37 +179,23 @@ extension ModelStore {
         keys: NodeKeys, isQuiet: Bool = false, printsJSON: Bool = false,
         handOff: (ImportPlan) throws -> PieceHandOff? = { _ in nil }
     ) throws -> SignedManifest {
-        let start = SystemClock.now()
-        var bar = ProgressBar()
-        var lines = ProgressLines()
-        var finishedPieceCount = 0
-        defer { bar.clear() }
+        var display = ImportDisplay(isQuiet: isQuiet, printsJSON: printsJSON)
+        defer { display.finish() }
         return try importModel(
             checkpoint, name: name, keys: keys, isNameUnique: true, source: source,
             handOff: handOff
-        ) { progress in
-            if printsJSON { lines.show(Int(progress.byteCount), of: Int(progress.totalByteCount)) }
-            guard !isQuiet else { return }
-            let bytes = Self.bytes(progress, after: SystemClock.now().since(start).seconds)
-            let share = Double(progress.byteCount) / Double(max(1, progress.totalByteCount))
-            if ProgressBar.isPossible {
-                bar.show(share, bytes)
-            } else if progress.finishedPieceCount > finishedPieceCount {
-                Console.note(
-                    "\(progress.finishedPieceCount) of \(progress.pieceCount) pieces, "
-                        + "\(progress.finishedTensorCount) of \(progress.tensorCount) tensors, "
-                        + bytes)
-            }
-            finishedPieceCount = progress.finishedPieceCount
-        }
+        ) { display.show($0) }
     }
+}
 
-    /// Formats a model import's progress, as in `1.2 MiB of 3.4 MiB, 2 s left`.
-    private static func bytes(_ progress: ImportProgress, after seconds: Double) -> String {
-        let rest = Double(progress.totalByteCount - progress.byteCount)
-        let left = rest * seconds / Double(max(1, progress.byteCount))
-        return "\(size(progress.byteCount)) of \(size(progress.totalByteCount)), "
-            + "\(decimal(left, left < 10 ? 1 : 0)) s left"
+extension JSONLine {
+    /// Begins the JSON summary of an imported model.
+    init(_ manifest: ModelManifest) {
+        self.init()
+        add("name", manifest.name)
+        add("digest", manifest.digest.description)
+        add("layers", manifest.layerCount)
+        add("bytes", Int(manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }))
     }
 }
 

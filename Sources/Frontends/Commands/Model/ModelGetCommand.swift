@@ -16,7 +16,7 @@ enum GetCommand: Command {
         options: [
             .init("name", .value("NAME"), "local model name (default: the name in the file)"),
             .init("progress", .flag, "with --json, print progress objects before the result"),
-            .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
+            .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model get Qwen/Qwen3-4B-GGUF:Q4_K_M --service",
@@ -47,14 +47,17 @@ enum GetCommand: Command {
         let namesake = try folder.change { try self.namesake(settings, in: ModelStore(in: $0)) }
         let desk = try folder.desk()
         let start = SystemClock.now()
-        let outcome = try download(name, to: desk, for: folder, beside: namesake, settings)
+        let adapter = try AdapterImport(settings, into: folder)
+        let outcome = try download(
+            name, to: desk, for: folder, beside: namesake, adapter: adapter, settings)
         Interruption.ignore()
         switch outcome {
         case .imported(let checkpoint, let manifest):
             try ImportCommand.report(
                 manifest, from: checkpoint, since: start, in: folder, settings, command: "get")
             return 0
-        case .files(let model): return try bring(model, from: desk, into: folder, settings)
+        case .files(let model):
+            return try bring(model, adapter: adapter, from: desk, into: folder, settings)
         }
     }
 
@@ -66,12 +69,16 @@ enum GetCommand: Command {
 
     /// Imports a model that was downloaded as whole files, and deletes them.
     private static func bring(
-        _ model: DownloadedModel, from desk: TargetDirectory.Desk, into folder: TargetDirectory,
-        _ settings: Settings
+        _ model: DownloadedModel, adapter: AdapterImport?, from desk: TargetDirectory.Desk,
+        into folder: TargetDirectory, _ settings: Settings
     ) throws -> Int32 {
-        let code: Int32
+        var code: Int32 = 0
         do {
-            code = try ImportCommand.bring(model.path, into: folder, settings, download: model)
+            if let adapter {
+                try adapter.merge(intoFilesAt: model.path, download: model)
+            } else {
+                code = try ImportCommand.bring(model.path, into: folder, settings, download: model)
+            }
         } catch {
             if refusal(of: model.path) != nil {
                 model.remove()
@@ -91,12 +98,12 @@ enum GetCommand: Command {
             || word.split(separator: "/").count < 2 && ModelFiles.isThere(word)
     }
 
-    /// Downloads a model, and imports it along the way if it can be streamed.
+    /// Downloads a model, and imports it along the way if it can be streamed and needs no merge.
     ///
     /// - Parameter namesake: the stored model that already has the name from `--name`.
     private static func download(
         _ name: String, to desk: TargetDirectory.Desk, for folder: TargetDirectory,
-        beside namesake: ModelManifest?, _ settings: Settings
+        beside namesake: ModelManifest?, adapter: AdapterImport?, _ settings: Settings
     ) throws -> Outcome {
         let vision = try VisionOptions(settings)
         let display = DownloadDisplay(
@@ -119,10 +126,13 @@ enum GetCommand: Command {
                 if let namesake { try requireVariant(of: namesake, name, download, vision) }
                 return try DownloadCheck.inspect(name, with: download, settings)
             }
-            if let model { try DownloadCheck.warnUnlessFitting(model, folder) }
+            if let model {
+                try adapter?.requireFit(model.outline)
+                try DownloadCheck.warnUnlessFitting(model, folder)
+            }
             let streaming = StreamingImport(
                 download: download, desk: desk, folder: folder, settings: settings)
-            if let (checkpoint, manifest) = try streaming.run() {
+            if adapter == nil, let (checkpoint, manifest) = try streaming.run() {
                 return .imported(checkpoint, manifest)
             }
             return .files(try desk.user.act { try download.run(name) })
@@ -212,7 +222,7 @@ enum Interruption {
 }
 
 /// Shows download progress: a bar on a terminal, and periodic lines elsewhere.
-private final class DownloadDisplay {
+final class DownloadDisplay {
     private let hasBar: Bool
     private var bar = ProgressBar()
     private var lineTime: Instant?

@@ -8,10 +8,9 @@ import Wire
 
 /// Converts a checkpoint into all of a model's pieces: those of the text model, then the vision
 /// encoder if the checkpoint includes one.
-struct ModelBuilder: Sendable {
+struct ModelBuilder: PieceSource {
     let checkpoint: Checkpoint
     let text: PieceBuilder
-    /// The size of each of the model's pieces after import, in manifest order.
     let pieceByteCounts: [Int]
 
     /// Reads a checkpoint's parameters and tokenizer. Throws if the model can't be run.
@@ -35,18 +34,22 @@ struct ModelBuilder: Sendable {
         checkpoint.includesVision ? ModelManifest.visionVersion : text.manifestVersion
     }
 
-    /// The checkpoint tensors that building one of a model's pieces may read.
+    var advisedSampling: SamplingDefaults { SamplingDefaults(checkpoint) }
+
+    func encodedShape(includingVision: Bool) -> [UInt8]? {
+        var checkpoint = checkpoint
+        checkpoint.includesVision = includingVision
+        return (try? ModelShape(checkpoint))?.encoded
+    }
+
     func tensors(of index: Int) -> [TensorEntry] {
         index == visionIndex ? checkpoint.visionTensors : text.tensors(of: index)
     }
 
-    /// The number of tensors that an import's progress counts for one of a model's pieces.
     func tensorCount(of index: Int) -> Int {
         index == visionIndex ? checkpoint.visionTensors.count : text.layout(of: index).tensorCount
     }
 
-    /// Builds one of a model's pieces and streams its bytes to `take`. Throws if a weight can't be
-    /// converted.
     func build(_ index: Int, _ take: ([UInt8]) -> Void) throws(ModelError) {
         guard index == visionIndex else { return try text.build(index, take) }
         do {
@@ -59,13 +62,6 @@ struct ModelBuilder: Sendable {
         }
     }
 
-    /// Builds the manifest that the import will produce, with zeros for the hashes.
-    func plannedManifest(name: String?) throws(DataError) -> ModelManifest {
-        let pieces = pieceByteCounts.map { PieceEntry(byteCount: UInt64($0), root: Digest(.zero)) }
-        return try manifest(name: name, pieces: pieces)
-    }
-
-    /// Builds an imported model's manifest. A nil name stands for the one in the checkpoint.
     func manifest(name: String?, pieces: [PieceEntry]) throws(DataError) -> ModelManifest {
         let license = (try? checkpoint.metadata.string("general.license")) ?? nil
         let (name, shape) = (name ?? ModelStore.name(of: checkpoint), text.shape)

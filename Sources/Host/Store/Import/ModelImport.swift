@@ -59,16 +59,8 @@ extension ModelStore {
     ) throws -> SignedManifest {
         let job = try PieceImport(
             checkpoint, name: name, into: self, isDurable: isDurable, isNameUnique: isNameUnique)
-        do {
+        return try job.run(keys: keys, source: source, handOff: handOff, progress: progress) {
             if let source { try job.reusePieces(importedFrom: source) }
-            let plan = job.plan()
-            let handOff = try handOff(plan)
-            try job.requireRoom(for: plan, isHandingOff: handOff != nil)
-            try job.convertAll(handOff: handOff, tell: progress)
-            return try job.finish(keys: keys, source: source)
-        } catch {
-            job.discard()
-            throw error
         }
     }
 
@@ -83,7 +75,7 @@ extension ModelStore {
             guard let builder = try? ModelBuilder(checkpoint),
                 let planned = try? builder.plannedManifest(name: name)
             else { return false }
-            return (try? Namesakes(of: planned, from: checkpoint, in: stored).requireOne()) != nil
+            return (try? Namesakes(of: planned, from: builder, in: stored).requireOne()) != nil
         }
         return !stored.isEmpty && !isStored(.compact) && isStored(.compatible)
     }
@@ -188,10 +180,32 @@ extension ModelStore {
     }
 }
 
+extension PieceImport {
+    /// Runs a whole import, and removes its pieces if it fails.
+    ///
+    /// - Parameter reuse: takes over the stored pieces that need no conversion.
+    func run(
+        keys: NodeKeys, source: ModelFiles.Source?, handOff: (ImportPlan) throws -> PieceHandOff?,
+        progress: (ImportProgress) -> Void, reuse: () throws -> Void
+    ) throws -> SignedManifest {
+        do {
+            try reuse()
+            let plan = plan()
+            let handOff = try handOff(plan)
+            try requireRoom(for: plan, isHandingOff: handOff != nil)
+            try convertAll(handOff: handOff, tell: progress)
+            return try finish(keys: keys, source: source)
+        } catch {
+            discard()
+            throw error
+        }
+    }
+}
+
 extension ImportProgress {
     /// Creates the initial progress of a model import: the totals are known and nothing is
     /// finished.
-    init(_ builder: ModelBuilder) {
+    init(_ builder: any PieceSource) {
         pieceCount = builder.pieceByteCounts.count
         tensorCount = (0..<pieceCount).reduce(0) { $0 + builder.tensorCount(of: $1) }
         totalByteCount = UInt64(builder.pieceByteCounts.reduce(0, +))

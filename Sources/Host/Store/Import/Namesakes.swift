@@ -1,7 +1,5 @@
-import Checkpoints
 import Platform
 import Primitives
-import Transformers
 import Wire
 
 /// Detects name conflicts during an import. A stored model may share the imported model's name only
@@ -18,18 +16,15 @@ struct Namesakes {
     /// Finds the stored models that have the same name as one about to be imported.
     ///
     /// - Parameter planned: the new model's manifest, complete except for the piece hashes.
-    init(of planned: ModelManifest, from checkpoint: Checkpoint, in models: [StoredModel]) {
+    init(of planned: ModelManifest, from source: any PieceSource, in models: [StoredModel]) {
         self.planned = planned
         let all = models.filter { $0.manifest.name == planned.name }
         first = all.first?.manifest
         alike = all.filter { model in
-            // Image tokens need more of the layers, so the shape depends on the encoder's presence.
             let other = model.manifest
-            var checkpoint = checkpoint
-            checkpoint.includesVision = other.visionIndex != nil
             return other.license == planned.license
                 && other.textPieces.map(\.byteCount) == planned.textPieces.map(\.byteCount)
-                && other.shape == (try? ModelShape(checkpoint))?.encoded
+                && other.shape == source.encodedShape(includingVision: other.visionIndex != nil)
         }
     }
 

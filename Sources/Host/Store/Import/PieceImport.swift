@@ -14,7 +14,7 @@ public import Wire
 /// an interruption, and holds the lock only while it moves pieces into the store.
 public final class PieceImport {
     private let store: ModelStore
-    private let builder: ModelBuilder
+    private let builder: any PieceSource
     /// The manifest of the model being imported, complete except for the piece hashes.
     private let planned: ModelManifest
     private let isDurable: Bool
@@ -39,16 +39,24 @@ public final class PieceImport {
     ///   - isDurable: syncs everything to disk; not needed for a model that can be imported again.
     ///   - isNameUnique: throws as soon as the model differs from a stored one with its name.
     ///   - resumeKey: makes the import resumable, and identifies it to a later run.
-    public init(
+    public convenience init(
         _ checkpoint: Checkpoint, name: String?, into store: ModelStore, isDurable: Bool = true,
         isNameUnique: Bool = true, resumeKey: String? = nil
     ) throws(DataError) {
-        let builder = try ModelBuilder(checkpoint)
+        try self.init(
+            from: try ModelBuilder(checkpoint), name: name, into: store, isDurable: isDurable,
+            isNameUnique: isNameUnique, resumeKey: resumeKey)
+    }
+
+    init(
+        from builder: any PieceSource, name: String?, into store: ModelStore,
+        isDurable: Bool = true, isNameUnique: Bool = true, resumeKey: String? = nil
+    ) throws(DataError) {
         let planned = try builder.plannedManifest(name: name)
         let files = resumeKey.map(store.stagedFiles) ?? store.files
         let lock: FileLock? = resumeKey == nil ? try store.lockForChange() : nil
         let namesakes = Namesakes(
-            of: planned, from: checkpoint, in: isNameUnique ? store.models() : [])
+            of: planned, from: builder, in: isNameUnique ? store.models() : [])
         try namesakes.requireOne()
         if isNameUnique, resumeKey == nil { try store.removeUnused() }
         try store.attempt { () throws(SystemError) in
@@ -128,10 +136,14 @@ public final class PieceImport {
         let variant = namesakes.alike.first { model in
             (model.manifest.visionIndex ?? visionIndex) != nil && store.source(of: model) == source
         }
-        for (index, entry) in (variant?.manifest.textPieces ?? []).enumerated()
-        where store.files.isUsable(entry) {
-            try add(entry, at: index)
+        for (index, entry) in (variant?.manifest.textPieces ?? []).enumerated() {
+            try reuse(entry, at: index)
         }
+    }
+
+    /// Takes over a stored piece as one of the imported model's, if it is on disk.
+    func reuse(_ entry: PieceEntry, at index: Int) throws(DataError) {
+        if store.files.isUsable(entry) { try add(entry, at: index) }
     }
 
     /// Converts one piece of a model import and writes it to disk.
@@ -266,7 +278,7 @@ public final class PieceImport {
         let signed = SignedManifest(manifest, keys: keys)
         try store.giveName(to: manifest, isDurable: isDurable)
         try store.add(signed, isDurable: isDurable)
-        try store.keep(SamplingDefaults(builder.checkpoint), of: manifest.digest)
+        try store.keep(builder.advisedSampling, of: manifest.digest)
         if handedOff.isEmpty { try store.markKept(manifest.digest, source) }
         guard isResumable else { return signed }
         files.removeDirectory()
@@ -278,7 +290,7 @@ public final class PieceImport {
     /// have changed there while the import did not hold the lock.
     private func moveIntoStore(_ pieces: [PieceEntry]) throws(DataError) {
         var namesakes = Namesakes(
-            of: planned, from: builder.checkpoint, in: isNameUnique ? store.models() : [])
+            of: planned, from: builder, in: isNameUnique ? store.models() : [])
         for (index, entry) in pieces.enumerated() {
             try namesakes.compare(entry, at: index)
             guard handedOff.contains(index) || files.isUsable(entry) || store.files.isUsable(entry)

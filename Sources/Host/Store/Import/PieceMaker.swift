@@ -49,7 +49,7 @@ final class PieceMaker: Sendable {
     private let takenCount = Atomic(0)
 
     /// Starts the threads that convert and hash some of a model's pieces for an import.
-    init(_ builder: ModelBuilder, pieces: [Int]) throws(SystemError) {
+    init(_ builder: any PieceSource, pieces: [Int]) throws(SystemError) {
         let (lanes, pool) = ((0..<Limits.importHashThreadCount).map { _ in Lane() }, pool)
         var threads: [PlainThread] = []
         do throws(SystemError) {
@@ -108,7 +108,7 @@ private struct BlockFiller: Sendable {
         self.pool = pool
     }
 
-    mutating func make(_ pieces: [Int], with builder: ModelBuilder) {
+    mutating func make(_ pieces: [Int], with builder: any PieceSource) {
         for index in pieces where !isClosed {
             leftByteCount = builder.pieceByteCounts[index]
             do throws(ModelError) {

@@ -120,6 +120,11 @@ enum ModelFamilies {
     /// Returns the model family for a Hugging Face `model_type`, or nil if it is unsupported. A
     /// multimodal type yields the family of its text model.
     static func family(of type: String) -> (any ModelFamily)? { byType[type] }
+
+    /// Returns the first model family that has a GGUF architecture name, or nil if none has.
+    static func family(architecture: String) -> (any ModelFamily)? {
+        all.flatMap { $0.members as [any ModelFamily] }.first { $0.architecture == architecture }
+    }
 }
 
 /// The fallback for an unsupported `model_type`, which is enough to read the tokenizer and describe

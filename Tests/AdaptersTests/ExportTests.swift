@@ -1,0 +1,54 @@
+import Adapters
+import Checkpoints
+import JSON
+import Testing
+import Transformers
+
+/// Compares exported adapters with the files of PEFT and of llama.cpp's converter.
+struct ExportTests {
+    private static let modules = [
+        "attn_q", "attn_k", "attn_v", "attn_output", "ffn_gate", "ffn_up", "ffn_down",
+    ]
+
+    /// Exports the values of a GGUF adapter, whose rows are in a stored model's order.
+    private func export(_ gguf: Checkpoint, for shape: ModelShape) throws -> AdapterExport {
+        let layout = AdapterLayout(shape: shape, rank: 2, targets: Set(AdapterTarget.allCases))
+        let parameters = try layout.pairs.flatMap { pair in
+            let name = "blk.\(pair.layer).\(Self.modules[pair.target.rawValue]).weight"
+            return try gguf.floats(name + ".lora_a") + gguf.floats(name + ".lora_b")
+        }
+        return AdapterExport(
+            Adapter(layout: layout, alpha: 3, parameters: parameters), shape: shape,
+            baseName: "a\"b"
+        )
+    }
+
+    @Test(arguments: wholeAdapters)
+    func `an export has PEFT's tensors and settings`(name: String) throws {
+        let gguf = try GGUF.open(vector(name).file("adapter.gguf"))
+        let export = try export(gguf, for: ModelPieces.named(name).shape)
+        let ours = try PEFTFiles(
+            configuration: export.configuration(), safetensors: export.safetensors())
+        let theirs = try PEFTFiles(name)
+        #expect(ours.tensors == theirs.tensors)
+        for key in ["peft_type", "task_type", "r", "lora_alpha", "bias"] {
+            #expect(ours.configuration[key] == theirs.configuration[key])
+        }
+        let targets = [ours, theirs].map { Set($0.configuration["target_modules"]?.array ?? []) }
+        #expect(targets[0] == targets[1])
+        #expect(try ours.open().baseName == "a\"b")
+    }
+
+    @Test(arguments: wholeAdapters)
+    func `an export has llama.cpp's tensors and metadata`(name: String) throws {
+        let theirs = try GGUF.open(vector(name).file("adapter.gguf"))
+        let bytes = try export(theirs, for: ModelPieces.named(name).shape).gguf()
+        let ours = try GGUF.open(region(bytes))
+        for key in theirs.metadata.keys { #expect(ours.metadata[key] == theirs.metadata[key]) }
+        #expect(ours.tensors.count == theirs.tensors.count)
+        for tensor in theirs.tensors {
+            #expect(ours.tensor(tensor.name)?.shape == tensor.shape)
+            #expect(try ours.floats(tensor.name) == theirs.floats(tensor.name))
+        }
+    }
+}
