@@ -132,7 +132,7 @@ let package = Package(
             ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
         module(
             "Inference/Adapters",
-            ["Primitives", "JSON", "Tensors", "Checkpoints", "Transformers", "CPCRE2"]),
+            ["Primitives", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Transformers"]),
         module(
             "Inference/Training",
             ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters", "CKernels"]),
