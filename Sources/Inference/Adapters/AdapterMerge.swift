@@ -4,8 +4,8 @@ public import Transformers
 
 /// Merges an adapter into a model's pieces, streaming each matrix in panels of 32 rows.
 ///
-/// The result depends only on the base's pieces and the adapter's values. A changed matrix is stored
-/// as Q8_0 if it was quantized, because fewer bits would drown the update, and otherwise as Float16.
+/// The result depends only on the base's pieces and the adapter's values. A changed matrix that was
+/// quantized is stored as Q8_0, because fewer bits would drown the update. Others become Float16.
 public struct AdapterMerge: Sendable {
     /// The merged model's shape, which is the base's unless the adapter unties the output head.
     public let shape: ModelShape
