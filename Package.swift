@@ -131,7 +131,8 @@ let package = Package(
             "Inference/Vision",
             ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
         module(
-            "Inference/Adapters", ["Primitives", "JSON", "Tensors", "Checkpoints", "Transformers"]),
+            "Inference/Adapters",
+            ["Primitives", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Transformers"]),
         module(
             "Inference/Training",
             ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters"]),
@@ -154,7 +155,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Pipelines",
                 "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
-                "Platform", "Networking", "CModel", "Vision",
+                "Platform", "Networking", "CModel", "Vision", "Adapters",
             ]),
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
@@ -376,6 +377,12 @@ let package = Package(
             [
                 "Primitives", "JSON", "Checkpoints", "Tokenizers", "Training", "Datasets",
                 "Gateway", "TestVectors",
+            ]),
+        tests(
+            "Adapters",
+            [
+                "JSON", "Tensors", "Checkpoints", "Transformers", "Adapters", "ModelFiles",
+                "TestVectors",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
