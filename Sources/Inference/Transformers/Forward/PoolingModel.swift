@@ -164,12 +164,12 @@ struct PoolingModel: Sendable {
     private func runEncoderLayers(
         _ inputs: ArraySlice<RerankInput>, _ buffers: inout PoolingBuffers, _ pool: some ParallelFor
     ) throws(InputError) -> [Int] {
-        var caches: [Bool: [RequestKVCache]] = [:]
+        var byWindow: [Bool: [RequestKVCache]] = [:]
         var rowCounts = inputs.map(\.ids.count)
         for (index, weights) in layers.enumerated() {
             let hasWindow = shape.attention.hasWindow(layer: index)
-            let own = caches[hasWindow] ?? buffers.emptyCaches(for: inputs, layer: index)
-            caches[hasWindow] = own
+            let own = byWindow[hasWindow] ?? buffers.emptyCaches(for: inputs, layer: index)
+            byWindow[hasWindow] = own
             let isNarrow =
                 index == layers.count - 1 && shape.pooling == .firstRow && !hasWindow
                 && !shape.encoder.hasPositionBias
