@@ -31,18 +31,22 @@ final class TrainingWorkers {
         self.local = local
         program = TaskProgram(kind: TrainingWorkload.kind, digest: job.manifest.digest)
         isPeersOnly = settings.flag("peers-only")
-        if local.sharesInputs {
-            var wanted = try ServiceOptions.service(
-                settings, as: ClientIdentity(), asking: job.manifest.digest.description)
-            wanted.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
-            service = try AnswerService(wanted)
-        } else {
+        guard local.sharesInputs else {
             if !local.isAlone { Console.note("(training on this computer only)") }
-            service = nil
+            (service, pool) = (nil, try Self.localPool(local))
+            return
         }
-        pool = try SequenceClient.worded { [program, service, isPeersOnly] in
-            try local.openPool(for: program, on: service, runsLocally: !isPeersOnly)
-        }
+        var wanted = try ServiceOptions.service(
+            settings, as: ClientIdentity(), asking: job.manifest.digest.description)
+        wanted.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
+        let service = try AnswerService(wanted)
+        self.service = service
+        pool = service.openTaskPool(for: program, runsLocally: !isPeersOnly)
+    }
+
+    private static func localPool(_ local: ServiceSettings) throws -> any TaskPool {
+        let context = WorkloadContext(store: local.store, kernels: local.loop.kernels)
+        return try LocalTaskPool(Workloads(context), threadCount: local.loop.threadCount)
     }
 
     func close() {
@@ -67,9 +71,7 @@ final class TrainingWorkers {
         var remaining = Array(tasks.indices)
         for isFinal in service == nil ? [true] : [false, true] where !remaining.isEmpty {
             let isRetry = isFinal && service != nil
-            let pool =
-                isRetry
-                ? try SequenceClient.worded { try local.openPool(for: program, on: nil) } : pool
+            let pool = isRetry ? try Self.localPool(local) : pool
             defer { if isRetry { pool.close() } }
             try run(remaining.map { bundles[$0] }, on: pool, tick: tick) { place, task in
                 let index = remaining[place]
