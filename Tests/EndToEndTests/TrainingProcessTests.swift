@@ -94,7 +94,8 @@ import Testing
             through: try mesh.address(0),
             lie: { Array(repeating: 0, count: 8) + $0.inputs[0].bytes }
         ) { round in
-            #expect(try hash(mesh.run(train("\(round)", steps: 12, options + way))) == expected)
+            let actual = try hash(mesh.run(train("\(round)", steps: 12, options + way)))
+            #expect(actual == expected)
         }
         #expect(verdict == "lied")
     }
