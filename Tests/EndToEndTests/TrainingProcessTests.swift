@@ -22,9 +22,15 @@ import Testing
 
     private func path(_ name: String) -> String { mesh.clientData + "/" + name }
 
-    private func train(_ output: String, steps: Int, _ more: [String] = []) -> [String] {
-        ["train", "tiny", "--examples", examples, "--output", path(output), "--steps", "\(steps)"]
-            + ["--seed", "7", "--json", "--data", mesh.clientData, "--no-local-discovery"] + more
+    private func train(
+        _ model: String = "tiny", on file: String? = nil, to output: String, steps: Int,
+        _ more: [String] = []
+    ) -> [String] {
+        ["train", model, "--examples", file ?? examples, "--output", path(output)]
+            + [
+                "--steps", "\(steps)", "--seed", "7", "--json", "--data", mesh.clientData,
+                "--no-local-discovery",
+            ] + more
     }
 
     private func hash(_ run: ProcessMesh.Run) throws -> String {
@@ -56,11 +62,14 @@ import Testing
     }
 
     @Test func `mixed nodes give the adapter that one computer gives, though one dies`() throws {
-        let expected = try hash(mesh.run(train("alone", steps: 150, ["--alone"])))
-        let levels = KernelLevel.allCases.filter(\.isSupported)
+        let expected = try hash(mesh.run(train(to: "alone", steps: 150, ["--alone"])))
+        // The slow scalar node is the first to be killed.
+        let levels: [KernelLevel] = [
+            .detected, .scalar, KernelLevel.avx2.isSupported ? .avx2 : .neon,
+        ]
         let way = try startWorkers(
-            (0..<3).map { ["--kernel", levels[$0 % levels.count].rawValue] })
-        let words = train("peers", steps: 150, way + ["--peers-only"])
+            levels.map { ["--kernel", $0.isSupported ? $0.rawValue : "scalar"] })
+        let words = train(to: "peers", steps: 150, way + ["--peers-only"])
         let client = try mesh.begin(words)
         try wait(for: client) { output in
             let lines = output.split(separator: "\n").compactMap {
@@ -87,14 +96,14 @@ import Testing
 
     @Test func `a second worker exposes a plausible but wrong gradient`() throws {
         let options = ["--held-out", "0"]
-        let expected = try hash(mesh.run(train("alone", steps: 12, options + ["--alone"])))
+        let expected = try hash(mesh.run(train(to: "alone", steps: 12, options + ["--alone"])))
         let way = try startWorkers([[], []]) + ["--check", "twice", "--threads", "1"]
         // A loss of zero, and the adapter in place of its gradient.
         let verdict = try mesh.convictLiar(
             through: try mesh.address(0),
             lie: { Array(repeating: 0, count: 8) + $0.inputs[0].bytes }
         ) { round in
-            let actual = try hash(mesh.run(train("\(round)", steps: 12, options + way)))
+            let actual = try hash(mesh.run(train(to: "\(round)", steps: 12, options + way)))
             #expect(actual == expected)
         }
         #expect(verdict == "lied")
@@ -102,10 +111,10 @@ import Testing
 
     @Test func `a node takes no task beyond the memory that it lends`() throws {
         let way = try startWorkers([["--memory", "1M"]])
-        let refused = try mesh.run(train("out", steps: 2, way + ["--peers-only"]))
+        let refused = try mesh.run(train(to: "out", steps: 2, way + ["--peers-only"]))
         #expect(refused.code == 1 && refused.output.contains("offers 1 MiB"), "\(refused.output)")
-        let expected = try hash(mesh.run(train("alone", steps: 2, ["--alone"])))
-        #expect(try hash(mesh.run(train("out", steps: 2, way))) == expected)
+        let expected = try hash(mesh.run(train(to: "alone", steps: 2, ["--alone"])))
+        #expect(try hash(mesh.run(train(to: "out", steps: 2, way))) == expected)
     }
 
     @Test func `the merged model has learned its chats`() throws {
@@ -137,38 +146,43 @@ import Testing
             #expect(!run.output.contains("\"loss\""))
         }
         let broken = try mesh.clientFile("bad.jsonl", "{\"text\":\"one\"}\n{\"text\":\n")
-        try check(train("a", steps: 1, ["--examples", broken]), 1, "Line 2", "--skip-bad-lines")
-        try check(train("a", steps: 1, ["--examples", path("none")]), 1, "No such file")
-        try check(train("a", steps: 1, ["--targets", "q_proj,lm_head"]), 64, "down_proj")
-        try check(train("a", steps: 1, ["--tasks", "9"]), 64, "--batch-size")
-        try check(train("a", steps: 1, ["--peers-only"]), 64, "needs a mesh")
-        try check(train("a", steps: 999, ["--local-steps", "999"]), 1, "fewer --local-steps")
+        try check(train(on: broken, to: "a", steps: 1), 1, "Line 2", "--skip-bad-lines")
+        try check(train(on: path("none"), to: "a", steps: 1), 1, "No such file")
+        try check(train(to: "a", steps: 1, ["--targets", "q_proj,lm_head"]), 64, "down_proj")
+        try check(train(to: "a", steps: 1, ["--tasks", "9"]), 64, "--batch-size")
+        try check(train(to: "a", steps: 1, ["--peers-only"]), 64, "needs a mesh")
+        try check(train(to: "a", steps: 999, ["--local-steps", "999"]), 1, "fewer --local-steps")
         #expect(!Files.isDirectory(path("a")))
-        let done = try hash(mesh.run(train("a", steps: 2)))
-        let again = try mesh.run(train("a", steps: 2))
+        let done = try hash(mesh.run(train(to: "a", steps: 2)))
+        let again = try mesh.run(train(to: "a", steps: 2))
         #expect(try hash(again) == done && again.field("resumedCount") == "2")
-        try check(train("a", steps: 3), 1, "a different run, with --steps 2.")
+        try check(train(to: "a", steps: 3), 1, "a different run, with --steps 2.")
         var bytes = try FileBytes.read(path("a/checkpoint"))
         bytes[bytes.count / 2] ^= 1
         try Files.write(bytes, to: path("a/checkpoint"))
-        try check(train("a", steps: 2), 1, "damaged")
+        try check(train(to: "a", steps: 2), 1, "damaged")
         try Files.remove(path("a/checkpoint"))
-        try check(train("a", steps: 2), 1, "already has an adapter")
+        try check(train(to: "a", steps: 2), 1, "already has an adapter")
         let experts = try TinyModelFile(layerCount: 1, expertCount: 4).write(in: mesh)
-        try check(["train", experts] + train("b", steps: 1)[2...], 1, "mixture-of-experts")
+        try check(train(experts, to: "b", steps: 1), 1, "mixture-of-experts")
     }
 
     @Test func `a diverging run stops with advice, and frees its directory`() throws {
-        let words = ["train", "boredling"] + train("out", steps: 60, ["--batch-size", "2"])[2...]
-        let run = try mesh.run(words + ["--learning-rate", "1", "--alpha", "4096"])
-        #expect(run.code == 1 && run.output.contains("diverged"), "\(run.output)")
-        #expect(run.output.contains("--learning-rate 0.0005"))
-        #expect(Files.byteCount(path("out/adapter.gguf")) == nil)
-        #expect(try mesh.run(words + ["--steps", "1"]).code == 0)
+        // With the larger alpha, the activations overflow and the model predicts nothing at all.
+        let known = try mesh.clientFile(
+            "known.jsonl", #"{"text":"A mesh is a group of computers that work together."}"#)
+        for (file, alpha) in [(known, "16"), (examples, "4096")] {
+            let options = ["--batch-size", "2", "--learning-rate", "1", "--alpha", alpha]
+            let run = try mesh.run(train("boredling", on: file, to: "out", steps: 60, options))
+            #expect(run.code == 1 && run.output.contains("diverged"), "\(run.output)")
+            #expect(run.output.contains("--learning-rate 0.0005"))
+            #expect(Files.byteCount(path("out/adapter.gguf")) == nil)
+        }
+        #expect(try mesh.run(train(to: "out", steps: 1)).code == 0)
     }
 
     @Test func `a run shows its losses to the web UI, and locks its directory`() throws {
-        let client = try mesh.begin(train("out", steps: 1_000_000, ["--threads", "1"]))
+        let client = try mesh.begin(train(to: "out", steps: 1_000_000, ["--threads", "1"]))
         defer {
             client.process.kill()
             _ = client.finish()
@@ -179,7 +193,7 @@ import Testing
                 && status?["heldOutLoss"]?.array?.count == 1
                 && status?["kind"]?.string == "training"
         }
-        #expect(try mesh.run(train("out", steps: 1)).output.contains("Another bored train"))
+        #expect(try mesh.run(train(to: "out", steps: 1)).output.contains("Another bored train"))
     }
 }
 

@@ -59,7 +59,7 @@ final class TrainingDirectory {
         guard var bytes = saved else {
             let names = [AdapterExport.safetensorsName, AdapterExport.ggufName]
             guard names.contains(where: { Files.byteCount(file($0)) != nil }) else { return state }
-            throw CommandError("\(path) already has an adapter. Delete it, or change --output.")
+            throw CommandError("\(path) already has an adapter. Use a different --output.")
         }
         let hash = Array(bytes.suffix(32))
         bytes.removeLast(hash.count)
@@ -76,8 +76,8 @@ final class TrainingDirectory {
             if changed.isEmpty { try state.restore(from: &reader, job.plan) }
         } catch {
             throw CommandError(
-                "\(checkpoint) is damaged or from another program. Delete \(path) to start again, "
-                    + "or change --output.")
+                "\(checkpoint) is damaged or from another program. To start again, use a "
+                    + "different --output.")
         }
         guard !changed.isEmpty else { return state }
         // The examples are hashed after tokenizing and splitting, so they differ with those too.
@@ -90,8 +90,8 @@ final class TrainingDirectory {
             $0 == "model" ? "another model" : $0 == "examples" ? "other examples" : $0
         }
         throw CommandError(
-            "\(path) holds a different run, with \(parts.joined(separator: ", ")). Delete it, or "
-                + "change --output.")
+            "\(path) holds a different run, with \(parts.joined(separator: ", ")). Use a "
+                + "different --output, or delete that run's files.")
     }
 
     func save(_ state: TrainingState) throws(CommandError) {

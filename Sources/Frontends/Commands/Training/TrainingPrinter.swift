@@ -36,9 +36,10 @@ struct TrainingPrinter {
         progress = JobProgress(taskCount: plan.stepCount, resumedCount: state.step, at: start)
         let epochs = decimal(Double(plan.stepCount) / Double(plan.stepsPerEpoch), 1)
         Console.note(
-            "(\(counted(plan.stepCount, "step")), \(epochs) passes over \(plan.training.count) "
-                + "examples with \(plan.training.tokenCount) tokens; \(plan.heldOut.count) held "
-                + "out; \(state.adapter.parameters.count) parameters)")
+            "(\(counted(plan.stepCount, "step")), \(epochs) passes over "
+                + "\(counted(plan.training.count, "example")) with \(plan.training.tokenCount) "
+                + "tokens; \(plan.heldOut.count) held out; "
+                + "\(state.adapter.parameters.count) parameters)")
         if state.step > 0 { Console.note("(resuming after step \(state.step))") }
         Console.flush()
     }

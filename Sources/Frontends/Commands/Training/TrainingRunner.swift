@@ -1,9 +1,14 @@
 import Adapters
+import Checkpoints
 import Identity
 import Platform
 import Primitives
 import Training
+import Transformers
 import Wire
+
+/// A training run's loss has grown out of bounds, or is no longer finite.
+struct Divergence: Error {}
 
 /// Takes a training run from its checkpoint to its adapter, one round at a time.
 struct TrainingRunner {
@@ -36,10 +41,10 @@ struct TrainingRunner {
         do {
             while !isComplete {
                 try runRound(on: workers, signals)
-                guard !state.history.hasDiverged else { throw TrainingWorkers.NotFinite() }
+                guard !state.history.hasDiverged, !hasCollapsed else { throw Divergence() }
                 if SystemClock.now() >= checkpointTime, !isComplete { try saveCheckpoint() }
             }
-        } catch is TrainingWorkers.NotFinite {
+        } catch is Divergence {
             directory.removeCheckpoint()
             try directory.save(state.history)
             throw divergence
@@ -80,6 +85,13 @@ struct TrainingRunner {
         checkpointTime = now + max(Self.checkpointInterval, now.since(start) * 50)
     }
 
+    /// Whether the model gives all tokens the same probability, as it does once a norm overflows.
+    /// That loss can be lower than the first one.
+    private var hasCollapsed: Bool {
+        let uniform = Float(ExactMath.logarithm(Double(job.shape.vocabularySize)))
+        return state.history.training.suffix(8).count { abs($0.loss - uniform) < 1e-4 } == 8
+    }
+
     private var divergence: CommandError {
         guard let first = state.history.training.first, let last = state.history.training.last
         else {
@@ -90,7 +102,7 @@ struct TrainingRunner {
         let cause =
             state.history.hasDiverged
             ? "the loss rose from \(lossText(first.loss)) to \(lossText(last.loss))"
-            : "the loss is no longer finite"
+            : "the activations or gradients overflow"
         let rate = min(plan.settings.learningRate / 4, TrainingSettings().learningRate)
         return CommandError(
             "Training diverged at step \(state.step): \(cause). Start again with a lower rate, "

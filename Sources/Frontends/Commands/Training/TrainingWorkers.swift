@@ -16,9 +16,6 @@ final class TrainingWorkers {
     /// A task's result, and who computed it.
     typealias Finished = (result: TrainingState.TaskResult, worker: String)
 
-    /// This computer has found that a task's loss or gradient is not finite.
-    struct NotFinite: Error {}
-
     private let local: ServiceSettings
     private let program: TaskProgram
     private let isPeersOnly: Bool
@@ -54,14 +51,15 @@ final class TrainingWorkers {
         service?.finish(waitsForWorkers: false)
     }
 
-    /// Runs a round's tasks and returns their results in the same order.
+    /// Runs a round's tasks and returns their results in the same order. Throws `Divergence` if
+    /// this computer finds that one is not finite.
     ///
     /// - Parameter tick: Is called about ten times a second, and throws to give up.
     func run(_ tasks: [TrainingWork], _ adapter: Adapter, tick: () throws -> Void) throws
         -> [Finished]
     {
         guard let blob = BFloat16Array.encode(adapter.parameters).map(Blob.init) else {
-            throw NotFinite()
+            throw Divergence()
         }
         let bundles = tasks.map {
             TrainingTask($0, for: adapter).bundle(model: program.digest, adapter: blob)
@@ -110,7 +108,7 @@ final class TrainingWorkers {
         case .success(let result):
             if let read = TrainingTask.read(result, of: work, layout) { return (read, task.worker) }
             guard isFinal else { return nil }
-            guard result.status == SequenceTask.Status.invalid.rawValue else { throw NotFinite() }
+            guard result.status == SequenceTask.Status.invalid.rawValue else { throw Divergence() }
             throw CommandError("The examples have tokens that the model lacks. Import it again.")
         case .failure(.gaveUp(let reason)) where isFinal || isPeersOnly:
             throw CommandError(
