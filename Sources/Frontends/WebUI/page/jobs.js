@@ -88,5 +88,6 @@ function trainingCard(run) {
     make("h3", "", `Fine-tuning ${run.model}`), make("p", "hush output", `Adapter in ${run.output}`),
     make("div", "figures", make("span", "", done), make("span", "", pace)), curve,
     make("div", "legend", ...series.map(([className], place) => make("span", "", make("i", className), labels[place]))),
-    make("p", "hush output", `${series.length ? `The loss axis runs from 0 to ${highest.toFixed(2)}. ` : ""}${workers}`));
+    series.length ? make("p", "hush", `The loss axis runs from 0 to ${highest.toFixed(2)}.`) : null,
+    make("p", "hush output", workers));
 }
