@@ -45,14 +45,7 @@ enum JobRunCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        do {
-            return try runJob(settings)
-        } catch  where settings.wantsJSON {
-            var line = JSONLine()
-            line.add("error", "\(error)")
-            Console.line(line.text)
-            throw error
-        }
+        try settings.reportingErrorsAsJSON { try runJob(settings) }
     }
 
     private static func runJob(_ settings: Settings) throws -> Int32 {
@@ -68,5 +61,19 @@ enum JobRunCommand: Command {
         let pool = try JobPool(settings, as: identity, for: job)
         defer { pool.close() }
         return try runner.run(on: pool, status: JobStatusFile(in: try settings.dataDirectory()))
+    }
+}
+
+extension Settings {
+    /// Runs a command that prints JSON lines. With `--json`, an error becomes the last of them.
+    func reportingErrorsAsJSON(_ body: () throws -> Int32) throws -> Int32 {
+        do {
+            return try body()
+        } catch  where wantsJSON {
+            var line = JSONLine()
+            line.add("error", "\(error)")
+            Console.line(line.text)
+            throw error
+        }
     }
 }

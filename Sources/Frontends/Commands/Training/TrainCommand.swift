@@ -1,6 +1,5 @@
 import Adapters
 import Datasets
-import JSON
 import Primitives
 import Service
 import Store
@@ -67,14 +66,7 @@ enum TrainCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        do {
-            return try train(settings)
-        } catch  where settings.wantsJSON {
-            var line = JSONLine()
-            line.add("error", "\(error)")
-            Console.line(line.text)
-            throw error
-        }
+        try settings.reportingErrorsAsJSON { try train(settings) }
     }
 
     private static func train(_ settings: Settings) throws -> Int32 {

@@ -138,7 +138,8 @@ struct TrainingPrinter {
                     + "try fewer steps, a lower --learning-rate or more examples)")
         }
         guard wantsJSON else {
-            Console.line("Wrote the adapter to \(output) (SHA-256 \(hash)). To use it:")
+            Console.line("Wrote the adapter to \(self.output) (SHA-256 \(hash)). To use it:")
+            let (model, output) = (TargetDirectory.quoted(model), TargetDirectory.quoted(output))
             return Console.line("  bored model import \(model) --adapter \(output) --name NAME")
         }
         var line = JSONLine()
