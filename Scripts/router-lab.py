@@ -459,14 +459,15 @@ def renumber(lab: Lab, name: str) -> str:
     if new.generation > 200:
         raise Trouble(f"{name} had all the addresses of its network")
     interface = "wan" if new.has_router else "eth0"
-    lines = [f"address del {old.outer}/24 dev {interface}",
-             f"address add {new.outer}/24 dev {interface}",
-             f"route add default via {new.network}.1"]
-    script = ip_batch(lines)
+    script = ip_batch([f"address del {old.outer}/24 dev {interface}"])
+    # The rules change while there is no route. A flow that passed without them would stay
+    # untranslated for as long as it kept sending.
     if new.has_router:
         inner = ["100.64.0.2"] if new.kind == "carrier" else [
             new.address(number) for number in range(new.machine_count)]
         script += "nft delete table inet router\n" + rules(new, inner)
+    script += ip_batch([f"address add {new.outer}/24 dev {interface}",
+                        f"route add default via {new.network}.1"])
     lab.shell(new.edge, script)
     lab.places[lab.places.index(old)] = new
     lab.save()
