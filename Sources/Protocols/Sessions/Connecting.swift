@@ -211,6 +211,10 @@ extension SessionCore {
             }
             guard inquiry.tryCount < context.settings.inquiryWaits.count else {
                 context.events.append(.silent(inquiry.address))
+                if expiredInquiries.count == Limits.abandonedAttemptCount {
+                    expiredInquiries.removeFirst()
+                }
+                expiredInquiries.append(inquiry)
                 continue
             }
             var writer = ByteWriter(packet: .inquiry)
@@ -269,8 +273,9 @@ extension SessionCore {
             return
         }
         let nonce = readUInt64(bytes, at: 4)
+        expiredInquiries.removeAll { $0.retryAt + SessionSettings.lateReplyMemory <= now }
         guard
-            let index = inquiries.firstIndex(where: {
+            let inquiry = (inquiries + expiredInquiries).first(where: {
                 $0.nonce == nonce && $0.address == address
             })
         else {
@@ -284,7 +289,8 @@ extension SessionCore {
             context.counters.droppedWrongRecord += 1
             return
         }
-        let inquiry = inquiries.remove(at: index)
+        inquiries.removeAll { $0.address == address }
+        expiredInquiries.removeAll { $0.address == address }
         context.calls.answered(at: address, now: now)
         guard record.id == keys.id else {
             return context.events.append(.introduced(record, at: address))

@@ -142,10 +142,7 @@ extension SessionCore {
             let handshake = sessions.entries[slot].handshake,
             handshake.index == readUInt32(bytes, at: 4), !handshake.wasResent,
             let peerKey = sessions.entries[slot].record?.agreementKey
-        else {
-            context.counters.droppedUnknownIndex += 1
-            return
-        }
+        else { return receiveLateReply(index: readUInt32(bytes, at: 4), at: now) }
         let mac1 = Array(handshake.packet.dropLast(16).suffix(16))
         let key = ProtocolConstants.cookieKey(
             swarm: context.settings.swarm.digest, responder: peerKey)
@@ -163,6 +160,7 @@ extension SessionCore {
             now + (ProtocolConstants.cookieLifetime - .seconds(5))
         sessions.entries[slot].handshake?.wasResent = true
         sessions.entries[slot].handshake?.sentAt = now
+        extendHandshake(slot, at: now)
         sealWithCookie(slot, at: now)
         let called = handshake.calledAddresses
         if let packet = sessions.entries[slot].handshake?.packet,

@@ -58,7 +58,8 @@ extension SessionCore {
         let isRelayed = sessions.entries[slot].candidates.first?.isRelayed == true
         let wait = max(
             context.settings.handshakeWaits[tryCount - 1],
-            isRelayed ? SessionSettings.relayedHandshakeWait : .zero)
+            isRelayed ? SessionSettings.relayedHandshakeWait : .zero,
+            lateReplies.timeout(for: record.id, at: now))
         sessions.entries[slot].handshake = OutgoingHandshake(
             noise: noise, index: index, packet: writer.bytes, continuedIndex: continuedIndex,
             tryCount: tryCount, sentAt: now,
@@ -98,6 +99,7 @@ extension SessionCore {
         _ slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
         guard let handshake = sessions.entries[slot].handshake else { return true }
+        lateReplies.abandon(handshake, with: sessions.entries[slot].id, at: now)
         if handshake.tryCount < context.settings.handshakeWaits.count {
             makeInitiation(
                 slot, tryCount: handshake.tryCount + 1, continuing: handshake.continuedIndex,
@@ -151,10 +153,7 @@ extension SessionCore {
         let index = readUInt32(bytes, at: 8)
         guard let slot = sessions.slot(of: index), let handshake = sessions.entries[slot].handshake,
             handshake.index == index
-        else {
-            context.counters.droppedUnknownIndex += 1
-            return
-        }
+        else { return receiveLateReply(index: index, at: now) }
         // Work on a copy, so that a forged response cannot corrupt the handshake.
         var noise = handshake.noise
         guard let payload = noise.readResponse(array(bytes, 12..<bytes.count)) else {

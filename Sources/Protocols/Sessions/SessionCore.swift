@@ -23,6 +23,9 @@ public struct SessionCore: ~Copyable, Core {
     /// can detect replays.
     var initiationCounter: UInt64 = 0
     var inquiries: [Inquiry] = []
+    /// Requests for a node's record that have timed out, oldest first. A busy node may yet reply.
+    var expiredInquiries: [Inquiry] = []
+    var lateReplies = LateReplies()
     var introductions = SecondCounter()
     /// Whether the node has shut down, after which its transport neither dials nor answers peers.
     var hasLeft = false
@@ -251,7 +254,7 @@ public struct SessionCore: ~Copyable, Core {
     public mutating func closeAll(at now: Instant, into outbox: inout Outbox) {
         hasLeft = true
         for peer in sessions.peers { close(peer, reason: .left, at: now, into: &outbox) }
-        inquiries = []
+        (inquiries, expiredInquiries) = ([], [])
     }
 
     /// Ends the session with a peer, and emits a `closed` event if its handshake had completed.

@@ -45,6 +45,11 @@ public struct SessionSettings: Sendable {
     static let stallTime = Interval.milliseconds(400)
     /// The minimum timeout for a handshake attempt through a relay.
     static let relayedHandshakeWait = Interval.milliseconds(750)
+    /// The longest timeout of a handshake attempt with a peer whose replies are late. The peer
+    /// discards its keys after this time.
+    static let slowHandshakeWait = Interval.seconds(10)
+    /// How long a reply to a handshake attempt or to a request for a record is still recognized.
+    static let lateReplyMemory = Interval.seconds(20)
     /// A relay may evict a circuit that has been idle for this long to make room for another.
     static let relayedChannelRest = Interval.seconds(3)
     /// The relay rate limit for each direction of a circuit, as a burst of packets and the interval
