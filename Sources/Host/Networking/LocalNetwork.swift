@@ -51,7 +51,8 @@ public final class LocalNetwork: Sendable {
         let core = LocalDiscovery(
             label: "bored-\(id.description.prefix(16))", port: bound.port,
             swarm: LocalSwarm(swarm), seed: SystemEntropy.seed())
-        thread = try PlainThread(name: "bored-local", isBackground: true) {
+        // At background priority, a busy computer would answer after clients have stopped waiting.
+        thread = try PlainThread(name: "bored-local") {
             var talk = Talk(core, bound: bound, shared)
             talk.run()
         }
@@ -182,7 +183,9 @@ extension LocalNetwork {
         }
         let (local, question) = (LocalSwarm(swarm), LocalSwarm.question.encoded)
         var found: [LocalSwarm.Node] = []
-        var now = SystemClock.now()
+        // Only the time spent listening counts. A busy client would otherwise give up on responses
+        // that have arrived, or before its query has left.
+        var now = Instant.origin
         var (end, nextQuestion) = (now + patience, now)
         while now < end {
             if found.isEmpty, nextQuestion <= now {
@@ -191,9 +194,12 @@ extension LocalNetwork {
             }
             var tokens = [UInt32](repeating: 0, count: 16)
             let wait = min(end, found.isEmpty ? nextQuestion : end).since(now).nanoseconds
+            let start = SystemClock.now()
             // The count matches the array's capacity.
             let count = unsafe bored_poll_wait(poll.number, wait, &tokens, 16)
-            now = SystemClock.now()
+            let slept = SystemClock.now().since(start)
+            let hasOverslept = slept > Interval(nanoseconds: wait) + DiscoverySettings.gatherTime
+            now = now + (hasOverslept ? DiscoverySettings.gatherTime : slept)
             for token in tokens.prefix(Int(max(0, count))) {
                 let socket = sockets[Int(token)]
                 socket.receive { bytes, source in

@@ -265,7 +265,12 @@ public struct NodeLoop: ~Copyable {
         if happened.contains(.datagrams) { try receive() }
         takeAnswers()
         takeTaskAnswers()
-        let now = SystemClock.now()
+        var now = SystemClock.now()
+        // If this thread was stalled, the replies that it is about to miss may have arrived meanwhile.
+        if node.nextDeadline + RuntimeSettings.stallTime <= now {
+            try receive()
+            now = SystemClock.now()
+        }
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
         if node.nextDeadline <= now { node.fire(at: now, into: &outbox) }
         perform()

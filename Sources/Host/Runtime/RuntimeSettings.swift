@@ -4,6 +4,8 @@ public import Primitives
 public enum RuntimeSettings {
     /// How many batches of datagrams are received before timers get a turn.
     static let datagramBatchesPerTurn = 4
+    /// A timer that is this late shows that the event loop was stalled by other work.
+    static let stallTime = Interval.milliseconds(10)
     /// How long a node that is shutting down waits for its stages to migrate.
     static let leaveMigrationTime = Interval.seconds(3)
     /// How long a running forward pass may continue after the machine's owner returns.
