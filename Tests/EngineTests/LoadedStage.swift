@@ -11,6 +11,7 @@ struct Stage {
     let shape: ModelShape
     let model = Digest(Bytes32(Array(repeating: 7, count: 32)))
     let engine: StageEngine
+    let clock = TestClock()
     let layers: LayerRange
     let cacheByteLimit: Int
     /// The size of a page: 32 positions, 4 layers, 2 heads, and 16 + 32 Float16 values.
@@ -44,7 +45,7 @@ struct Stage {
         self.cacheByteLimit = cacheByteLimit
         engine = StageEngine(
             kernels: Kernels(level: .detected), pool: try ThreadPool(threadCount: threadCount),
-            cacheByteLimit: cacheByteLimit, keepTime: keepTime)
+            cacheByteLimit: cacheByteLimit, keepTime: keepTime, clock: clock.now)
         let pieces = shape.layers.range.map { layer in
             WeightBytes(copying: RandomModel.piece(layer + 1, shape: shape, seed: 3))
         }

@@ -280,8 +280,8 @@ import Transformers
             Issue.record("the engine does not want to be woken")
             return
         }
-        #expect(until.since(SystemClock.now()) <= .milliseconds(50))
-        while SystemClock.now() < until {}
+        #expect(until.since(stage.clock.now()) <= .milliseconds(50))
+        stage.clock.advance(to: until)
         #expect(stage.engine.runRound { _ in } == .again)
         #expect(stage.engine.runRound { _ in } == .rest)
         #expect(stage.engine.cacheFigures == KeyValuePool.Figures())

@@ -84,7 +84,7 @@ import Transformers
                 for number in 1...2 {
                     let id = request(UInt64(number))
                     stage.engine.submit(stage.step(id, position..<position + 1))
-                    let start = SystemClock.now()
+                    let start = stage.clock.now()
                     // The second step arrives once the first is waiting for it or has run.
                     var round = ComputeRound.again
                     while round == .again {
@@ -105,7 +105,7 @@ import Transformers
     @Test func `that came while a batch ran came together with what it ran`() throws {
         let stage = try Stage(layers: LayerRange(2, 4))
         for number in 1...2 { try stage.open(request(UInt64(number))) }
-        let start = SystemClock.now()
+        let start = stage.clock.now()
         for visit in 0..<3 {
             // Minutes ahead of the clock, so that no delay can have expired.
             let cameAt = start + .seconds(visit * 60)
@@ -115,7 +115,7 @@ import Transformers
                 let round = stage.engine.runRound { _ in }
                 guard visit == 2 else {
                     #expect(round == .again)
-                    usleep(5_000)
+                    stage.clock.advance(to: stage.clock.now() + .milliseconds(5))
                     continue
                 }
                 // They arrived together last time, so the first step now waits for the second.

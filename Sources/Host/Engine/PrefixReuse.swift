@@ -73,7 +73,7 @@ extension StageEngine {
             let hasCaughtUp = part.isEarlier && entry.earlierRowCount == 0
             if endsPrompt { cache.hasKeptPrompt = true }
             if endsPrompt || hasCaughtUp || end / interval > (end - part.rowCount) / interval {
-                cache.keepStates(until: SystemClock.now() + keepTime)
+                cache.keepStates(until: clock() + keepTime)
             }
         }
     }
@@ -81,7 +81,7 @@ extension StageEngine {
     /// Evicts expired KV pages from the prefix cache, and returns when to check again.
     func forget(_ state: inout State) -> ComputeRound {
         guard let next = state.pool.nextForgetting else { return .rest }
-        let now = SystemClock.now()
+        let now = clock()
         guard next <= now else { return .wait(until: next) }
         state.pool.forget(at: now)
         return .again

@@ -185,6 +185,7 @@ public final class StageEngine: Sendable {
     public let pool: ThreadPool
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     let keepTime: Interval
+    let clock: @Sendable () -> Instant
     private let positionCountMaximum: Int
     let state: Mutex<State>
     /// Submitted steps that the compute thread has not picked up yet. They have their own lock,
@@ -201,11 +202,14 @@ public final class StageEngine: Sendable {
     ///   - keepTime: how long a finished request's pages stay in the prefix cache, unless their
     ///     memory is needed sooner.
     ///   - positionCountMaximum: the most tokens in one request. Longer requests are refused.
+    ///   - clock: the time by which batches are scheduled and cached pages expire.
     public init(
         kernels: Kernels, pool: ThreadPool, cacheByteLimit: Int,
         keepTime: Interval = Limits.cacheKeepTimeDefault,
-        positionCountMaximum: Int = Limits.longCachePositionCount
+        positionCountMaximum: Int = Limits.longCachePositionCount,
+        clock: @escaping @Sendable () -> Instant = SystemClock.now
     ) {
+        self.clock = clock
         self.kernels = kernels
         self.pool = pool
         self.keepTime = keepTime
@@ -251,12 +255,12 @@ public final class StageEngine: Sendable {
         for _ in 0..<3 {
             let cache = RequestKVCache(
                 shape: loaded.forward.shape, layers: loaded.layers, capacity: 1)
-            let start = SystemClock.now()
+            let start = clock()
             let isWhole = loaded.forward.run(
                 loaded.weights, hidden: &workspace.hidden,
                 batch: [Segment(cache: cache, rowCount: 1)], scratch: &workspace.scratch,
                 pool: pool)
-            let time = SystemClock.now().since(start).microseconds
+            let time = clock().since(start).microseconds
             if isWhole { best = min(best ?? time, time) }
         }
         return best.map { max(1, Int($0) / max(1, loaded.layers.count)) }
@@ -341,21 +345,21 @@ extension StageEngine {
                 let party = party ?? Party(id.entry)
                 let memory = try state.openMemory(
                     for: party, shape: loaded.forward.shape, layers: layers,
-                    capacity: positionLimit,
-                    firstCount: min(resumePosition + 1, positionLimit))
+                    capacity: positionLimit, firstCount: min(resumePosition + 1, positionLimit),
+                    at: clock())
                 memory.activations = activations
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
                     request: id, customer: customer, number: state.openedCount,
-                    place: Place(of: party, at: SystemClock.now()), hiddenSize: hiddenSize)
+                    place: Place(of: party, at: clock()), hiddenSize: hiddenSize)
                 cache.allowsPrefixCache = allowsPrefixCache
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
                 // Recurrent layers may need the activations, not just their hashes.
                 return !memory.hasStates
-                    && state.keepsPages(of: cache.prefix.origin, at: SystemClock.now())
+                    && state.keepsPages(of: cache.prefix.origin, at: clock())
             } catch {
                 throw .memory(error)
             }
@@ -373,7 +377,7 @@ extension StageEngine {
             if let cache = state.caches[id], cache.allowsPrefixCache, keepTime > .zero,
                 state.models[cache.model] != nil
             {
-                let until = SystemClock.now() + keepTime
+                let until = clock() + keepTime
                 cache.publishEnd()
                 cache.keepStates(until: until)
                 cache.kvCache.keepPages(until: until)
@@ -390,7 +394,8 @@ extension StageEngine {
 extension StageEngine {
     /// Queues a request's step for the compute thread, which reports the result from `runRound`.
     /// The steps of one request run in order. May be called from any thread; never blocks for long.
-    public func submit(_ step: Step, cameAt: Instant = SystemClock.now()) {
+    public func submit(_ step: Step, cameAt: Instant? = nil) {
+        let cameAt = cameAt ?? clock()
         incoming.withLock { $0.append((step, cameAt)) }
     }
 
@@ -441,7 +446,7 @@ extension StageEngine {
             let layerCount = state.models[group.model]?.forward.shape.layerCount
         else { return .run(limit: .max) }
         let place = BatchScheduler.Place(layers: group.layers, of: layerCount)
-        return state.scheduler.plan(group, place, at: SystemClock.now())
+        return state.scheduler.plan(group, place, at: clock())
     }
 
     /// Runs one step through the loaded layers synchronously, and returns its output and compute
@@ -468,7 +473,7 @@ extension StageEngine {
     private func accept(
         _ arrived: [(step: Step, cameAt: Instant)], _ state: inout State
     ) -> [StageResult] {
-        let now = SystemClock.now()
+        let now = clock()
         let steps = state.following.map { (step: $0, cameAt: now) } + arrived
         state.following = []
         var answers: [StageResult] = []
@@ -480,7 +485,7 @@ extension StageEngine {
                 state.following.append(step)
                 continue
             }
-            let dropped = state.makeRoom(for: step)
+            let dropped = state.makeRoom(for: step, at: clock())
             answers += dropped.map { .cacheDropped($0) }
             if dropped.contains(step.request) { continue }
             if let answer = accept(step, cameAt: cameAt, &state) { answers.append(answer) }
@@ -528,7 +533,7 @@ extension StageEngine {
         let workspace = lead.workspace
         let rowCount = parts.reduce(0) { $0 + $1.rowCount }
         workspace.reserve(rowCount: rowCount, lead.forward.shape)
-        let start = SystemClock.now()
+        let start = clock()
         var batch: [Segment] = []
         var offset = 0
         for (part, cache) in zip(parts, caches) {
@@ -565,7 +570,7 @@ extension StageEngine {
             outputs.append(joined ?? workspace.hidden.littleEndianBytes(of: offset..<end))
             offset = end
         }
-        let end = SystemClock.now()
+        let end = clock()
         state.queue.note(parts, outputs: outputs, microseconds: end.since(start).microseconds)
         state.counters.batchesRun += 1
         state.counters.rowsRun += UInt64(rowCount)
@@ -616,7 +621,8 @@ extension StageEngine.State {
 
     /// Allocates a KV cache for a new request, evicting other requests if necessary.
     mutating func openMemory(
-        for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int
+        for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int,
+        at now: Instant
     ) throws(KeyValueRefusal) -> RequestKVCache {
         while true {
             do {
@@ -625,7 +631,7 @@ extension StageEngine.State {
             } catch {
                 // Do not evict for a request so large that it would be evicted itself.
                 guard error.neededByteCount <= pool.byteLimit / (party.isPublic ? 2 : 1),
-                    let id = request(yieldingTo: party, wanting: 1)
+                    let id = request(yieldingTo: party, wanting: 1, at: now)
                 else { throw error }
                 displaced.append(id)
                 drop(id)
@@ -633,10 +639,9 @@ extension StageEngine.State {
         }
     }
 
-    private func request(yieldingTo party: Party, wanting: Int) -> RequestID? {
+    private func request(yieldingTo party: Party, wanting: Int, at now: Instant) -> RequestID? {
         let places = caches.values.map(\.place)
-        let index = Place.yielding(
-            among: places, to: party, wanting: wanting, at: SystemClock.now())
+        let index = Place.yielding(among: places, to: party, wanting: wanting, at: now)
         return (index ?? hoard(beside: party)).map { caches.keys[$0] }
     }
 
@@ -661,10 +666,10 @@ extension StageEngine.State {
     /// step's own. Earlier requests keep making progress, so every request eventually ends.
     ///
     /// - Returns: the evicted requests.
-    mutating func makeRoom(for step: Step) -> [RequestID] {
+    mutating func makeRoom(for step: Step, at now: Instant) -> [RequestID] {
         let end = step.position + step.rowCount
         guard let cache = caches[step.request], end <= cache.kvCache.capacity else { return [] }
-        cache.place.use(at: SystemClock.now())
+        cache.place.use(at: now)
         var dropped: [RequestID] = []
         while !cache.kvCache.promise(positionCount: end) {
             // A party with several requests evicts one of its own.
@@ -673,7 +678,7 @@ extension StageEngine.State {
             let places = own.count > 1 ? own : Array(caches.values.indices)
             guard let last = places.max(by: { caches.values[$0].number < caches.values[$1].number })
             else { break }
-            let id = request(yieldingTo: party, wanting: 0) ?? caches.keys[last]
+            let id = request(yieldingTo: party, wanting: 0, at: now) ?? caches.keys[last]
             dropped.append(id)
             drop(id)
             if id == step.request { break }
