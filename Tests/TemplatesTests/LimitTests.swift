@@ -1,5 +1,6 @@
 import JSON
 import Templates
+import TestFigures
 import Testing
 
 /// Tests that limits are checked before a template builds a value.
@@ -94,9 +95,8 @@ struct LimitTests {
         "['x' * 16000000, 'x' * 16000000]|sum(start='')",
     ])
     func `what would be too large is not made first`(expression: String) {
-        let clock = ContinuousClock()
         let source = "{{ \(expression) }}"
-        let time = clock.measure { #expect(error(source) != nil || source.contains("length")) }
+        let time = cpuTime { #expect(error(source) != nil || source.contains("length")) }
         // This takes at most half a second. Building the value first would take minutes or exhaust
         // memory.
         #expect(time < .seconds(10), "\(time)")
@@ -113,13 +113,12 @@ struct LimitTests {
         "ns.t|selectattr('a')|list", "[ns.l]|map(attribute=ns.t)|list",
     ])
     func `steps on large values are paid for by their size`(expression: String) {
-        let clock = ContinuousClock()
         let source =
             "{% set ns = namespace(t='a' * 2000000, v='a' * 1999999 ~ 'b', u='a' * 900000 ~ 'b', "
             + "l=range(100000), k=range(100000), m=dict(range(9999)|map('string')|batch(1)"
             + "|map('join')|batch(2)|selectattr(1)|list)) %}"
             + "{% for i in range(9999) %}{% if \(expression) %}{% endif %}{% endfor %}"
-        let time = clock.measure { _ = error(source) }
+        let time = cpuTime { _ = error(source) }
         // This takes a second or two. Without being charged, many of these would take minutes or
         // hours.
         #expect(time < .seconds(30), "\(time)")

@@ -242,13 +242,12 @@ struct ReferenceTests {
         let tokenizer = try Self.tokenizer(path)
         let unit = "Once upon a time, in 1984, there was a \u{E9}toile; it couldn't stop shining!\n"
         let text = String(repeating: unit, count: 1_000_000 / unit.utf8.count)
-        let clock = ContinuousClock()
         var ids: [Int] = []
-        let encoding = clock.measure {
+        let encoding = cpuTime {
             ids = tokenizer.encode(text, addSpecial: false, parseSpecial: true)
         }
         var decoded = ""
-        let decoding = clock.measure { decoded = tokenizer.decode(ids, skipSpecial: true) }
+        let decoding = cpuTime { decoded = tokenizer.decode(ids, skipSpecial: true) }
         show("\(path): \(text.utf8.count) bytes encoded in \(encoding), decoded in \(decoding)")
         #expect(decoded == text)
         // Seconds in a release build; a quadratic merge of this text would take days.

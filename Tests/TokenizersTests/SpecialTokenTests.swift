@@ -1,4 +1,5 @@
 import Primitives
+import TestFigures
 import Testing
 import Tokenizers
 
@@ -87,7 +88,7 @@ struct SpecialTokenTests {
         let tokenizer = try Tokenizer(model(specials, longestFirst: longestFirst))
         let text = String(repeating: "<p class='x'><b></b></p><unused", count: 40_000)
         var ids: [Int] = []
-        let time = ContinuousClock().measure {
+        let time = cpuTime {
             ids = tokenizer.encode(text + "<unused6241>", addSpecial: false, parseSpecial: true)
         }
         #expect(ids.last == 256 + 6_241 && ids.count == text.utf8.count + 1)

@@ -1,4 +1,5 @@
 import Primitives
+import TestFigures
 import Testing
 import Tokenizers
 
@@ -86,7 +87,7 @@ struct TokenizerTests {
         add((2...257).map { String(repeating: "q", count: $0) } + ["q"])
         add((0..<1_000).map { String(repeating: "ab", count: 2_045) + "\($0)" })
         var tokenizer: Tokenizer?
-        let time = try ContinuousClock().measure { tokenizer = try Tokenizer(model) }
+        let time = try cpuTime { tokenizer = try Tokenizer(model) }
         // This takes a few milliseconds. Trying every split of every token takes 35 seconds.
         #expect(time < .seconds(5), "\(time)")
         let text = String(repeating: "q", count: 257)
@@ -151,13 +152,12 @@ struct TokenizerTests {
     }
 
     @Test func `a hundred thousand equal characters take no quadratic time`() throws {
-        let clock = ContinuousClock()
         for model in [SmallModels.bytePairs(), SmallModels.sentencePiece()] {
             let tokenizer = try Tokenizer(model)
             for unit in ["a", "ab", " ", "\n"] {
                 let text = String(repeating: unit, count: 100_000)
                 var ids: [Int] = []
-                let time = clock.measure {
+                let time = cpuTime {
                     ids = tokenizer.encode(text, addSpecial: false, parseSpecial: true)
                 }
                 #expect(tokenizer.decode(ids, skipSpecial: true) == text)
