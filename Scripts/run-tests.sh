@@ -1,34 +1,75 @@
 #!/bin/bash
-# Runs tests that are already built, and lists the skipped ones.
+# Runs tests that are already built, and lists the slowest and the skipped ones.
 #
 # usage: Scripts/run-tests.sh BIN [OPTION]...   (options such as --filter; without any, all tests)
 #
 # Swift Testing has one thread for each core, and a test that waits for a process blocks its thread.
-# To keep the cores busy, two processes share those tests, and a third runs the ones that only
-# compute, at a lower priority.
+# So the tests run as several processes, scheduled by what they need. Those that only compute run
+# one module at a time. Beside them, each suite with real processes takes one of a few slots.
 set -euo pipefail
-computing='^(Sessions|Kademlia|Gossip|Placement|Pieces|Pipelines|MeshNode|Simulation|Tensors'
-computing+='|Checkpoints|Transformers|Vision)Tests\.'
-half='^EndToEndTests\.[A-O]'
-tests=("$1/BoredMeshPackageTests.xctest" --testing-library swift-testing --quiet)
+tests=("$1/BoredMeshPackageTests.xctest" --testing-library swift-testing)
 shift
-events=$(mktemp -d)
-trap 'kill $(jobs -p) 2> /dev/null || true; rm -r "$events"' EXIT
-tests+=(--event-stream-version 0 --event-stream-output-path)
+slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
+waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
+# These take longest, so they start first.
+long='\.(Home|ManyHomes|NetworkSetup|PortMapper|Client|Payout)Tests$|^(Gateway|Sandbox)Tests'
+# A module or suite that takes this long has hung.
+limit=20m
+work=$(mktemp -d)
+trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -r "$work"' EXIT
+
+# Runs the tests that the options select, and records the result under a name.
+run() {
+    local name=$1 TIMEFORMAT='%1R %1U %1S' status=0
+    shift
+    # A shell starts background jobs with SIGINT ignored, but some tests send it.
+    { time env --default-signal=INT,QUIT timeout --foreground --verbose "$limit" "${tests[@]}" \
+        --quiet --event-stream-version 0 --event-stream-output-path "$work/$name.events" "$@" \
+        > "$work/$name.log" 2>&1 < /dev/null || status=$?; } 2> "$work/$name.time"
+    if [ $status != 0 ]; then
+        echo "$name" >> "$work/failed"
+        cat "$work/$name.log"
+        echo "FAILED: $name (exit code $status)"
+    elif [ -n "${BORED_FIGURES:-}" ]; then
+        cat "$work/$name.log"
+    fi
+}
+
+# Runs the modules and suites that standard input names, at most $1 at a time.
+run_all() {
+    local name
+    trap 'kill $(jobs -p) 2> /dev/null; exit 1' TERM
+    while read -r name; do
+        while [ "$(jobs -rp | wc -l)" -ge "$1" ]; do wait -n || true; done
+        run "$name" --filter "^$name[./]" &
+    done
+    wait
+}
+
+if [ $# -gt 0 ]; then
+    limit=0 run selection "$@"
+else
+    "${tests[@]}" --list-tests | sed -E 's/^(EndToEndTests\.[^/]*|[^.]*).*/\1/' | sort -u \
+        > "$work/names"
+    run_all 1 < <(grep -Ev "$waiting" "$work/names") &
+    run_all "$slot_count" < <(grep -E "$long" "$work/names"
+        grep -E "$waiting" "$work/names" | grep -Ev "$long") &
+    wait
+    echo "The slowest tests took, in seconds (elapsed, CPU):"
+    (cd "$work" && awk '{ printf "%8.1f %6.1f  %s\n", $1, $2 + $3, FILENAME }' ./*.time) \
+        | sed 's|\./\(.*\)\.time$|\1|' | sort -rn | sed -n "${BORED_FIGURES:+p;d;}1,5p"
+fi
 
 status=0
-if [ $# -gt 0 ]; then
-    "${tests[@]}" "$events/selected" "$@" || status=$?
-else
-    nice "${tests[@]}" "$events/computing" --filter "$computing" &
-    first=$!
-    # A shell starts background jobs with SIGINT ignored, but some tests send it.
-    env --default-signal=INT,QUIT "${tests[@]}" "$events/half" --filter "$half" &
-    "${tests[@]}" "$events/others" --skip "$computing|$half" || status=$?
-    wait $! || status=$?
-    wait $first || status=$?
-fi
+[ ! -e "$work/failed" ] || status=1
 if command -v python3 > /dev/null; then
-    "$(dirname "$0")/list-skips.py" <(cat "$events"/*) || status=$?
+    "$(dirname "$0")/list-skips.py" <(cat "$work"/*.events) || status=$?
+fi
+# Each process ends with a line such as "Test run with 12 tests in 3 suites passed".
+count=$(sed -nE 's/.*Test run with ([0-9]+) test.*/\1/p' "$work"/*.log | awk '{ n += $1 } END { print n + 0 }')
+if [ -e "$work/failed" ]; then
+    echo "Of $count tests, some failed in: $(sort "$work/failed" | xargs)"
+else
+    echo "$count passed, 0 failed"
 fi
 exit $status
