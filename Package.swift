@@ -294,6 +294,7 @@ let package = Package(
 
         // MARK: Tests
         support("TestFigures", []),
+        support("TestProcesses", ["Primitives", "Platform"]),
         support("TestVectors", ["Primitives"]),
         support("TestNetwork", ["Primitives", "Identity"]),
         support("TestModels", ["JSON", "Checkpoints"]),
@@ -341,6 +342,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Pieces", "MeshNode", "Tensors",
                 "Tokenizers", "Transformers", "Platform", "Networking", "Store", "Sensors",
                 "Engine", "Runtime", "TextGeneration", "Gateway", "Service", "Policies",
+                "TestProcesses",
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
@@ -392,7 +394,7 @@ let package = Package(
             "Store",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Tensors", "Checkpoints", "Transformers",
-                "Platform", "Store", "TextGeneration", "TestModels", "TestHost",
+                "Platform", "Store", "TextGeneration", "TestModels", "TestHost", "TestProcesses",
             ]),
         tests("Database", ["Primitives", "Platform", "Database"]),
         tests("Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
@@ -402,10 +404,13 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Sessions", "MeshNode", "Platform", "Ledger",
                 "Statements", "TestVectors",
             ]),
-        support("TestGuests", ["Platform"]),
+        support("TestGuests", ["Platform", "TestProcesses"]),
         tests(
             "Sandbox",
-            ["Primitives", "Tasks", "Platform", "Sandbox", "Workloads", "TestGuests"]),
+            [
+                "Primitives", "Tasks", "Platform", "Sandbox", "Workloads", "TestGuests",
+                "TestProcesses",
+            ]),
         tests("Sensors", ["Primitives", "Presence", "Sensors", "TestHost"]),
         tests(
             "Engine",
@@ -417,7 +422,7 @@ let package = Package(
             "Runtime",
             [
                 "Primitives", "Wire", "Presence", "Pipelines", "Platform", "Store", "Sensors",
-                "Runtime", "TestHost",
+                "Runtime", "TestHost", "TestProcesses",
             ]),
         tests("Commands", ["Primitives", "Discovery", "Commands"]),
         // These run the built programs as real processes.
@@ -429,7 +434,7 @@ let package = Package(
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
                 "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests", "Images",
-                "Vision", "Adapters", "Training",
+                "Vision", "Adapters", "Training", "TestProcesses",
             ]),
     ]
 )

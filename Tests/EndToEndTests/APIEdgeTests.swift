@@ -1,6 +1,7 @@
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests compressed requests, embedding dimensions and the first metrics of a running API server.
@@ -16,10 +17,7 @@ import Testing
         ])
         try #require(run.code == 0, "\(run.output)")
         let (server, address) = try mesh.serve(["--alone", "--data", mesh.data(0)])
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         try body(address)
     }
 

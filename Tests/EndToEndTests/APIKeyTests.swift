@@ -3,6 +3,7 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests `bored api-key` against a running API server.
@@ -51,8 +52,8 @@ import Testing
         #expect((60..<130).contains(used) || hasRenewed)
         let metrics = try server.send("/metrics", "mine").body
         #expect(metrics.contains("\nbored_customer_prompt_tokens_total{customer=\"acme\"} 5\n"))
-        _ = try server.eventually {
-            try server.listed()["total"]?["tokens"]?.integer == used ? true : nil
+        try eventually(within: .seconds(120), showing: server.running.output) {
+            try server.listed()["total"]?["tokens"]?.integer == used
         }
         try server.restart(isKilled: true)
         let refused = try server.complete(key)
@@ -100,16 +101,20 @@ import Testing
         try database.execute(
             "CREATE TRIGGER jam BEFORE INSERT ON usage BEGIN SELECT RAISE(FAIL, 'jammed'); END")
         #expect(try server.complete(key).status == 200)
-        _ = try server.eventually { server.running.output.contains("jammed") ? true : nil }
+        try eventually(within: .seconds(120), showing: server.running.output) {
+            server.running.output.contains("jammed")
+        }
         #expect(try server.complete(key).status == 200)
         #expect(try server.complete(key).status == 429 || hasRenewed)
         try database.execute("DROP TRIGGER jam")
-        _ = try server.eventually {
-            try server.listed()["total"]?["requests"]?.integer ?? 0 >= 2 ? true : nil
+        try eventually(within: .seconds(120), showing: server.running.output) {
+            try server.listed()["total"]?["requests"]?.integer ?? 0 >= 2
         }
         #expect(server.running.output.ranges(of: "only in memory").count == 1)
         try Files.write(Array(repeating: 7, count: 5_000), to: server.databasePath, mode: 0o600)
-        _ = try server.eventually { try server.complete(key).status == 503 ? true : nil }
+        try eventually(within: .seconds(120), showing: server.running.output) {
+            try server.complete(key).status == 503
+        }
         #expect(try server.complete("mine").status == 200)
     }
 
@@ -120,15 +125,10 @@ import Testing
             try server.add("acme", "--requests", "3"),
             try server.add("late", "--until", "2020-01-31"),
         ]
-        let log = mesh.clientData + "/python.log"
-        let status = try ChildProcess(
-            path: "/usr/bin/timeout",
-            arguments: [
-                "300", try #require(ClientMesh.python), "Tests/Clients/exceed_quota.py",
-                "http://\(server.address)",
-            ] + keys, log: log
-        ).wait()
-        #expect(status == 0 || hasRenewed, "\(Files.text(log) ?? "")")
+        let run = try TestProcess.run(
+            #require(ClientMesh.python),
+            ["Tests/Clients/exceed_quota.py", "http://\(server.address)"] + keys)
+        #expect(run.code == 0 || hasRenewed, "\(run.output)")
         let metrics = try server.send("/metrics", "mine").body
         #expect(metrics.contains("_refused_total{customer=\"acme\"} 3\n") || hasRenewed)
     }

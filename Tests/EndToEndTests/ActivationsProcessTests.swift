@@ -2,6 +2,7 @@ import Foundation
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests `--activations` in every command that takes it, on a chain of real processes.
@@ -76,7 +77,7 @@ import Testing
         let replies = ["", #""activations":"f32","#, #""activations":"q4","#].map {
             try? HTTPExchange("POST", "/v1/chat/completions", at: address, body: body($0))
         }
-        server.process.terminate()
+        server.send(SIGTERM)
         _ = server.finish()
         #expect(try replies.prefix(2).map { content(try $0?.json()) } == [rounded, plain])
         #expect(replies[2]?.status == 400 && replies[2]?.body.contains("bf16") == true)
@@ -88,11 +89,9 @@ import Testing
         #expect(
             try content(JSONValue(parsing: FileBytes.read(output))["response"]?["body"]) == rounded)
 
-        let chat = [
-            "-c", "echo '\(Self.question)' | \"$0\" \"$@\" 2>/dev/null", mesh.program, "chat",
-        ]
-        let arguments = chat + options + Self.sampling + ["--max-tokens", "40"]
-        try ChildProcess(path: "/bin/sh", arguments: arguments, log: output + ".chat").wait()
-        #expect(try FileBytes.read(output + ".chat").starts(with: rounded.utf8))
+        let arguments = [mesh.program, "chat"] + options + Self.sampling + ["--max-tokens", "40"]
+        let chat = try TestProcess.shell(
+            "echo '\(Self.question)' | \"$0\" \"$@\" 2>/dev/null", arguments)
+        #expect(chat.output.utf8.starts(with: rounded.utf8))
     }
 }

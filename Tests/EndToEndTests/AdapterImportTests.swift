@@ -2,6 +2,7 @@ import Adapters
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import TestServer
 import Testing
 import Transformers
@@ -30,7 +31,7 @@ import Wire
         for (name, bytes) in files { try Files.write(bytes, to: adapter + "/" + name) }
     }
 
-    private func run(_ words: String..., in data: Int = 1) throws -> ProcessMesh.Run {
+    private func run(_ words: String..., in data: Int = 1) throws -> TestProcess.Outcome {
         try mesh.run(["model"] + words + ["--data", mesh.data(data)])
     }
 
@@ -101,14 +102,12 @@ import Wire
             let entries = own.map { #"{"rfilename":"\#($0.name)","size":\#($0.bytes.count)}"# }
             return TestServer.Reply(#"{"siblings":[\#(entries.joined(separator: ","))]}"#)
         }
-        func online(_ words: String..., in data: Int) throws -> ProcessMesh.Run {
-            let log = mesh.data(data) + ".log"
+        func online(_ words: String..., in data: Int) throws -> TestProcess.Outcome {
             let variables = ["-i", "HF_ENDPOINT=" + server.address, "HOME=" + mesh.data(8)]
-            let process = try ChildProcess(
-                path: "/usr/bin/env",
-                arguments: variables + [mesh.program, "model"] + words
-                    + ["--name", "mine", "--data", mesh.data(data)], log: log)
-            return ProcessMesh.Running(process: process, log: log).finish()
+            return try TestProcess.run(
+                "/usr/bin/env",
+                variables + [mesh.program, "model"] + words
+                    + ["--name", "mine", "--data", mesh.data(data)])
         }
         #expect(try run("import", model, "--adapter", adapter, "--name", "mine").code == 0)
         let got = try online("get", "owner/base", "--adapter", "owner/lora", in: 2)

@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests `bored batch` on realistic input files.
@@ -54,11 +55,8 @@ import Testing
 
         let killed = try mesh.begin(batch(input, "parts.jsonl", ["--at-once", "2"]))
         let place = folder + "/parts.jsonl"
-        for _ in 0..<3_000 where ((try? FileBytes.read(place)) ?? []).count < 1_000 {
-            usleep(10_000)
-        }
-        killed.process.kill()
-        _ = killed.finish()
+        try killed.wait { Files.byteCount(place) ?? 0 >= 1_000 }
+        killed.kill()
         // Simulate a last line that the interruption truncated.
         let byteCount = try FileBytes.read(place).count
         #expect(unsafe truncate(place, off_t(byteCount - 20)) == 0)

@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestProcesses
 import Testing
 
 /// An executable that was built alongside these tests.
@@ -28,15 +29,9 @@ struct BuiltProgram {
         return folders.map { $0 + "/" + name }.first { unsafe access($0, X_OK) == 0 }
     }
 
-    /// Runs the program to completion. Returns the exit code (the negated signal number if it was
-    /// killed) and the output.
-    func run(_ arguments: [String]) throws -> (code: Int32, output: String) {
-        let place = try TemporaryDirectory(prefix: "bored-tests")
-        let log = place.path + "/log"
-        let status = try ChildProcess(path: path, arguments: arguments, log: log).wait()
-        let output = (try? FileBytes.read(log)).map { String(decoding: $0, as: UTF8.self) } ?? ""
-        let signal = status & 0x7F
-        return (signal == 0 ? (status >> 8) & 0xFF : -signal, output)
+    /// Runs the program to completion.
+    func run(_ arguments: [String]) throws -> TestProcess.Outcome {
+        try TestProcess.run(path, arguments)
     }
 }
 

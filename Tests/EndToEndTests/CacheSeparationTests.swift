@@ -3,6 +3,7 @@ import JSON
 import Pipelines
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 import Wire
 
@@ -78,7 +79,7 @@ struct CacheSeparationTests {
         let keys = ["mine", try server.add("acme"), try server.add("zenith")]
         func sharedCount(after keys: [String], isAbove floor: Int = -1) throws -> Int {
             for key in keys { #expect(try server.complete(key, promptCount: 70).status == 200) }
-            return try server.eventually {
+            return try eventually(within: .seconds(120), showing: server.running.output) {
                 let run = try mesh.run(["counters", "--json", "--data", mesh.data(0)])
                 return run.field("rowsShared").flatMap { Int($0) }.flatMap { $0 > floor ? $0 : nil }
             }

@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestProcesses
 import Testing
 
 /// Tests `bored chat` as a real process, on a pseudoterminal or in a pipe.
@@ -122,11 +123,9 @@ import Testing
             printf 'What is a mesh?\\r\\n\\n/system Be kind.\\nAnd then?' \
             | "$0" chat --alone --seed 7 --data "$1" 2>/dev/null
             """
-        let log = mesh.clientData + ".log"
-        let run = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", command, mesh.program, mesh.clientData], log: log)
-        #expect(run.wait() == 0)
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
+        let run = try TestProcess.shell(command, [mesh.program, mesh.clientData])
+        #expect(run.code == 0)
+        let output = run.output
         let lines = output.split(separator: "\n", omittingEmptySubsequences: false)
         #expect(lines.count >= 3 && lines.last == "" && !output.contains("\u{1B}"), "\(output)")
         let first = try mesh.run([
@@ -137,11 +136,9 @@ import Testing
 
     @Test func `in a pipe a mistake ends the chat with a message and a code`() throws {
         let command = "printf '/nonsense\\nHi\\n' | \"$0\" chat --alone --data \"$1\""
-        let log = mesh.clientData + ".log"
-        let run = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", command, mesh.program, mesh.clientData], log: log)
-        #expect(run.wait() >> 8 == 1)
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        #expect(output.hasPrefix("bored: Unknown command /nonsense"), "\(output)")
+        let run = try TestProcess.shell(command, [mesh.program, mesh.clientData])
+        #expect(
+            run.code == 1 && run.output.hasPrefix("bored: Unknown command /nonsense"),
+            "\(run.output)")
     }
 }

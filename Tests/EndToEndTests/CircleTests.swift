@@ -3,6 +3,7 @@ import Glibc
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Real nodes that were linked by an invite code, none of which has memory for a whole model.
@@ -27,11 +28,11 @@ import Testing
         try mesh.waitForLayers(1)
     }
 
-    private func run(on index: Int, _ words: String...) throws -> ProcessMesh.Run {
+    private func run(on index: Int, _ words: String...) throws -> TestProcess.Outcome {
         try mesh.run(words + ["--data", mesh.data(index), "--swarm", mesh.swarm])
     }
 
-    private func prompt(on index: Int, _ extra: String...) throws -> ProcessMesh.Run {
+    private func prompt(on index: Int, _ extra: String...) throws -> TestProcess.Outcome {
         let words = ["prompt", "hi", "--raw", "--model", "wide", "--json", "--seed", "1"]
         return try mesh.run(
             words + ["--max-tokens", "4", "--data", mesh.data(index), "--swarm", mesh.swarm] + extra

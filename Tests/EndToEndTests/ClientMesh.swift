@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 
 /// Two nodes with half a model each, plus a gateway, in a loopback-only network namespace so that
 /// clients can reach nothing else. Without permission to create a namespace, they run on the host.
@@ -17,41 +18,30 @@ final class ClientMesh {
     private let program: String
     private let machine = "bored-clients-\(getpid())"
     private let isAlone: Bool
-    private var processes: [ChildProcess] = []
+    private var processes: [TestProcess] = []
     private var peer: [String] = []
     private(set) var url = ""
 
     init() throws {
         program = try BuiltProgram("bored").path
         place = try TemporaryDirectory(prefix: "bored-clients")
-        let log = place.path + "/ip.log"
-        func call(_ words: [String]) -> Bool {
-            (try? ChildProcess(path: Self.ip, arguments: words, log: log).wait()) == 0
-        }
+        func call(_ words: [String]) -> Bool { (try? TestProcess.run(Self.ip, words))?.code == 0 }
         isAlone =
             call(["netns", "add", machine]) && call(["-n", machine, "link", "set", "lo", "up"])
         var peer: [String] = []
         for node in ["first", "second"] {
             let own = ["node", "--listen", "127.0.0.1:0", "--run", "always", "--layers", "3"]
-            try start(node, own + peer)
-            peer = ["--peer", try word(after: " on ", in: node)]
+            peer = ["--peer", try word(after: " on ", of: start(node, own + peer))]
         }
         let options = ["--json", "--listen", "127.0.0.1:0", "--wait", "5"]
-        try start("serve", ["serve"] + options + peer)
-        url = try word(after: "\"listening\":\"", in: "serve")
-        for name in ["first", "second"] { _ = try word(after: " ready ", in: name) }
+        url = try word(after: "\"listening\":\"", of: start("serve", ["serve"] + options + peer))
+        for node in processes.prefix(2) { try node.wait(for: " ready ") }
         self.peer = peer
     }
 
     deinit {
-        for process in processes.reversed() { process.terminate() }
-        usleep(500_000)
         for process in processes { process.kill() }
-        for process in processes { process.wait() }
-        if isAlone {
-            let arguments = ["netns", "delete", machine]
-            _ = try? ChildProcess(path: Self.ip, arguments: arguments, log: "/dev/null").wait()
-        }
+        if isAlone { _ = try? TestProcess.run(Self.ip, ["netns", "delete", machine]) }
     }
 
     /// The response of `bored prompt`, as a JSON line.
@@ -65,42 +55,26 @@ final class ClientMesh {
     }
 
     /// Runs commands concurrently to completion.
-    func run(_ commands: [[String]]) throws -> [(code: Int32, output: String)] {
-        let now = SystemClock.now().since(.origin).nanoseconds
-        let names = commands.indices.map { "run\(now)-\($0)" }
-        let running = try zip(commands, names).map { try begin($0, log: log($1)) }
-        return zip(running, names).map { process, name in
-            let status = process.wait()
-            return ((status >> 8) & 0xFF, text(of: name))
-        }
+    func run(_ commands: [[String]]) throws -> [TestProcess.Outcome] {
+        try commands.map(begin).map { $0.finish() }
     }
 
-    private func start(_ name: String, _ arguments: [String]) throws {
+    private func start(_ name: String, _ arguments: [String]) throws -> TestProcess {
         let own = ["--swarm", machine, "--data", place.path + "/" + name]
-        processes.append(try begin([program] + arguments + own, log: log(name)))
+        let process = try begin([program] + arguments + own)
+        processes.append(process)
+        return process
     }
 
-    private func begin(_ words: [String], log: String) throws -> ChildProcess {
+    private func begin(_ words: [String]) throws -> TestProcess {
         let way = isAlone ? [Self.ip, "netns", "exec", machine] : ["/usr/bin/env"]
-        return try ChildProcess(path: way[0], arguments: way.dropFirst() + words, log: log)
-    }
-
-    private func log(_ name: String) -> String { "\(place.path)/\(name).log" }
-
-    private func text(of name: String) -> String {
-        String(decoding: (try? FileBytes.read(log(name))) ?? [], as: UTF8.self)
+        return try TestProcess(way[0], way.dropFirst() + words)
     }
 
     /// The token after `words` in a process's output, up to a space, comma or quote.
-    private func word(after words: String, in name: String) throws -> String {
-        let end = SystemClock.now() + .seconds(30)
-        while SystemClock.now() < end {
-            let text = text(of: name)
-            if let found = text.firstRange(of: words) {
-                return String(text[found.upperBound...].prefix { !" ,\"\n".contains($0) })
-            }
-            usleep(10_000)
-        }
-        throw SystemError(code: ETIMEDOUT, call: text(of: name))
+    private func word(after words: String, of process: TestProcess) throws -> String {
+        try process.wait(for: words)
+        let rest = process.output.split(separator: words).dropFirst().first ?? ""
+        return String(rest.prefix { !" ,\"\n".contains($0) })
     }
 }

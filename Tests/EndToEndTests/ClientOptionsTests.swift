@@ -4,6 +4,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -39,7 +40,7 @@ import Wire
     /// Runs a batch, and returns its results in the order of `bodies`.
     private func batch(
         _ bodies: [String], _ options: [String], data: String? = nil
-    ) throws -> (run: ProcessMesh.Run, results: [JSONValue]) {
+    ) throws -> (run: TestProcess.Outcome, results: [JSONValue]) {
         let (input, output) = (folder + "/in.jsonl", folder + "/out.jsonl")
         let lines = bodies.enumerated().map {
             #"{"custom_id":"\#(100 + $0)","method":"POST","url":"/v1/chat/completions","#
@@ -73,21 +74,13 @@ import Wire
         case "batch": text = contents(try batch([body()], options).results).first ?? nil
         case "serve":
             let (server, address) = try mesh.serve(["--data", folder] + options)
-            defer {
-                server.process.terminate()
-                server.process.wait()
-            }
+            defer { server.stop() }
             text = content(
                 try HTTPExchange("POST", "/v1/chat/completions", at: address, body: body()).json())
         default:
             let script = #"printf %s "$0" | "$@" 2> /dev/null"#
             let words = [mesh.program, command] + (command == "chat" ? [] : ["-"]) + sampled
-            let log = folder + "/said"
-            try? FileManager.default.removeItem(atPath: log)
-            try ChildProcess(
-                path: "/bin/sh", arguments: ["-c", script, Self.question] + words, log: log
-            ).wait()
-            text = try String(contentsOfFile: log, encoding: .utf8)
+            text = try TestProcess.shell(script, [Self.question] + words).output
         }
         let trimmed = try #require(text).trimmingCharacters(in: .whitespacesAndNewlines)
         try #require(!trimmed.isEmpty)
@@ -104,10 +97,10 @@ import Wire
     /// `minimum` or ten seconds have passed. Counters are published with a delay.
     private func cachedTokenCount(awaiting minimum: Int) throws -> Int {
         var count = 0
-        for _ in 0..<100 where count < minimum {
-            usleep(100_000)
+        try eventually(within: .seconds(10), showing: mesh.logs) {
             let run = try mesh.run(["counters", "--json", "--data", mesh.data(0)])
             count = run.field("rowsShared").flatMap { Int($0) } ?? 0
+            return count >= minimum
         }
         return count
     }
@@ -153,9 +146,7 @@ import Wire
     @Test func `a prompt whose reader leaves ends as interrupted`() throws {
         let script = #"{ "$@" --json; echo "exit $?" >&2; } | true"#
         let words = [mesh.program, "prompt", Self.question, "--data", folder] + (try start())
-        let log = folder + "/piped"
-        try ChildProcess(path: "/bin/sh", arguments: ["-c", script, "sh"] + words, log: log).wait()
-        let output = try String(contentsOfFile: log, encoding: .utf8)
+        let output = try TestProcess.shell(script, ["sh"] + words).output
         // A short response may be complete before the first write fails.
         #expect(output.hasSuffix("exit 130\n") || output.hasSuffix("exit 0\n"), "\(output)")
     }
@@ -179,7 +170,7 @@ import Wire
         let unnamed = options.filter { !["--as", "me"].contains($0) }
         let shared = try mesh.run(["prompt", "Hi", "--config", config] + unnamed)
         #expect(shared.code == 0 && shared.output.contains("using a new key"), "\(shared.output)")
-        server.process.terminate()
+        server.send(SIGTERM)
         #expect(server.finish().code == 0)
         #expect(try mesh.run(["prompt", "Hi"] + options).code == 0)
     }

@@ -1,4 +1,5 @@
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests nodes with unusually many and unusually long prompts.

@@ -2,13 +2,14 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// A `bored serve` process, and the `bored api-key` commands for its data directory.
 final class CustomerServer {
     let mesh: ProcessMesh
     private let arguments: [String]
-    private(set) var running: ProcessMesh.Running
+    private(set) var running: TestProcess
     private(set) var address: PeerAddress
 
     init(_ mesh: ProcessMesh, _ arguments: [String] = ["--alone"]) throws {
@@ -17,23 +18,19 @@ final class CustomerServer {
         (running, address) = try mesh.serve(self.arguments)
     }
 
-    deinit {
-        running.process.kill()
-        running.process.wait()
-    }
+    deinit { running.kill() }
 
     var databasePath: String { mesh.clientData + "/api-keys.db" }
 
     func restart(isKilled: Bool) throws {
-        if isKilled { running.process.kill() } else { running.process.terminate() }
-        running.process.wait()
+        if isKilled { running.kill() } else { running.stop() }
         (running, address) = try mesh.serve(arguments)
     }
 
     @discardableResult
-    func command(_ words: String...) throws -> ProcessMesh.Run { try command(words) }
+    func command(_ words: String...) throws -> TestProcess.Outcome { try command(words) }
 
-    private func command(_ words: [String]) throws -> ProcessMesh.Run {
+    private func command(_ words: [String]) throws -> TestProcess.Outcome {
         try mesh.run(["api-key"] + words + ["--json", "--data", mesh.clientData])
     }
 
@@ -63,13 +60,4 @@ final class CustomerServer {
             #"{"model":"boredling","prompt":\#(Array(100..<100 + promptCount)),\#(fields)}"#)
     }
 
-    /// Calls `look` until it returns a value.
-    func eventually<Value>(_ look: () throws -> Value?) throws -> Value {
-        let deadline = SystemClock.now() + .seconds(120)
-        while SystemClock.now() < deadline {
-            if let value = try look() { return value }
-            usleep(200_000)
-        }
-        throw SystemError(code: ETIMEDOUT, call: running.output)
-    }
 }

@@ -1,5 +1,6 @@
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests that users can tell which model responds, and that they all get the same one.

@@ -3,6 +3,7 @@ import Identity
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Runs a fleet whose key stays offline, through an administrator and an enrollment token.
@@ -20,21 +21,18 @@ import Testing
     }
 
     @discardableResult
-    private func fleet(_ index: Int, _ words: String...) throws -> ProcessMesh.Run {
+    private func fleet(_ index: Int, _ words: String...) throws -> TestProcess.Outcome {
         try mesh.run(["fleet"] + words + ["--data", mesh.data(index)])
     }
 
-    private func code(_ run: ProcessMesh.Run) throws -> String {
+    private func code(_ run: TestProcess.Outcome) throws -> String {
         try #require(run.code == 0, "\(run.output)")
         return String(
             try #require(run.output.split(separator: "\n").first { $0.hasPrefix("bored") }))
     }
 
     private func waitForLog(_ index: Int, _ text: String, after count: Int = 0) throws {
-        func isMet() -> Bool { mesh.log(index).ranges(of: text).count > count }
-        let end = SystemClock.now() + .seconds(60)
-        while !isMet(), SystemClock.now() < end { usleep(10_000) }
-        try #require(isMet(), "\(mesh.log(index))")
+        try mesh.wait(for: text, count: count + 1, in: index, within: .seconds(60))
     }
 
     @Test func `machines enroll with one token, are renewed, and outlive the token`() throws {

@@ -4,6 +4,7 @@ import Glibc
 import Platform
 import Primitives
 import Tensors
+import TestProcesses
 import Testing
 import Transformers
 
@@ -132,17 +133,13 @@ extension DeviceTests {
             "1", "--max-tokens", "200", "--temperature", "1", "--draft", "none",
         ]
         let address = try mesh.address(0)
-        let prompt = try mesh.begin(
-            asked + ["--peer", address.description, "--swarm", mesh.swarm, "--wait", "60"])
-        let end = SystemClock.now() + .seconds(60)
-        while !prompt.output.contains("\"delta\""), SystemClock.now() < end { usleep(200) }
-        // Suspend the prompt so that its response cannot finish before the change.
-        kill(prompt.process.processID, SIGSTOP)
-        #expect(!prompt.output.contains("\"finish\""))
+        let prompt = try mesh.hold(
+            asked + ["--peer", address.description, "--swarm", mesh.swarm, "--wait", "60"],
+            afterTokenCount: 1, within: .seconds(60))
         #expect(try mesh.run(["pause", "--data", mesh.data(0)]).code == 0)
-        kill(prompt.process.processID, SIGCONT)
+        try prompt.release()
         try mesh.start(1, peer: address)
-        let answer = prompt.finish()
+        let answer = prompt.process.finish()
         #expect(answer.code == 0, "\(answer.output)")
         #expect(answer.field("ids") == (try mesh.run(asked + ["--alone"])).field("ids"))
     }

@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Tensors
 import TestModels
+import TestProcesses
 import Testing
 
 private let firstDevice = (try? BuiltProgram("bored").path).flatMap {
@@ -82,10 +83,9 @@ struct DeviceTests {
         let expected = product(matrix, on: device)
         kill(try #require(device.processID), signal)
         #expect(product(matrix, on: device) == expected && device.productCount == 1)
-        let end = SystemClock.now() + .seconds(60)
-        while device.productCount == 1, SystemClock.now() < end {
+        try eventually(within: .seconds(60)) {
             #expect(product(matrix, on: device) == expected)
-            usleep(50_000)
+            return device.productCount != 1
         }
         #expect(device.productCount == 2)
     }
@@ -97,14 +97,14 @@ struct DeviceTests {
             "needs PoCL as the first OpenCL device: OCL_ICD_VENDORS=pocl.icd make test"))
     func `a device that takes very small numbers for zero is not used`() throws {
         let mesh = try ProcessMesh(named: "flush")
-        let log = mesh.data(0)
         let words = [
             "POCL_EXTRA_BUILD_FLAGS=-cl-denorms-are-zero", mesh.program, "prompt", "Hi", "--alone",
             "--device", "0", "--data", mesh.clientData,
         ]
-        #expect(try ChildProcess(path: "/usr/bin/env", arguments: words, log: log).wait() == 0)
-        let output = try String(contentsOfFile: log, encoding: .utf8)
-        #expect(output.contains("is not used: it is not bit-identical"), "\(output)")
+        let run = try TestProcess.run("/usr/bin/env", words)
+        #expect(
+            run.code == 0 && run.output.contains("is not used: it is not bit-identical"),
+            "\(run.output)")
     }
 
     @Test func `a node with a device and one without write the text of one machine`() throws {

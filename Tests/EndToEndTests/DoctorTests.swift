@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests `bored doctor` as a real process.
@@ -9,7 +10,7 @@ import Testing
     private let mesh: ProcessMesh
     init() throws { mesh = try ProcessMesh(named: "secret-swarm") }
 
-    private func look(_ extra: String...) throws -> ProcessMesh.Run {
+    private func look(_ extra: String...) throws -> TestProcess.Outcome {
         try mesh.run(["doctor", "--data", mesh.data(0)] + extra)
     }
 
@@ -86,13 +87,8 @@ import Testing
     @Test func `a carriage return at the end of a variable is taken off, and its name is told`()
         throws
     {
-        let log = mesh.data(9)
-        let status = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: ["BORED_RUN=always\r", mesh.program, "doctor", "--data", mesh.data(0)],
-            log: log
-        ).wait()
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        #expect(status == 0 && output.contains(" BORED_RUN."), "\(output)")
+        let run = try TestProcess.run(
+            "/usr/bin/env", ["BORED_RUN=always\r", mesh.program, "doctor", "--data", mesh.data(0)])
+        #expect(run.code == 0 && run.output.contains(" BORED_RUN."), "\(run.output)")
     }
 }

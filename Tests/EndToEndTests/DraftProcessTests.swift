@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Primitives
 import TestModels
+import TestProcesses
 import Testing
 
 /// Tests speculative decoding on real processes, with a draft model that only the client has or
@@ -55,16 +56,13 @@ import Testing
             "--swarm", mesh.swarm, "--data", mesh.clientData,
         ])
         // The embedding and output head, and the MTP layer.
-        var pieceCount = "1"
-        for _ in 0..<300 where pieceCount != "2" {
-            usleep(100_000)
+        try eventually {
             let list = try mesh.run(["model", "list", "--json", "--data", mesh.clientData])
             let line = list.output.split(separator: "\n").first { $0.contains("\"own\"") }
-            let own = ProcessMesh.Run(code: 0, output: String(line ?? ""))
-            pieceCount = own.field("piecesHere") ?? "0"
+            let own = TestProcess.Outcome(code: 0, output: String(line ?? ""))
+            return own.field("piecesHere") == "2"
         }
-        #expect(pieceCount == "2")
-        server.process.terminate()
+        server.send(SIGTERM)
         #expect(server.finish().code == 0)
 
         let with = try mesh.prompt("A car", through: peer, wishes)

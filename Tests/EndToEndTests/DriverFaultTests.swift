@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Synchronization
 import Tensors
+import TestProcesses
 import Testing
 
 /// Tests of drivers that hang, crash or return garbage, and of what they report about a device.
@@ -123,34 +124,26 @@ extension DeviceTests {
         let lines = warnings.lines.withLock { $0.filter { $0.hasPrefix("Q5_K weights stay on") } }
         #expect(device.productCount == 0 && device.byteCount == 0 && lines.count == 1)
         let other = PanelMatrix.random(.q4K, outputCount: 64, inputCount: 256)
-        let end = SystemClock.now() + .seconds(60)
-        while device.productCount == 0, SystemClock.now() < end {
+        try eventually(within: .seconds(60)) {
             #expect(product(other, on: device) == product(other, on: nil))
-            usleep(20_000)
+            return device.productCount > 0
         }
         #expect(device.productCount == 1)
     }
 
     @Test func `a worker that is stuck in its driver ends with its parent`() throws {
         let place = try TemporaryDirectory(prefix: "bored-driver")
-        let (path, log) = (place.path + "/lock", place.path + "/log")
+        let path = place.path + "/lock"
         // The worker holds a lock for as long as it lives.
         let driver = try MockDriver(
             onLoad: #"lockf(fileno(fopen("\#(path)", "w")), F_LOCK, 0); HANG"#)
-        let parent = try ChildProcess(path: driver.program, arguments: ["devices"], log: log)
-        func waitUntilLocked(_ wanted: Bool) -> Bool {
-            let end = SystemClock.now() + .seconds(30)
-            while SystemClock.now() < end {
-                let file = FileHandle(forUpdatingAtPath: path)
-                if let file, (lockf(file.fileDescriptor, F_TEST, 0) != 0) == wanted { return true }
-                usleep(10_000)
-            }
-            return false
+        let parent = try TestProcess(driver.program, ["devices"])
+        func isLocked() -> Bool? {
+            FileHandle(forUpdatingAtPath: path).map { lockf($0.fileDescriptor, F_TEST, 0) != 0 }
         }
-        #expect(waitUntilLocked(true))
+        try eventually { isLocked() == true }
         parent.kill()
-        parent.wait()
-        #expect(waitUntilLocked(false))
+        try eventually { isLocked() == false }
     }
 
     @Test func `auto prefers a discrete GPU to an integrated one that reports more memory`() throws

@@ -4,6 +4,7 @@ import Ledger
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -13,7 +14,7 @@ import Wire
 
     init() throws { mesh = try ProcessMesh(named: "earnings") }
 
-    private func earnings(_ words: String...) throws -> ProcessMesh.Run {
+    private func earnings(_ words: String...) throws -> TestProcess.Outcome {
         try mesh.run(["earnings", "--data", mesh.data(0)] + words)
     }
 

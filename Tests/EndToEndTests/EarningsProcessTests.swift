@@ -5,6 +5,7 @@ import Ledger
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -16,11 +17,7 @@ import Wire
     init() throws { mesh = try ProcessMesh(named: "ledger") }
 
     private func wait(until isMet: () throws -> Bool) throws {
-        let end = SystemClock.now() + .seconds(120)
-        while try !isMet() {
-            try #require(SystemClock.now() < end, "\(mesh.log(0))")
-            usleep(200_000)
-        }
+        try eventually(within: .seconds(120), showing: mesh.logs, isMet)
     }
 
     /// One figure of the total that `bored earnings` shows for node 0.
@@ -108,7 +105,7 @@ import Wire
     @Test func `the API server shows earnings only for the owner token`() throws {
         let (server, address) = try mesh.serve(["--alone"] + data)
         defer {
-            server.process.terminate()
+            server.send(SIGTERM)
             _ = server.finish()
         }
         #expect(try HTTPExchange("GET", "/mesh/earnings", at: address).status == 403)

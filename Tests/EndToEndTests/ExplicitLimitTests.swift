@@ -1,6 +1,7 @@
 import Foundation
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests that `--run always` keeps the limits that the owner set.
@@ -27,8 +28,6 @@ import Testing
         try mesh.start(0, ["--daily-data", "1K"])
         try mesh.waitForLayers(0)
         _ = try mesh.prompt("Hi", through: try mesh.address(0), ["--wait", "1"])
-        let end = SystemClock.now() + .seconds(30)
-        while !mesh.log(0).contains("data budget"), SystemClock.now() < end { usleep(20_000) }
-        #expect(mesh.log(0).contains("data budget"), "\(mesh.log(0))")
+        try mesh.wait(for: "data budget", in: 0)
     }
 }

@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests `bored embed --output`, alone and on a mesh of real processes.
@@ -48,20 +49,16 @@ import Testing
     /// Waits until the progress file is larger than a size and returns its size, or returns zero
     /// once the output is complete.
     private func waitForProgress(
-        of name: String, beyond byteCount: Int, _ client: ProcessMesh.Running
+        of name: String, beyond byteCount: Int, _ client: TestProcess
     ) throws -> Int {
-        let deadline = SystemClock.now() + .minutes(5)
-        while Files.byteCount(path(name)) == nil {
-            if let size = Files.byteCount(path(name) + ".progress"), size > byteCount {
-                return size
-            }
-            guard SystemClock.now() < deadline, !client.output.contains("bored:") else {
-                client.process.kill()
-                throw SystemError(code: ETIMEDOUT, call: client.finish().output)
-            }
-            usleep(1_000)
+        var size = 0
+        try client.wait(within: .minutes(5)) {
+            size = Files.byteCount(path(name) + ".progress") ?? 0
+            if Files.byteCount(path(name)) == nil { return size > byteCount }
+            size = 0
+            return true
         }
-        return 0
+        return size
     }
 
     @Test func `a mesh writes the same bytes, although nodes and the client fail or lie`() throws {
@@ -77,7 +74,7 @@ import Testing
         kill(paused, SIGSTOP)
         _ = try waitForProgress(of: "peers", beyond: size, client)
         kill(paused, SIGCONT)
-        client.process.kill()
+        client.kill()
         var summary = client.finish().output
         if Files.byteCount(path("peers")) == nil {
             summary = try mesh.run(words).output
@@ -106,7 +103,7 @@ import Testing
         #expect(try own.status == 200 && taskCount() == 0)
         let server = try CustomerServer(mesh, way)
         // The server may finish a request by itself before it has met the node.
-        _ = try server.eventually {
+        try eventually(within: .seconds(120), showing: server.running.output) {
             let isSame = try server.send("/v1/embeddings", nil, body).body == own.body
             #expect(isSame)
             return try taskCount() > 0 ? true : nil
@@ -130,8 +127,8 @@ import Testing
         let input = try passages(100)
         // The file size limit stops the command within the 37th slot of 272 bytes.
         let limited = ["--fsize=10000", "--core=0", mesh.program] + embed(input, to: "out")
-        let died = try ChildProcess(path: "/usr/bin/prlimit", arguments: limited, log: path("log"))
-        #expect(died.wait() != 0 && Files.byteCount(path("out")) == nil)
+        let died = try TestProcess.run("/usr/bin/prlimit", limited)
+        #expect(died.code != 0 && Files.byteCount(path("out")) == nil)
         var texts = ProcessMesh.passages(100)
         texts[3] = String(repeating: "long ", count: 100)
         _ = try mesh.clientFile("in.txt", "\u{FEFF}\r\n" + texts.joined(separator: " \r\n"))

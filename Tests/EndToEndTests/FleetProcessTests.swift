@@ -3,6 +3,7 @@ import Identity
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests revocation, expiry warnings and leaving a fleet through the CLI.
@@ -19,7 +20,7 @@ import Testing
         try mesh.waitForLayers(0)
     }
 
-    private func run(_ index: Int, _ words: String...) throws -> ProcessMesh.Run {
+    private func run(_ index: Int, _ words: String...) throws -> TestProcess.Outcome {
         try mesh.run(words + ["--data", mesh.data(index)])
     }
 
@@ -31,14 +32,8 @@ import Testing
     /// Starts a node with an invite code, and returns its ID once it has met the first node.
     private func join(_ index: Int, _ code: String) throws -> String {
         try mesh.start(index, swarm: swarm, ["--join", code])
-        try waitForLog(index, " met ")
+        try mesh.wait(for: " met ", in: index)
         return try DataDirectory(mesh.data(index)).keys().id.description
-    }
-
-    private func waitForLog(_ index: Int, _ text: String) throws {
-        let end = SystemClock.now() + .seconds(30)
-        while !mesh.log(index).contains(text), SystemClock.now() < end { usleep(10_000) }
-        try #require(mesh.log(index).contains(text), "\(mesh.log(index))")
     }
 
     @Test func `a restored backup readmits nobody, and can revoke members that it lacks`() throws {
@@ -52,7 +47,7 @@ import Testing
         let revoked = try run(0, "fleet", "revoke", String(late.prefix(8)))
         #expect(
             revoked.code == 0 && revoked.output.contains("revoked  stolen"), "\(revoked.output)")
-        try waitForLog(2, "The membership was revoked")
+        try mesh.wait(for: "The membership was revoked", in: 2)
         let stolen = try run(1, "health", "--wait", "0.3")
         #expect(stolen.code == 2 && stolen.output.contains("were revoked"), "\(stolen.output)")
         #expect(try run(0, "fleet", "admit", late).output.contains("cannot be readmitted"))
@@ -75,7 +70,7 @@ import Testing
     @Test func `the log, the doctor and the list warn before a membership expires`() throws {
         let day = String(Date(timeIntervalSinceNow: 10 * 86_400).ISO8601Format().prefix(10))
         _ = try join(1, invite("van", "--until", day))
-        try waitForLog(1, "The membership expires on \(day)")
+        try mesh.wait(for: "The membership expires on \(day)", in: 1)
         let doctor = try run(1, "doctor")
         #expect(doctor.code == 1 && doctor.output.contains("expires on \(day)"), "\(doctor.output)")
         #expect(try run(0, "fleet", "list").output.contains("1 membership will expire"))
@@ -92,7 +87,7 @@ import Testing
     @Test func `the doctor finds a mistyped model and an invite code that leads nowhere`() throws {
         let code = try invite("van", "--peer", PeerAddress.deserted().description)
         try mesh.start(1, swarm: swarm, ["--join", code, "--model", "qwne"])
-        try waitForLog(1, "searching")
+        try mesh.wait(for: "searching", in: 1)
         let doctor = try run(1, "doctor")
         #expect(doctor.output.contains("1 not found on this computer"), "\(doctor.output)")
         #expect(doctor.output.contains("invite code's addresses"), "\(doctor.output)")

@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Sensors
 import Tensors
+import TestProcesses
 import Testing
 
 /// Tests of GPU monitoring, with sensors simulated by files and a fake library.
@@ -78,25 +79,19 @@ extension DeviceTests {
             int nvmlDeviceGetMemoryInfo(void *c, void *sizes) { return 3; }
             """
         try source.write(toFile: place.path + "/nvml.c", atomically: true, encoding: .utf8)
-        let log = place.path + "/log"
         let compile = ["clang", "-shared", "-o", place.path + "/libnvidia-ml.so.1"]
         try #require(
-            try ChildProcess(
-                path: "/usr/bin/env", arguments: compile + [place.path + "/nvml.c"], log: log
-            ).wait() == 0)
+            try TestProcess.run("/usr/bin/env", compile + [place.path + "/nvml.c"]).code == 0)
         let words = [
             "LD_LIBRARY_PATH=" + place.path, mesh.program, "node", "--device", "0", "--listen",
             "127.0.0.1:0", "--swarm", mesh.swarm, "--data", mesh.data(0),
         ]
-        let node = try ChildProcess(path: "/usr/bin/env", arguments: words, log: log)
-        defer {
-            node.terminate()
-            node.wait()
-        }
+        let node = try TestProcess("/usr/bin/env", words)
+        defer { node.stop() }
         var output = ""
-        let end = SystemClock.now() + .seconds(120)
-        while !output.contains("NVML"), SystemClock.now() < end {
+        try node.wait(within: .seconds(120)) {
             output = try mesh.run(["presence", "--data", mesh.data(0)]).output
+            return output.contains("NVML")
         }
         #expect(output.contains("too warm") && output.contains("91 C"), "\(output)")
         #expect(output.split(separator: "\n").contains { $0.contains(/card's load +100 %/) })

@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Runtime
 import Store
+import TestProcesses
 import Testing
 
 /// Sends garbage datagrams to a real node on loopback.
@@ -60,23 +61,16 @@ import Testing
         let place = try TemporaryDirectory(prefix: "bored-tests")
         let data = place.path
         let swarm = "garbage-\(getpid())"
-        let node = try ChildProcess(
-            path: program.path,
-            arguments: [
+        let node = try TestProcess(
+            program.path,
+            [
                 "node", "--listen", "127.0.0.1:0", "--swarm", swarm, "--data", "\(data)/node",
                 "--run", "always",
-            ], log: "\(data)/log")
-        defer {
-            node.kill()
-            node.wait()
+            ])
+        defer { node.kill() }
+        let address = try eventually(within: .seconds(20), showing: node.output) {
+            try DataDirectory("\(data)/node").runningNode()?.address
         }
-        var running: RunningNode?
-        let deadline = SystemClock.now() + .seconds(20)
-        while running == nil, SystemClock.now() < deadline {
-            running = try DataDirectory("\(data)/node").runningNode()
-            usleep(5_000)
-        }
-        let address = try #require(running?.address)
         let prompt = [
             "prompt", "Hello!", "--seed", "1", "--max-tokens", "20", "--peer",
             address.description, "--swarm", swarm, "--wait", "30", "--data", "\(data)/client",
@@ -97,17 +91,16 @@ import Testing
             // Send about as fast as the node reads, so that the kernel drops few datagrams.
             if index % 64 == 63 { usleep(500) }
         }
-        usleep(200_000)
+        // The kernel may have dropped some of them itself.
+        try eventually { try droppedCount(home) > droppedBefore + 10_000 }
+        usleep(600_000)
         var answered = 0
         try socket.receive { _, _ in answered += 1 }
         #expect(answered == 0)
-        usleep(600_000)
         #expect(try deeds(home) == deedsBefore)
-        // The kernel may have dropped some of them itself.
-        #expect(try droppedCount(home) > droppedBefore + 10_000)
         let after = try program.run(prompt)
         #expect(after.code == 0 && after.output == before.output, "\(after.output)")
-        #expect(kill(node.processID, 0) == 0)
+        #expect(!node.hasEnded)
         #expect(sizeBefore > 0 && resident(node.processID) < sizeBefore + 8 * 1_024)
     }
 }

@@ -1,5 +1,6 @@
 import Commands
 import Glibc
+import TestProcesses
 import Testing
 
 /// Checks that the man pages and completions cover every command specification.

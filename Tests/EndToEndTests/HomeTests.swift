@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Store
 import TestFigures
+import TestProcesses
 import Testing
 
 /// Checks that nodes in homes serve each other through any kind of NAT, with output identical to a
@@ -62,16 +63,13 @@ struct HomeTests {
         let node = try homes.start("anna", [])
         try homes.waitForLayers()
         let story = "Tell me a story"
-        let text = try homes.ask("bert", story, ["--draft", "none"] + homes.meetingPoint) {
-            output in
-            let end = SystemClock.now() + .seconds(40)
-            while output().split(separator: "\n").count < 3, SystemClock.now() < end { usleep(500) }
-            // Suspend the node so that the response cannot finish before the change.
-            _ = kill(node.processID, SIGSTOP)
-            defer { _ = kill(node.processID, SIGCONT) }
-            #expect(!output().contains("\"finish\""))
+        let arguments = ["--draft", "none"] + homes.meetingPoint + Homes.options
+        let run = try homes.machines.ask(
+            on: homes.machines["bert"], story, arguments, suspending: node
+        ) {
             try homes.machines.change("renumber", changed)
         }
+        let text = try homes.text(of: run)
         #expect(try text == homes.alone(story))
     }
 
@@ -120,7 +118,7 @@ struct ManyHomesTests {
         let homes = try Homes(zip(names, Self.kinds).map { "\($0)=\($1)" })
         for (index, name) in names.enumerated() {
             try homes.importModel(number: index, named: name)
-            try homes.start(name, ["--model", name, "--threads", "1"])
+            try homes.start(name, ["--model", name])
         }
         try homes.waitForLayers()
         let alone = try names.map { name in
@@ -141,8 +139,8 @@ struct ManyHomesTests {
                     ["--model", names[holder], "--max-tokens", "8", "--json", "--wait", "20"])
             }
             for ((asker, holder), question) in zip(round, questions) {
-                let (code, output) = question.finish()
-                let answer = code == 0 ? Answer(output) : nil
+                let run = question.finish()
+                let answer = run.code == 0 ? Answer(run.output) : nil
                 let nodes = try homes.nodes(of: names[holder])
                 if answer?.text != alone[holder] || answer?.nodes != nodes {
                     silent.append("\(Self.kinds[asker]) asks \(Self.kinds[holder])")
@@ -176,8 +174,9 @@ private struct Answer {
 
 /// The homes in a test, and the public host that they bootstrap from.
 private final class Homes {
+    static let options = ["--json", "--wait", "30"]
     let machines: Machines
-    let meeting: ChildProcess
+    let meeting: TestProcess
     /// The `--peer` arguments for the public host.
     let meetingPoint: [String]
     private var holders: [String] = []
@@ -191,7 +190,7 @@ private final class Homes {
 
     /// Starts a home's node, which knows only the public host.
     @discardableResult
-    func start(_ name: String, _ arguments: [String], peers: [String]? = nil) throws -> ChildProcess
+    func start(_ name: String, _ arguments: [String], peers: [String]? = nil) throws -> TestProcess
     {
         let machine = machines[name]
         holders.append(name)
@@ -208,16 +207,18 @@ private final class Homes {
     }
 
     /// The response that a home gets, through its own node unless `arguments` name another.
-    func ask(
-        _ name: String, _ text: String, _ arguments: [String] = [],
-        while run: (_ output: () -> String) throws -> Void = { _ in }
-    ) throws -> String {
-        let run = try machines.ask(
-            on: machines[name], text, arguments + ["--json", "--wait", "120"], while: run)
+    func ask(_ name: String, _ prompt: String, _ arguments: [String] = []) throws -> String {
+        try text(of: machines.ask(on: machines[name], prompt, arguments + Self.options))
+    }
+
+    /// The text of a response, which the homes must have computed.
+    func text(of run: TestProcess.Outcome) throws -> String {
         let answer = try #require(run.code == 0 ? Answer(run.output) : nil, "\(run.output)")
         // If no peer helps in time, the client falls back to the layers on its own disk.
         let homes = try holders.reduce(into: Set<String>()) { $0.formUnion(try nodes(of: $1)) }
-        #expect(!answer.nodes.isEmpty && answer.nodes.isSubset(of: homes), "no home helped \(name)")
+        #expect(
+            !answer.nodes.isEmpty && answer.nodes.isSubset(of: homes),
+            "\(run.output)\(machines.logs)")
         return answer.text
     }
 

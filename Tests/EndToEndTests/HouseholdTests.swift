@@ -2,6 +2,7 @@ import Foundation
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests how clients behave while a small mesh changes around them.
@@ -27,10 +28,7 @@ import Testing
         try mesh.start(1, peer: try mesh.address(0))
         for index in 0...1 { try mesh.waitForLayers(index) }
         let (server, address) = try mesh.serve(["--data", mesh.data(1), "--swarm", mesh.swarm])
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         func ask() throws -> String? {
             let body = #"{"model":"tiny","prompt":"a b","max_tokens":5,"seed":1}"#
             let reply = try HTTPExchange("POST", "/v1/completions", at: address, body: body)
@@ -52,12 +50,8 @@ import Testing
 
     @Test func `a chat that outgrows the context leaves out its oldest messages`() throws {
         let script = #"yes "What is a mesh?" | head -n 20 | "$0" chat --alone --seed 1 --data "$1""#
-        let log = file + ".chat"
-        let status = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", script, mesh.program, mesh.clientData], log: log
-        ).wait()
-        let output = try String(contentsOfFile: log, encoding: .utf8)
-        #expect(status == 0 && output.contains("leaving out the oldest"), "\(output)")
-        #expect(!output.contains("maximum context length"))
+        let run = try TestProcess.shell(script, [mesh.program, mesh.clientData])
+        #expect(run.code == 0 && run.output.contains("leaving out the oldest"), "\(run.output)")
+        #expect(!run.output.contains("maximum context length"))
     }
 }

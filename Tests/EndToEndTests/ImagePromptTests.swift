@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Store
 import TestModels
+import TestProcesses
 import Testing
 
 /// Tests images in `bored prompt`, `chat` and `batch`, alone and on a mesh.
@@ -83,10 +84,8 @@ import Testing
             let input = try mesh.clientFile("input", lines.joined(separator: "\n"))
             let command =
                 #""$0" chat smolvlm --alone --temperature 0 --max-tokens 6 --data "$1" <"$2""#
-            let process = try ChildProcess(
-                path: "/bin/sh", arguments: ["-c", command, mesh.program, mesh.clientData, input],
-                log: input + ".log")
-            try #require(process.wait() == 0)
+            let run = try TestProcess.shell(command, [mesh.program, mesh.clientData, input])
+            try #require(run.code == 0, "\(run.output)")
             return try JSONValue(parsing: FileBytes.read(saved)).array ?? []
         }
         let dropped = "'\(picture.replacing("'", with: #"'\''"#))' "
@@ -129,17 +128,11 @@ import Testing
             + ["--max-tokens", "300", "--temperature", "1"]
         let alone = try mesh.run(asked + ["--alone", "--data", mesh.data(0)])
         let way = ["--peer", first.description, "--swarm", mesh.swarm, "--wait", "120"]
-        let prompt = try mesh.begin(asked + way + ["--data", mesh.clientData])
-        let deadline = SystemClock.now() + .minutes(5)
-        while !prompt.output.contains(/"delta"|"finish"/), SystemClock.now() < deadline {
-            usleep(500)
-        }
-        let stage = try (0..<4).last { index in
-            let node = try DataDirectory(mesh.data(index)).runningNode()
-            return node.map { prompt.output.contains($0.id.description) } ?? false
-        }
-        mesh.kill(try #require(stage, "\(prompt.output)"))
-        let together = prompt.finish()
+        let prompt = try mesh.hold(
+            asked + way + ["--data", mesh.clientData], afterTokenCount: 1, within: .minutes(5))
+        mesh.kill(try mesh.index(of: #require(prompt.chain.last, "\(prompt.process.output)")))
+        let together = try prompt.finish()
+        #expect(together.field("mended") != "0", "\(together.output)")
         #expect(together.code == 0, "\(together.output)")
         #expect(together.output.contains("fetching the vision encoder of smolvlm"))
         #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))

@@ -3,6 +3,7 @@ import Platform
 import Primitives
 import Synchronization
 import TestModels
+import TestProcesses
 import Testing
 
 /// Tests images in the requests of a running API server.
@@ -52,13 +53,9 @@ import Testing
             {"url":"http://\(server.address)","model":"smolvlm","prompt":"What?","temperature":0,\
             "max_tokens":6,"seed":0,"texts":\(JSONText.of(.array(texts)))}
             """
-        let log = mesh.clientData + "/clients.log"
-        let script = try ChildProcess(
-            path: try #require(ClientMesh.python),
-            arguments: ["Tests/Clients/show_images.py", expected] + paths, log: log)
-        let status = script.wait()
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        #expect(status == 0, "\(output)")
+        let run = try TestProcess.run(
+            #require(ClientMesh.python), ["Tests/Clients/show_images.py", expected] + paths)
+        #expect(run.code == 0, "\(run.output)")
         // Responses and /api/generate repeat the files of the calls before them.
         #expect(try counts() == [6, 4, 0])
     }

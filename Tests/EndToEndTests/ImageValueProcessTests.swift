@@ -2,6 +2,7 @@ import Identity
 import Primitives
 import Store
 import TestModels
+import TestProcesses
 import Testing
 
 /// Tests on real nodes the models whose layers must know about images.
@@ -21,7 +22,7 @@ import Testing
         let question =
             ["prompt", "What is this?", "--image", vision + "pictures/wide.png", "--model", model]
             + ["--json", "--max-tokens", "8", "--temperature", "1", "--seed", "7"]
-        func ask(_ way: [String], from folder: String) throws -> ProcessMesh.Run {
+        func ask(_ way: [String], from folder: String) throws -> TestProcess.Outcome {
             let run = try mesh.run(question + way + ["--data", folder])
             try #require(run.field("ids") != nil, "\(run.output)")
             return run

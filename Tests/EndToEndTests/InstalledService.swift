@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestProcesses
 import Testing
 
 /// A sandbox with the installed service's directories and users, in which tests run shell scripts.
@@ -49,25 +50,19 @@ final class InstalledService {
     /// Runs a script to completion.
     ///
     /// - Parameter hub: The address of the test's mock Hugging Face server.
-    func run(_ script: String, hub: String? = nil) throws -> (code: Int32, output: String) {
-        let log = place.path + "/log"
-        // The C string outlives the call.
-        unsafe unlink(log)
+    func run(_ script: String, hub: String? = nil) throws -> TestProcess.Outcome {
         let variables = [
             "place=" + place.path, "bored=" + program,
             // The sandbox's node may share the host's network.
             "BORED_NO_PORT_MAPPING=1", "BORED_NO_LOCAL_DISCOVERY=1",
             "HF_ENDPOINT=" + (hub ?? "http://127.0.0.1:9"),
         ]
-        let status = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: variables + [
+        return try TestProcess.run(
+            "/usr/bin/env",
+            variables + [
                 "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
             ] + (hub == nil ? ["--net"] : [])
-                + ["bash", "-c", Self.beginning + script], log: log
-        ).wait()
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        return ((status >> 8) & 0xFF, output)
+                + ["bash", "-c", Self.beginning + script])
     }
 
     /// Whether this process can create the sandbox, and other users can run the program.

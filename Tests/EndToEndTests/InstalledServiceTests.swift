@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestProcesses
 import TestServer
 import Testing
 

@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Store
 import TestGuests
+import TestProcesses
 import Testing
 
 /// Tests `bored job run` with real processes, on one computer and on a mesh.
@@ -65,19 +66,6 @@ struct JobProcessTests {
 
     private func lines(of output: String) -> [JSONValue] {
         output.split(separator: "\n").compactMap { try? JSONValue(parsing: Array($0.utf8)) }
-    }
-
-    private func wait(
-        for client: ProcessMesh.Running, until isMet: () throws -> Bool
-    ) throws {
-        let deadline = SystemClock.now() + .minutes(5)
-        while try !isMet() {
-            if SystemClock.now() > deadline {
-                client.process.kill()
-                throw SystemError(code: ETIMEDOUT, call: client.finish().output)
-            }
-            usleep(10_000)
-        }
     }
 
     @Test func `each index gets the input, and a second run does only what is missing`() throws {
@@ -155,7 +143,7 @@ struct JobProcessTests {
     @Test func `a running job owns its directory, has a map, and stops on SIGTERM`() throws {
         let (server, address) = try mesh.serve(["--alone", "--data", folder])
         defer {
-            server.process.kill()
+            server.kill()
             _ = server.finish()
         }
         let token = Files.text(folder + "/owner-token-127.0.0.1-\(address.port)") ?? ""
@@ -167,15 +155,15 @@ struct JobProcessTests {
         let arguments = job(["--each", "0-5", "--threads", "1", "--max-fuel", "5e12"], "loop")
 
         let killed = try mesh.begin(arguments)
-        try wait(for: killed) { try maps() == ["00>>.."] }
+        try killed.wait(within: .minutes(5)) { try maps() == ["00>>.."] }
         let rival = try mesh.run(arguments)
-        killed.process.kill()
+        killed.kill()
         _ = killed.finish()
         #expect(rival.code == 1 && rival.output.contains("Another bored job run"))
 
         let resumed = try mesh.begin(arguments)
-        try wait(for: resumed) { try maps() == ["==>>.."] }
-        resumed.process.terminate()
+        try resumed.wait(within: .minutes(5)) { try maps() == ["==>>.."] }
+        resumed.send(SIGTERM)
         let run = resumed.finish()
         #expect(run.code == 130 && run.output.contains("same command"), "\(run.output)")
         #expect(try maps() == [] && results() == ["0", "1"])
@@ -235,13 +223,13 @@ struct JobProcessTests {
         for index in 1...5 { _ = try mesh.address(index) }
         let paused = try #require(mesh.processID(2))
         let first = try mesh.begin(render(way + ["300"]))
-        try wait(for: first) { results().count >= 2 }
+        try first.wait(within: .minutes(5)) { results().count >= 2 }
         mesh.kill(1)
         kill(paused, SIGSTOP)
-        try wait(for: first) { results().count >= 7 }
+        try first.wait(within: .minutes(5)) { results().count >= 7 }
         kill(paused, SIGCONT)
-        try wait(for: first) { results().count >= 10 }
-        first.process.kill()
+        try first.wait(within: .minutes(5)) { results().count >= 10 }
+        first.kill()
         let (before, kept) = (lines(of: first.finish().output), results())
 
         let second = try mesh.run(render(way + ["300"]))
@@ -262,10 +250,7 @@ struct JobProcessTests {
     }
 
     /// Runs a program through env(1) to completion.
-    private func tool(_ words: [String]) throws -> ProcessMesh.Run {
-        let log = folder + "/tool.log"
-        try Files.remove(log)
-        let process = try ChildProcess(path: "/usr/bin/env", arguments: words, log: log)
-        return ProcessMesh.Running(process: process, log: log).finish()
+    private func tool(_ words: [String]) throws -> TestProcess.Outcome {
+        try TestProcess.run("/usr/bin/env", words)
     }
 }

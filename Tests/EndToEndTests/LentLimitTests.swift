@@ -7,6 +7,7 @@ import Primitives
 import Sessions
 import Store
 import TestFigures
+import TestProcesses
 import Testing
 import Wire
 

@@ -3,6 +3,7 @@ import BoredInference
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests the library products and their example against `bored prompt` and real nodes.
@@ -88,13 +89,9 @@ import Testing
         ])
         let deltas = try expected.output.split(separator: "\n").filter { $0.hasPrefix("{") }
             .compactMap { try JSONValue(parsing: Array($0.utf8))["delta"]?.string }
-        let log = mesh.clientData + "/example"
         for (way, nodeCount) in [([], 0), ([try startNodes(), mesh.swarm], 2)] {
             let words = ["BORED_DATA=" + mesh.clientData, try BuiltProgram("bored-example").path]
-            try ChildProcess(
-                path: "/usr/bin/env", arguments: words + ["Hello!"] + way, log: log + "\(nodeCount)"
-            ).wait()
-            let output = String(decoding: try FileBytes.read(log + "\(nodeCount)"), as: UTF8.self)
+            let output = try TestProcess.run("/usr/bin/env", words + ["Hello!"] + way).output
             #expect(!deltas.isEmpty && output.hasPrefix(deltas.joined() + "\n("), "\(output)")
             #expect(output.hasSuffix("nodes: \(nodeCount))\n"))
         }

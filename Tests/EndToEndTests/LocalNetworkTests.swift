@@ -4,6 +4,7 @@ import Glibc
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests zero-configuration discovery between machines on one switch, as in a home.
@@ -82,7 +83,7 @@ struct LocalNetworkTests {
         try machines.startNode(on: 0, ["--no-local-discovery"])
         try machines.startNode(on: 1, [])
         for machine in 0...1 { try machines.waitForLayers(on: machine) }
-        func health(_ words: [String]) throws -> (code: Int32, output: String) {
+        func health(_ words: [String]) throws -> TestProcess.Outcome {
             try machines.run(on: 2, ["health", "--data", machines.data(2)] + words)
         }
         let other = try health(["--swarm", "other"])
@@ -113,8 +114,7 @@ struct LocalNetworkTests {
         let question = ["prompt", "What is a mesh?", "--data", machines.data(1), "--stats"]
         let answered = try machines.run(on: 1, question)
         #expect(isShared(answered.output), "\(answered.output)")
-        node.terminate()
-        node.wait()
+        node.stop()
         let settings = try Settings(
             try #require(Program.specifications.first { $0.name == "node" }),
             arguments: ["--data", machines.data(1)], environment: { _ in nil },

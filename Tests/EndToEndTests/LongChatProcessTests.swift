@@ -1,6 +1,7 @@
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests chats that the service modifies before the model sees them.
@@ -8,7 +9,7 @@ import Testing
     /// A standalone gateway that runs the whole model itself.
     private final class Site {
         let mesh: ProcessMesh
-        private let server: ProcessMesh.Running
+        private let server: TestProcess
         let address: PeerAddress
 
         init(_ arguments: [String] = []) throws {
@@ -17,10 +18,7 @@ import Testing
                 ["--alone", "--data", mesh.clientData] + arguments)
         }
 
-        deinit {
-            server.process.terminate()
-            server.process.wait()
-        }
+        deinit { server.stop() }
 
         func ask(_ body: String, _ headers: [String] = []) throws -> HTTPExchange {
             try HTTPExchange(

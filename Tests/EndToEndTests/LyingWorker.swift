@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Synchronization
 import Tasks
+import TestProcesses
 
 /// A node on a real socket that agrees to run any task, and signs a made-up result at once.
 final class LyingWorker: Sendable {

@@ -2,13 +2,13 @@ import Glibc
 import Platform
 import Primitives
 import Synchronization
+import TestProcesses
 import Testing
 
 /// Linked network namespaces that act as separate machines for the programs in them.
 final class Machines {
     private static let ip = "/usr/sbin/ip"
     private static let nft = "/usr/sbin/nft"
-    private static let log = "/dev/null"
     private static let count = Atomic(0)
     private let names: [String]
     /// The Scripts/router-lab.py lab that contains the namespaces.
@@ -18,7 +18,7 @@ final class Machines {
     private let outside: [(ipv4: String, ipv6: String)]
     private let place: TemporaryDirectory
     private let program: String
-    private var nodes: [ChildProcess] = []
+    private var nodes: [TestProcess] = []
 
     /// Whether this process can create namespaces, which requires root and iproute2.
     static let canBeMade = (try? Machines(["a"], program: "")) != nil
@@ -54,7 +54,7 @@ final class Machines {
         place = try TemporaryDirectory(prefix: "bored-machines")
         let laboratory = Self.prefix()
         self.laboratory = laboratory
-        let lines = try Self.laboratory(["up", "--name", laboratory] + places, place.path)
+        let lines = try Self.laboratory(["up", "--name", laboratory] + places)
             .split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
         called = lines.map { $0[0] }
         outside = lines.map { ($0[1], $0[2]) }
@@ -62,12 +62,11 @@ final class Machines {
     }
 
     deinit {
-        for node in nodes { node.terminate() }
-        for node in nodes { node.wait() }
+        for node in nodes { node.kill() }
         if let laboratory {
-            _ = try? Self.laboratory(["down", "--name", laboratory], place.path)
+            _ = try? Self.laboratory(["down", "--name", laboratory])
         } else {
-            for name in names { try? Self.call([Self.ip, "netns", "del", name]) }
+            for name in names { _ = try? Self.call([Self.ip, "netns", "del", name]) }
         }
     }
 
@@ -101,15 +100,11 @@ final class Machines {
     @discardableResult
     func change(_ words: String...) throws -> String {
         let name = laboratory ?? ""
-        return try Self.laboratory([words[0], "--name", name] + words.dropFirst(), place.path)
+        return try Self.laboratory([words[0], "--name", name] + words.dropFirst())
     }
 
-    private static func laboratory(_ words: [String], _ place: String) throws -> String {
-        let log = place + "/laboratory\(SystemClock.now().since(.origin).nanoseconds)"
-        let status = try ChildProcess(path: laboratoryProgram, arguments: words, log: log).wait()
-        let output = String(decoding: (try? FileBytes.read(log)) ?? [], as: UTF8.self)
-        guard status == 0 else { throw SystemError(code: EPERM, call: output) }
-        return output
+    private static func laboratory(_ words: [String]) throws -> String {
+        try call([laboratoryProgram] + words)
     }
 
     // MARK: Network
@@ -173,126 +168,104 @@ final class Machines {
     }
 
     /// Stops a node early, either gracefully or without notice, as in a power cut.
-    func end(_ node: ChildProcess, isPowerCut: Bool = false) {
-        isPowerCut ? node.kill() : node.terminate()
-        node.wait()
-        nodes.removeAll { $0.processID == node.processID }
+    func end(_ node: TestProcess, isPowerCut: Bool = false) {
+        if isPowerCut { node.kill() } else { node.stop() }
+        nodes.removeAll { $0 === node }
     }
 
     /// Starts a node on a machine. The node stops when this object is released.
     @discardableResult
-    func startNode(on machine: Int, _ arguments: [String]) throws -> ChildProcess {
-        let own =
-            ["node", "--swarm", "machines", "--data", data(machine)]
-            + (arguments.contains("--run") ? [] : ["--run", "always"])
-        let node = try start(machine, [program] + own + arguments, log: log(machine))
+    func startNode(on machine: Int, _ arguments: [String]) throws -> TestProcess {
+        let own = [program, "node", "--swarm", "machines", "--data", data(machine)]
+        let node = try start(
+            machine, own + ProcessMesh.sharingMachine(arguments), log: log(machine))
         nodes.append(node)
         return node
     }
 
     /// Waits until a machine's node has loaded its layers.
     func waitForLayers(on machine: Int) throws {
-        let end = SystemClock.now() + .seconds(30)
-        while !text(of: log(machine)).contains(" ready ") {
-            guard SystemClock.now() < end else {
-                throw SystemError(code: ETIMEDOUT, call: text(of: log(machine)))
-            }
-            usleep(10_000)
-        }
+        try eventually(showing: logs) { contents(ofLog: log(machine)).contains(" ready ") }
     }
 
     /// Waits until a machine's node knows a holder of every layer. Nodes that start apart may load
     /// the same layers, and a prompt computes missing layers itself instead of waiting for a move.
     func waitForAllLayers(knownTo machine: Int) throws {
         try waitForLayers(on: machine)
-        let end = SystemClock.now() + .seconds(60)
-        while true {
-            let health = try run(on: machine, ["health", "--here", "--data", data(machine)])
-            if health.code == 0 { return }
-            guard SystemClock.now() < end else {
-                throw SystemError(code: ETIMEDOUT, call: health.output + text(of: log(machine)))
-            }
-            usleep(100_000)
-        }
-    }
-
-    /// A prompt in progress.
-    struct Question {
-        fileprivate let process: ChildProcess
-        fileprivate let log: String
-
-        /// The output so far.
-        var output: String {
-            String(decoding: (try? FileBytes.read(log)) ?? [], as: UTF8.self)
-        }
-
-        func finish() -> (code: Int32, output: String) {
-            let status = process.wait()
-            return ((status >> 8) & 0xFF, output)
+        try eventually(within: .seconds(60), showing: logs) {
+            try run(on: machine, ["health", "--here", "--data", data(machine)]).code == 0
         }
     }
 
     /// Starts a prompt on a machine, through its own node or a peer.
-    func begin(on machine: Int, _ text: String, _ arguments: [String]) throws -> Question {
-        let log = place.path + "/prompt\(SystemClock.now().since(.origin).nanoseconds)"
-        let own = ["prompt", text, "--swarm", "machines", "--seed", "7", "--data", data(machine)]
-        return Question(
-            process: try start(machine, [program] + own + arguments, log: log), log: log)
+    func begin(on machine: Int, _ text: String, _ arguments: [String]) throws -> TestProcess {
+        try start(machine, prompt(text, on: machine) + arguments)
     }
 
-    /// Runs a prompt to completion. `run` can change the setup in the meantime.
+    /// Runs a prompt to completion.
+    func ask(on machine: Int, _ text: String, _ arguments: [String]) throws -> TestProcess.Outcome {
+        try begin(on: machine, text, arguments).finish()
+    }
+
+    /// Runs a prompt to completion, and changes the network in the middle of its response. The
+    /// node that computes it is suspended meanwhile, so that a step is in flight.
     func ask(
-        on machine: Int, _ text: String, _ arguments: [String],
-        while run: (_ output: () -> String) throws -> Void = { _ in }
-    ) throws -> (code: Int32, output: String) {
-        let question = try begin(on: machine, text, arguments)
-        do {
-            try run { question.output }
-        } catch {
-            _ = question.finish()
-            throw error
-        }
-        return question.finish()
+        on machine: Int, _ text: String, _ arguments: [String], suspending node: TestProcess,
+        during change: () throws -> Void
+    ) throws -> TestProcess.Outcome {
+        let held = try HeldPrompt(
+            command(prompt(text, on: machine) + arguments, on: machine), afterTokenCount: 10,
+            within: .seconds(40))
+        node.send(SIGSTOP)
+        try held.release()
+        try change()
+        node.send(SIGCONT)
+        return held.process.finish()
+    }
+
+    private func prompt(_ text: String, on machine: Int) -> [String] {
+        [program, "prompt", text, "--swarm", "machines", "--seed", "7", "--data", data(machine)]
     }
 
     /// Runs the program on a machine to completion.
-    func run(on machine: Int, _ arguments: [String]) throws -> (code: Int32, output: String) {
-        let log = place.path + "/run\(SystemClock.now().since(.origin).nanoseconds)"
-        let status = try start(machine, [program] + arguments, log: log).wait()
-        return ((status >> 8) & 0xFF, text(of: log))
+    func run(on machine: Int, _ arguments: [String]) throws -> TestProcess.Outcome {
+        try start(machine, [program] + arguments).finish()
     }
 
     func data(_ machine: Int) -> String { "\(place.path)/\(machine)" }
     func log(_ machine: Int) -> String { "\(place.path)/\(machine).log" }
 
-    private func text(of path: String) -> String {
-        String(decoding: (try? FileBytes.read(path)) ?? [], as: UTF8.self)
+    /// The ends of all nodes' logs, to explain a failure.
+    var logs: String {
+        names.indices.map { "\(names[$0]):\n\(contents(ofLog: log($0)).suffix(4_000))" }.joined()
     }
 
     /// Whether programs may use discovery on these machines' networks, which tests otherwise
     /// disable.
     var isSociable = false
 
-    private func start(_ machine: Int, _ command: [String], log: String) throws -> ChildProcess {
+    private func command(_ words: [String], on machine: Int) -> [String] {
         let looks = isSociable ? ["/usr/bin/env", "BORED_NO_LOCAL_DISCOVERY=0"] : []
-        return try ChildProcess(
-            path: Self.ip, arguments: ["netns", "exec", names[machine]] + looks + command,
-            log: log)
+        return [Self.ip, "netns", "exec", names[machine]] + looks + words
     }
 
-    private func run(_ machine: Int, _ command: [String]) throws {
-        try Self.call([Self.ip, "netns", "exec", names[machine]] + command)
+    private func start(_ machine: Int, _ words: [String], log: String? = nil) throws -> TestProcess
+    {
+        try TestProcess(Self.ip, Array(command(words, on: machine).dropFirst()), log: log)
     }
 
-    private static func call(_ command: [String]) throws {
-        guard unsafe access(command[0], X_OK) == 0 else {
-            throw SystemError(code: ENOENT, call: command[0])
+    private func run(_ machine: Int, _ words: [String]) throws {
+        try Self.call(command(words, on: machine))
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    @discardableResult
+    private static func call(_ command: [String]) throws -> String {
+        let run = try TestProcess.run(command[0], Array(command.dropFirst()))
+        guard run.code == 0 else {
+            throw SystemError(code: EPERM, call: command.joined(separator: " ") + "\n" + run.output)
         }
-        let arguments = Array(command.dropFirst())
-        let status = try ChildProcess(path: command[0], arguments: arguments, log: log).wait()
-        guard status == 0 else {
-            throw SystemError(code: EPERM, call: command.joined(separator: " "))
-        }
+        return run.output
     }
 }
 

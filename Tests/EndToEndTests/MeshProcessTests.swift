@@ -6,6 +6,7 @@ import Runtime
 import Store
 import Tensors
 import TestModels
+import TestProcesses
 import Testing
 
 /// Tests a mesh of real processes on loopback.
@@ -121,12 +122,10 @@ import Testing
         until isExpected: (UInt64) -> Bool
     ) throws -> UInt64? {
         let directory = try DataDirectory(mesh.data(index))
-        let deadline = SystemClock.now() + .seconds(5)
-        while true {
+        return try eventually(within: .seconds(5), showing: mesh.logs) { () -> UInt64? in
             let counts = directory.askCounters()?.first { $0.name == module }?.counts
             let count = counts?.first { $0.name == name }?.value
-            if count.map(isExpected) ?? false || SystemClock.now() > deadline { return count }
-            usleep(100_000)
+            return count.flatMap { isExpected($0) ? $0 : nil }
         }
     }
 

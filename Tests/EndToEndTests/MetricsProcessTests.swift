@@ -2,14 +2,14 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests the Prometheus metrics of a running node.
 @Suite(.serialized, .built("bored")) struct MetricsProcessTests {
     /// The metrics address that the node logged.
     private func metricsAddress(of mesh: ProcessMesh) throws -> PeerAddress {
-        let log = try FileBytes.read(mesh.data(0) + "/../0.log")
-        let words = String(decoding: log, as: UTF8.self).split { " /".contains($0) || $0.isNewline }
+        let words = mesh.log(0).split { " /".contains($0) || $0.isNewline }
         let index = try #require(words.firstIndex(of: "http:"), "\(words)")
         return try #require(PeerAddress(String(words[index + 1])))
     }
@@ -23,14 +23,14 @@ import Testing
         #expect(address.isLoopback)
         #expect(try mesh.prompt("Hello!", through: node).code == 0)
         // Energy and mesh state are both sampled once a second.
-        let deadline = SystemClock.now() + .seconds(20)
-        var answer: HTTPExchange
-        repeat {
-            answer = try HTTPExchange("GET", "/metrics", at: address)
-            usleep(50_000)
-        } while SystemClock.now() < deadline
-            && (answer.body.contains("\nbored_energy_tokens_total 0\n")
-                || !answer.body.contains("\nbored_layers_missing{model_name=\"boredling\"} 0\n"))
+        let answer = try eventually(within: .seconds(20), showing: mesh.logs) {
+            () -> HTTPExchange? in
+            let answer = try HTTPExchange("GET", "/metrics", at: address)
+            let isSampled =
+                !answer.body.contains("\nbored_energy_tokens_total 0\n")
+                && answer.body.contains("\nbored_layers_missing{model_name=\"boredling\"} 0\n")
+            return isSampled ? answer : nil
+        }
         let text = answer.body
         #expect(answer.status == 200)
         #expect(answer.head.contains("\r\nContent-Type: text/plain; version=0.0.4"))

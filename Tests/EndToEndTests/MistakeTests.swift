@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Checks on real processes that user mistakes produce a clear error and lose no data.
@@ -39,7 +40,7 @@ import Testing
         let mesh = try ProcessMesh(named: "names")
         let file = try TinyModelFile().write(in: mesh)
         let store = ["--data", mesh.data(1)]
-        func add(_ name: String) throws -> ProcessMesh.Run {
+        func add(_ name: String) throws -> TestProcess.Outcome {
             try mesh.run(["model", "import", file, "--name", name] + store)
         }
         #expect(try add("one").code == 0)
@@ -96,9 +97,8 @@ import Testing
 
     @Test func `an answer that can't be written is an error`() throws {
         let mesh = try ProcessMesh(named: "full")
-        let process = try ChildProcess(
-            path: mesh.program, arguments: ["model", "--help"], log: "/dev/full")
-        #expect((process.wait() >> 8) & 0xFF == 1)
+        let process = try TestProcess(mesh.program, ["model", "--help"], log: "/dev/full")
+        #expect(process.finish().code == 1)
     }
 
     @Test func `a node that is given too many models names those that it leaves out`() throws {
@@ -107,12 +107,8 @@ import Testing
         let node = try mesh.begin(
             ["node", "--listen", "127.0.0.1:0", "--swarm", mesh.swarm, "--data", mesh.data(0)]
                 + models)
-        defer {
-            node.process.terminate()
-            node.process.wait()
-        }
-        let end = SystemClock.now() + .seconds(20)
-        while !node.output.contains("model-8 on peers"), SystemClock.now() < end { usleep(10_000) }
+        defer { node.stop() }
+        try node.wait(for: "model-8 on peers", within: .seconds(20))
         #expect(node.output.contains("model-9: a node serves at most 8 models"))
     }
 
@@ -131,16 +127,9 @@ import Testing
             "node", "--listen", "127.0.0.1:0", "--swarm", mesh.swarm, "--run", "always", "--data",
             mesh.data(0),
         ])
-        func wait(for word: String) {
-            let end = SystemClock.now() + .seconds(20)
-            while !node.output.contains(word), SystemClock.now() < end { usleep(10_000) }
-        }
-        wait(for: " ready ")
-        kill(node.process.processID, SIGHUP)
-        wait(for: " leaving ")
-        #expect(node.output.contains(" leaving "))
-        node.process.terminate()
-        node.process.wait()
+        try node.wait(for: " ready ", within: .seconds(20))
+        node.send(SIGHUP)
+        try node.wait(for: " leaving ", within: .seconds(20))
     }
 
     @Test func `a prompt to nobody says that nobody answers`() throws {

@@ -1,5 +1,7 @@
 import Foundation
 import Platform
+import Primitives
+import TestProcesses
 import Testing
 
 /// A faulty OpenCL driver for tests: a replacement for libOpenCL that forwards every call to the
@@ -73,29 +75,19 @@ final class MockDriver {
             printf '#!/bin/sh\\nLD_LIBRARY_PATH="%s" exec "%s" "$@"\\n' "$0" "$1" > bored &&
             chmod +x bored
             """
-        let log = place.path + "/log"
-        let status = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", build, place.path, try BuiltProgram("bored").path],
-            log: log
-        ).wait()
-        let messages = try String(contentsOfFile: log, encoding: .utf8)
-        try #require(status == 0, "\(messages)")
+        let run = try TestProcess.shell(build, [place.path, try BuiltProgram("bored").path])
+        try #require(run.code == 0, "\(run.output)")
     }
 
     /// Runs `bored` with the mock driver until it exits or its output contains `awaited`. Returns
     /// its output, and whether it exited with 0 or was still running.
     func run(_ arguments: [String], until awaited: String? = nil) throws -> (String, isWell: Bool) {
-        let log = place.path + "/\(UUID()).log"
-        let process = try ChildProcess(path: program, arguments: arguments, log: log)
-        var output: String { (try? String(contentsOfFile: log, encoding: .utf8)) ?? "" }
+        let process = try TestProcess(program, arguments)
         guard let awaited else {
-            let status = process.wait()
-            return (output, status == 0)
+            let run = process.finish()
+            return (run.output, run.code == 0)
         }
-        let end = Date() + 60
-        while !output.contains(awaited), Date() < end { usleep(10_000) }
-        process.kill()
-        process.wait()
-        return (output, output.contains(awaited))
+        try process.wait(for: awaited, within: .seconds(60))
+        return (process.output, true)
     }
 }

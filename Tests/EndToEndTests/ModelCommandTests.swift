@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import JSON
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -95,14 +96,14 @@ import Wire
             ["generate", "--tokens", "1,70", "--max-tokens", "5", "--ignore-end"],
             ["perplexity", "--text", "Once upon a time"],
         ] {
-            func run(_ source: String) throws -> ProcessMesh.Run {
+            func run(_ source: String) throws -> TestProcess.Outcome {
                 try mesh.run(
                     ["model", command[0], source] + command.dropFirst() + ["--json"] + store)
             }
             let (stored, read) = try (run("tiny"), run(file))
             #expect(stored.code == 0 && stored.output == read.output, "\(stored.output)")
         }
-        func perplexity(_ more: [String]) throws -> ProcessMesh.Run {
+        func perplexity(_ more: [String]) throws -> TestProcess.Outcome {
             try mesh.run(
                 ["model", "perplexity", "tiny", "--text", "Once upon", "--json"] + more + store)
         }

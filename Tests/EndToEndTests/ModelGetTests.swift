@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Primitives
 import Synchronization
+import TestProcesses
 import TestServer
 import Testing
 
@@ -30,37 +31,30 @@ import Testing
 
     /// The file's hash, computed by an independent program.
     private func digest(of path: String, in mesh: ProcessMesh) throws -> String {
-        let log = path + ".sum"
-        _ = try ChildProcess(path: "/usr/bin/sha256sum", arguments: [path], log: log).wait()
-        return String(decoding: try FileBytes.read(log).prefix(64), as: UTF8.self)
+        String(try TestProcess.run("/usr/bin/sha256sum", [path]).output.prefix(64))
     }
 
     /// Starts the command with an environment that sets only the server's address.
     private func begin(
         _ mesh: ProcessMesh, _ hub: String, _ extra: [String] = [], proxy: String = ""
-    ) throws -> ProcessMesh.Running {
-        let log = mesh.data(9) + "-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).log"
+    ) throws -> TestProcess {
         let variables = ["HF_ENDPOINT=" + hub, "HOME=" + mesh.data(8), "HTTP_PROXY=" + proxy]
-        let process = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: ["-i"] + variables + [mesh.program, "model", "get", Self.name]
-                + ["--data", mesh.data(1)] + extra, log: log)
-        return ProcessMesh.Running(process: process, log: log)
+        return try TestProcess(
+            "/usr/bin/env",
+            ["-i"] + variables + [mesh.program, "model", "get", Self.name]
+                + ["--data", mesh.data(1)] + extra)
     }
 
     /// Waits until a download's saved progress satisfies `isWanted`.
     private func waitForNotes(_ path: String, until isWanted: (String) -> Bool) throws -> String {
-        let end = SystemClock.now() + .seconds(20)
-        while SystemClock.now() < end {
+        try eventually(within: .seconds(20), showing: contents(ofLog: path)) { () -> String? in
             let text = (try? FileBytes.read(path)).map { String(decoding: $0, as: UTF8.self) }
-            if let text, isWanted(text) { return text }
-            usleep(20_000)
+            return text.flatMap { isWanted($0) ? $0 : nil }
         }
-        throw SystemError(code: ETIMEDOUT, call: path)
     }
 
     /// Whether a process has a handler for SIGTERM (proc(5), SigCgt).
-    private func handlesTermination(_ process: ChildProcess) -> Bool {
+    private func handlesTermination(_ process: TestProcess) -> Bool {
         // The file reports no size until it is read.
         guard let file = unsafe fopen("/proc/\(process.processID)/status", "r") else { return true }
         defer { unsafe fclose(file) }
@@ -102,13 +96,13 @@ import Testing
         let notes = mesh.data(1) + "/downloads/owner--tiny/tiny/tiny-F16.gguf.state"
         let first = try begin(mesh, server.address)
         let noted = try waitForNotes(notes) { !$0.contains("[0]") }
-        first.process.kill()
+        first.kill()
         _ = first.finish()
         let stopped = try begin(mesh, server.address)
         _ = try waitForNotes(notes) { $0 != noted }
         // The command handles signals only after its first progress event.
-        for _ in 0..<1_000 where !handlesTermination(stopped.process) { usleep(20_000) }
-        stopped.process.terminate()
+        try stopped.wait(within: .seconds(20)) { handlesTermination(stopped) }
+        stopped.send(SIGTERM)
         let words = stopped.finish()
         #expect(words.code == 130 && words.output.contains("again to resume"), "\(words.output)")
         let last = try begin(mesh, server.address, ["--json"]).finish()

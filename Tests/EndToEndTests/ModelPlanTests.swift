@@ -2,6 +2,7 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import TestServer
 import Testing
 
@@ -26,23 +27,19 @@ import Testing
 
     /// Runs `bored model` in a swarm without nodes, unless the arguments name a peer.
     private func model(_ hub: TestServer?, _ words: String, memory: String = "1G") throws
-        -> ProcessMesh.Run
+        -> TestProcess.Outcome
     {
-        let log = mesh.data(9) + "-\(UInt32.random(in: 0...UInt32.max)).log"
         let variables = [
             "HF_ENDPOINT=" + (try hub?.address ?? BoundSocket().address), "HOME=" + mesh.data(8),
             "BORED_DATA=" + mesh.clientData, "BORED_SWARM=" + mesh.swarm, "BORED_THREADS=1",
             "BORED_NO_LOCAL_DISCOVERY=1", "BORED_MEMORY=" + memory,
         ]
         let arguments = ["-i"] + variables + [mesh.program, "model"]
-        let process = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: arguments + words.split(separator: " ").map { "\($0)" },
-            log: log)
-        return ProcessMesh.Running(process: process, log: log).finish()
+        return try TestProcess.run(
+            "/usr/bin/env", arguments + words.split(separator: " ").map { "\($0)" })
     }
 
-    private func json(_ run: ProcessMesh.Run) throws -> JSONValue {
+    private func json(_ run: TestProcess.Outcome) throws -> JSONValue {
         let line = run.output.split(separator: "\n").last { $0.hasPrefix("{") }
         return try JSONValue(parsing: Array(try #require(line, "\(run.output)").utf8))
     }

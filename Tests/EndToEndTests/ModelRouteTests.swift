@@ -2,33 +2,25 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import TestServer
 import Testing
 
 /// A real `bored serve` whose downloads go to a mock Hugging Face server, and its owner's requests.
 private struct OwnedServer {
-    let process: ChildProcess
+    let process: TestProcess
     let address: PeerAddress
     /// The owner token, as `bored page` hands it out.
     let token: String
 
     init(_ mesh: ProcessMesh, hub: String, _ options: [String]) throws {
-        let log = mesh.data(7) + ".log"
         let data = ["--data", mesh.data(0)]
-        let process = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: ["-i", "HF_ENDPOINT=" + hub, "HOME=" + mesh.data(8), mesh.program]
+        process = try TestProcess(
+            "/usr/bin/env",
+            ["-i", "HF_ENDPOINT=" + hub, "HOME=" + mesh.data(8), mesh.program]
                 + ["serve", "--json", "--listen", "127.0.0.1:0", "--no-local-discovery"] + data
-                + options, log: log)
-        var found: PeerAddress?
-        for _ in 0..<3_000 where found == nil {
-            usleep(10_000)
-            let place = (Files.text(log) ?? "").split(separator: "http://").dropFirst().first
-            found = place.flatMap { PeerAddress(String($0.prefix { $0 != "\"" })) }
-        }
-        if found == nil { process.kill() }
-        self.process = process
-        address = try #require(found, "\(Files.text(log) ?? "")")
+                + options)
+        address = try process.listeningAddress()
         let page = try mesh.run(["page", "--no-browser", "--listen", address.description] + data)
         token = String(page.output.split(separator: "/#owner=").last?.dropLast() ?? "")
     }
@@ -43,17 +35,16 @@ private struct OwnedServer {
     func perform(_ verb: String, _ body: String) throws -> JSONValue {
         var reply = try post(verb, body)
         try #require(reply.status == 202, "\(reply.body)")
-        for _ in 0..<1_200 where try reply.json()["action"]?["state"]?.string == "running" {
-            usleep(50_000)
+        try eventually(within: .seconds(60), showing: process.output) {
             reply = try HTTPExchange(
                 "GET", "/mesh/action", at: address, headers: ["X-Owner-Token: " + token])
+            return try reply.json()["action"]?["state"]?.string != "running"
         }
         return try #require(try reply.json()["action"])
     }
 
     func stop() {
-        process.terminate()
-        process.wait()
+        process.stop()
     }
 }
 
@@ -90,8 +81,7 @@ private struct OwnedServer {
         let mesh = try ProcessMesh(named: "manage")
         let path = try TinyModelFile().write(in: mesh)
         let file = try FileBytes.read(path, limit: 1 << 26)
-        try ChildProcess(path: "/usr/bin/sha256sum", arguments: [path], log: path + ".sum").wait()
-        let digest = try #require(Files.text(path + ".sum")).prefix(64)
+        let digest = try TestProcess.run("/usr/bin/sha256sum", [path]).output.prefix(64)
         let hub = try TestServer { request in
             guard request.path.contains("/api/") else { return .file(file, for: request) }
             let hash = #"{"sha256":"\#(digest)","size":\#(file.count)}"#

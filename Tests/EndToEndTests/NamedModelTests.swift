@@ -1,4 +1,5 @@
 import Glibc
+import TestProcesses
 import Testing
 
 /// Tests variations in how users spell model names and encode files.
@@ -8,7 +9,7 @@ import Testing
 
     init() throws { mesh = try ProcessMesh(named: "names") }
 
-    private func ask(_ name: String) throws -> ProcessMesh.Run {
+    private func ask(_ name: String) throws -> TestProcess.Outcome {
         try mesh.prompt("Hello", ["--model", name, "--seed", "1"])
     }
 
@@ -50,7 +51,7 @@ import Testing
 
     @Test func `a chat is read from UTF-16, and another encoding is named with its line`() throws {
         let path = mesh.clientData + ".json"
-        func answer(_ bytes: [UInt8]) throws -> ProcessMesh.Run {
+        func answer(_ bytes: [UInt8]) throws -> TestProcess.Outcome {
             let file = unsafe fopen(path, "w")
             // The count is the array's size.
             unsafe fwrite(bytes, 1, bytes.count, file)

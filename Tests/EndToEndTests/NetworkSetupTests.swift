@@ -1,4 +1,5 @@
 import Platform
+import TestProcesses
 import Testing
 
 /// Runs the setups in `Scripts/network-setups.py` that exercise sockets, routing tables or router
@@ -23,11 +24,7 @@ struct NetworkSetupTests {
     }
 
     private func run(_ setup: String) throws {
-        let directory = try TemporaryDirectory(prefix: "bored-setup")
-        let log = directory.path + "/log"
-        let arguments = [try BuiltProgram("bored").path, setup]
-        let status = try ChildProcess(path: Self.script, arguments: arguments, log: log).wait()
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        #expect(status == 0, "\(output)")
+        let run = try TestProcess.run(Self.script, [try BuiltProgram("bored").path, setup])
+        #expect(run.code == 0, "\(run.output)")
     }
 }

@@ -1,4 +1,5 @@
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests that `bored health` shows the version of each node.

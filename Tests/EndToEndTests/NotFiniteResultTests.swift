@@ -1,6 +1,7 @@
 import Foundation
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests that embeddings, logits and perplexities with NaN or infinity are errors.
@@ -36,10 +37,7 @@ import Testing
 
     private func withServer(_ body: (PeerAddress) throws -> Void) throws {
         let (server, address) = try mesh.serve(["--alone", "--data", mesh.data(0)])
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         try body(address)
     }
 

@@ -1,5 +1,6 @@
 import JSON
 import Primitives
+import TestProcesses
 import Testing
 
 /// Pins the JSON keys that other programs rely on. Never remove one, and add new ones here.
@@ -65,7 +66,7 @@ import Testing
     }
 
     /// The last line of JSON that a command wrote.
-    private func object(_ run: ProcessMesh.Run) throws -> JSONObject {
+    private func object(_ run: TestProcess.Outcome) throws -> JSONObject {
         let line = try #require(
             run.output.split(separator: "\n").last { $0.hasPrefix("{") }, "\(run.output)")
         return try #require(try JSONValue(parsing: Array(line.utf8)).object)

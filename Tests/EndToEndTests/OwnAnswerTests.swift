@@ -1,6 +1,7 @@
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Checks that a computer always serves its owner, whether or not its node is serving others.
@@ -38,10 +39,7 @@ import Testing
     @Test func `by the gateway, too, which names the models that it can ask`() throws {
         let mesh = try ProcessMesh(named: "gateway")
         let (server, address) = try mesh.serve(try nodeAtWork(mesh))
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         let models = try HTTPExchange("GET", "/v1/models", at: address).json()
         #expect(models["data"]?.array?.compactMap { $0["id"]?.string } == ["boredling"])
         let chat = #"{"messages":[{"role":"user","content":"Hi"}],"max_tokens":3}"#
@@ -76,14 +74,13 @@ import Testing
         try mesh.start(0)
         let address = try mesh.address(0)
         _ = try mesh.health(of: address) { $0.code == 0 }
-        let start = SystemClock.now()
-        let run = try mesh.run([
+        // It must not take the minute that it may wait.
+        let run = try mesh.begin([
             "prompt", "Hi", "--model", "nosuch", "--wait", "60", "--swarm", mesh.swarm, "--peer",
             address.description, "--data", mesh.clientData,
-        ])
+        ]).finish(within: .seconds(30))
         #expect(run.code == 1)
         #expect(
             run.output.contains("Model 'nosuch' was not found") && run.output.contains("boredling"))
-        #expect(SystemClock.now().since(start) < .seconds(30), "of the minute that it may wait")
     }
 }

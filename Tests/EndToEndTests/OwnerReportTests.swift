@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests what `bored health`, `doctor` and `counters` tell the owner of a single computer.
@@ -44,12 +45,11 @@ import Testing
     @Test func `counters begin with the owner's figures, and list the rest on request`() throws {
         try mesh.start(0)
         try #require(try mesh.prompt("Hi", through: try mesh.address(0)).code == 0)
-        let end = SystemClock.now() + .seconds(30)
         var output = ""
         // The figures come from two threads, and appear at different times.
-        while output.split(separator: "\n").count < 7, SystemClock.now() < end {
-            usleep(100_000)
+        try eventually(showing: output) {
             output = try mesh.run(["counters", "--watts", "60", "--price", "0.3"] + data).output
+            return output.split(separator: "\n").count >= 7
         }
         let rows = output.split(separator: "\n").map { $0.split(separator: "  ") }
         #expect(

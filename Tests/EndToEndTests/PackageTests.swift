@@ -1,6 +1,7 @@
 import Commands
 import Glibc
 import Platform
+import TestProcesses
 import Testing
 
 private let hasTools = ["dpkg-deb", "dpkg-shlibdeps", "make", "strip"].allSatisfy { tool in
@@ -14,12 +15,9 @@ private let hasTools = ["dpkg-deb", "dpkg-shlibdeps", "make", "strip"].allSatisf
 struct PackageTests {
     /// Runs a tool and returns its output.
     private func run(_ tool: String, _ arguments: [String], in folder: String) throws -> String {
-        let log = folder + "/log-" + tool
-        let process = try ChildProcess(path: "/usr/bin/" + tool, arguments: arguments, log: log)
-        let status = process.wait()
-        let output = try text(log)
-        try #require(status == 0, "\(tool): \(output)")
-        return output
+        let run = try TestProcess.run("/usr/bin/" + tool, arguments)
+        try #require(run.code == 0, "\(tool): \(run.output)")
+        return run.output
     }
 
     private func text(_ path: String) throws -> String {

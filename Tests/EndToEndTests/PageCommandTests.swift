@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestProcesses
 import TestServer
 import Testing
 
@@ -8,17 +9,13 @@ import Testing
     /// Runs `bored page` with a fake browser that prints the URL it is given.
     private func run(_ address: Substring, browser: String) throws -> (code: Int32, output: String)
     {
-        let place = try TemporaryDirectory(prefix: "bored-page")
-        let log = place.path + "/log"
-        let process = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: [
+        let run = try TestProcess.run(
+            "/usr/bin/env",
+            [
                 "-u", "DISPLAY", "-u", "WAYLAND_DISPLAY", "BROWSER=\(browser)",
                 try BuiltProgram("bored").path, "page", "--listen", String(address),
-            ], log: log)
-        let status = process.wait()
-        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        return ((status >> 8) & 0xFF, output)
+            ])
+        return (run.code, run.output)
     }
 
     @Test func `the page of a running server opens, or its address is printed`() throws {

@@ -2,6 +2,7 @@ import Glibc
 import JSON
 import Platform
 import TestModels
+import TestProcesses
 import Testing
 
 private let hasChromium = unsafe access("/usr/bin/chromium", X_OK) == 0
@@ -15,14 +16,11 @@ struct PageImageProcessTests {
         let mesh = try ProcessMesh(named: "page-image")
         try mesh.importVisionModel()
         let server = try CustomerServer(mesh)
-        let (picture, log) = (ProcessMesh.picture("wide"), mesh.clientData + "/page.log")
+        let picture = ProcessMesh.picture("wide")
         let script = ["python3", "Tests/Clients/ask_about_image.py", "http://\(server.address)/"]
-        let browser = try ChildProcess(
-            path: "/usr/bin/env", arguments: script + ["smolvlm", picture, "What?", "6"], log: log)
-        let status = browser.wait()
-        let output = try FileBytes.read(log)
-        try #require(status == 0, "\(String(decoding: output, as: UTF8.self))")
-        let seen = try JSONValue(parsing: output)
+        let run = try TestProcess.run("/usr/bin/env", script + ["smolvlm", picture, "What?", "6"])
+        try #require(run.code == 0, "\(run.output)")
+        let seen = try JSONValue(parsing: Array(run.output.utf8))
         #expect(try seen["text"] == mesh.greedy(["What?", "--image", picture])["text"])
         #expect(seen["fits"] == JSONValue.array([.bool(false), .bool(true)]))
         #expect(seen["errors"] == JSONValue.array([]))

@@ -3,6 +3,8 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TestFigures
+import TestProcesses
 import Testing
 
 /// Follows the operator's guide from a new fleet to its payouts, with crashes along the way.
@@ -19,7 +21,7 @@ import Testing
     }
 
     @discardableResult
-    private func run(in data: String, _ words: String...) throws -> ProcessMesh.Run {
+    private func run(in data: String, _ words: String...) throws -> TestProcess.Outcome {
         let run = try mesh.run(words + ["--json", "--data", data])
         try #require(run.code == 0, "\(words): \(run.output)")
         return run
@@ -33,7 +35,7 @@ import Testing
         return try text(invited, "member")
     }
 
-    private func text(_ run: ProcessMesh.Run, _ field: String) throws -> String {
+    private func text(_ run: TestProcess.Outcome, _ field: String) throws -> String {
         try #require(run.field(field), "\(run.output)").filter { $0 != "\"" }
     }
 
@@ -65,10 +67,10 @@ import Testing
             let clients = (0..<4).map {
                 StreamingClient(
                     server.address, question: "Request \(round) \($0)",
-                    #""max_tokens":\#(isKilling ? 100 : 6)"#, key: keys[$0 % 2])
+                    #""seed":\#(round),"max_tokens":\#(isKilling ? 100 : 6)"#, key: keys[$0 % 2])
             }
             if isKilling {
-                _ = clients.read { $0.contains { $0.hasEnded || $0.events.count > 2 } }
+                try clients.read { $0.contains { $0.hasEnded || $0.events.count > 2 } }
                 if round % 24 == 0 {
                     try server.restart(isKilled: true)
                 } else {
@@ -76,7 +78,7 @@ import Testing
                     try start(1 + round / 8 % 4)
                 }
             }
-            _ = clients.read { $0.allSatisfy(\.hasEnded) }
+            try clients.read { $0.allSatisfy(\.hasEnded) }
             answeredCount += clients.count { $0.finishReason != nil }
         }
     }
@@ -99,7 +101,9 @@ import Testing
         try run(in: mesh.clientData, "fleet", "export", export)
         try run(in: admin, "fleet", "import", export)
         // A collection may miss a node that has only just restarted.
-        let (billed, payouts) = try server.eventually { () -> (ProcessMesh.Run, [[String]])? in
+        let (billed, payouts) = try eventually(
+            within: .seconds(120), showing: server.running.output
+        ) { () -> (TestProcess.Outcome, [[String]])? in
             _ = try mesh.run(["fleet", "collect", "--peer", peer, "--data", admin])
             let billed = try run(
                 in: admin, "fleet", "statement", "--month", month, "--output", output)
@@ -113,8 +117,8 @@ import Testing
         }
         let (milliunits, margin) = (try sum(invoices, 3), try exact(text(billed, "margin")))
         #expect(try milliunits == sum(payouts, 3))
-        // The requests come to about 10,000, depending on how long the sampled responses are.
-        #expect(milliunits > 5_000)
+        show("milliunits billed:", milliunits)
+        #expect(milliunits > 10_000)
         #expect(try sum(invoices, 4) == sum(payouts, 4) + margin)
         // At 3,000 per million units, a thousandth of a unit costs three millionths.
         #expect(try sum(invoices, 4) == 3 * milliunits)

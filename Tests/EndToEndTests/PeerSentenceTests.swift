@@ -2,6 +2,7 @@ import Glibc
 import Networking
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Checks that errors about unreachable peers name the cause and a remedy.
@@ -55,19 +56,13 @@ struct PeerSentenceTests {
         try mesh.start(0)
         let first = try mesh.address(0)
         let (key, place) = (mesh.data(0) + "/key", mesh.data(1))
-        let status = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", "mkdir '\(place)' && cp -p '\(key)' '\(place)'"],
-            log: "/dev/null"
-        ).wait()
-        #expect(status == 0)
+        #expect(try TestProcess.shell("mkdir '\(place)' && cp -p '\(key)' '\(place)'").code == 0)
         let copy = try mesh.begin([
             "node", "--listen", "127.0.0.1:0", "--swarm", mesh.swarm, "--run", "always", "--data",
             mesh.data(1), "--peer", first.description,
         ])
-        let end = SystemClock.now() + .seconds(10)
-        while !copy.output.contains("has the same key"), SystemClock.now() < end { usleep(10_000) }
+        try copy.wait(for: "has the same key", within: .seconds(10))
         #expect(copy.output.contains("another node at \(first) has the same key"))
-        copy.process.terminate()
-        copy.process.wait()
+        copy.stop()
     }
 }

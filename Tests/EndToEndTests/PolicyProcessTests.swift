@@ -4,6 +4,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -21,14 +22,14 @@ import Wire
     }
 
     /// Runs a fleet command as the holder of the key, through a node or else without any.
-    private func fleet(_ words: [String], through index: Int? = nil) throws -> ProcessMesh.Run {
+    private func fleet(_ words: [String], through index: Int? = nil) throws -> TestProcess.Outcome {
         let peer = try index.map { try mesh.address($0) } ?? .deserted()
         let way = ["--peer", peer.description, "--wait", index == nil ? "0.1" : "30"]
         return try mesh.run(["fleet"] + words + way + ["--data", mesh.data(0)])
     }
 
     private func apply(_ text: String, _ extra: String..., through index: Int? = nil) throws
-        -> ProcessMesh.Run
+        -> TestProcess.Outcome
     {
         let path = mesh.data(0) + "/policy.json"
         try Data(text.utf8).write(to: URL(filePath: path))
@@ -49,11 +50,7 @@ import Wire
     }
 
     private func wait(for what: String, _ isMet: () throws -> Bool) throws {
-        let end = SystemClock.now() + .seconds(60)
-        while try !isMet() {
-            try #require(SystemClock.now() < end, "\(what)\n\(mesh.log(1))\n\(mesh.log(2))")
-            usleep(50_000)
-        }
+        try eventually(within: .seconds(60), showing: what + "\n" + mesh.logs, isMet)
     }
 
     private func status(of name: String) throws -> JSONValue? {

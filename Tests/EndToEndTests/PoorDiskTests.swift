@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Runs a program with the kernel refusing features that some file systems lack: locks, hard links
@@ -23,14 +24,11 @@ private enum PoorDisk {
         os.execv(sys.argv[1], sys.argv[1:])
         """
 
-    static func start(_ program: String, _ arguments: [String], log: String) throws -> ChildProcess
-    {
-        try ChildProcess(
-            path: "/usr/bin/env", arguments: ["python3", "-c", script, program] + arguments,
-            log: log)
+    static func start(_ program: String, _ arguments: [String]) throws -> TestProcess {
+        try TestProcess("/usr/bin/env", ["python3", "-c", script, program] + arguments)
     }
 
-    static let canBeMade = (try? start("/bin/true", [], log: "/dev/null").wait()) == 0
+    static let canBeMade = (try? start("/bin/true", []).finish())?.code == 0
 }
 
 /// Tests nodes on a file system without locks, hard links or permissions.
@@ -41,28 +39,19 @@ struct PoorDiskTests {
     @Test func `a folder without locks, links, sockets and permissions serves one node`() throws {
         let mesh = try ProcessMesh(named: "poor")
         let data = mesh.data(0)
-        func run(_ arguments: [String]) throws -> ProcessMesh.Run {
-            let log = mesh.data(Int(SystemEntropy.seed() >> 40) + 100)
-            let status = try PoorDisk.start(mesh.program, arguments, log: log).wait()
-            let output = (try? FileBytes.read(log)) ?? []
-            return ProcessMesh.Run(
-                code: (status >> 8) & 0xFF, output: String(decoding: output, as: UTF8.self))
+        func run(_ arguments: [String]) throws -> TestProcess.Outcome {
+            try PoorDisk.start(mesh.program, arguments).finish()
         }
         let asNode = [
             "node", "--listen", "127.0.0.1:0", "--swarm", mesh.swarm, "--run", "always", "--data",
             data,
         ]
-        let node = try PoorDisk.start(mesh.program, asNode, log: mesh.data(8))
-        defer {
-            node.kill()
-            node.wait()
+        let node = try PoorDisk.start(mesh.program, asNode)
+        defer { node.kill() }
+        try node.wait(within: .seconds(20)) {
+            try run(["presence", "--data", data, "--run", "always"]).output.hasPrefix(
+                "the node is idle")
         }
-        let deadline = SystemClock.now() + .seconds(20)
-        var presence = try run(["presence", "--data", data, "--run", "always"])
-        while !presence.output.hasPrefix("the node is idle"), SystemClock.now() < deadline {
-            presence = try run(["presence", "--data", data, "--run", "always"])
-        }
-        #expect(presence.output.hasPrefix("the node is idle"), "\(presence.output)")
         let health = try run(["health", "--here", "--data", data])
         #expect(health.output.contains("nodes seen: 1"), "\(health.output)")
         let second = try run(asNode)

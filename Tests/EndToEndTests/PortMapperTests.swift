@@ -4,6 +4,7 @@ import Networking
 import Platform
 import Primitives
 import Synchronization
+import TestProcesses
 import Testing
 
 /// Tests port mapping against a real router daemon, miniupnpd, entirely inside the lab.
@@ -93,11 +94,7 @@ private final class News: Sendable {
 
     /// Waits for `count` reports and returns the last address.
     func wait(for count: Int) throws -> PeerAddress? {
-        let end = SystemClock.now() + .seconds(30)
-        while all.count < count {
-            try #require(SystemClock.now() < end, "told so far: \(all)")
-            usleep(10_000)
-        }
+        try eventually(showing: "reported so far: \(all)") { all.count >= count }
         return all.last ?? nil
     }
 }

@@ -3,6 +3,7 @@ import Platform
 import Primitives
 import Runtime
 import Store
+import TestProcesses
 import Testing
 
 /// Whether commands can be run as other users.
@@ -47,19 +48,11 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         // Other users may have no access to the checkout.
         let program = mesh.data(1) + ".bored"
         let copy = ["install", "-m", "755", mesh.program, program]
-        try #require(
-            try ChildProcess(path: "/usr/bin/env", arguments: copy, log: "/dev/null").wait() == 0)
-        func run(_ command: [String], group: String) throws -> ProcessMesh.Run {
-            let log = mesh.data(1) + ".log"
-            unsafe unlink(log)
+        try #require(try TestProcess.run("/usr/bin/env", copy).code == 0)
+        func run(_ command: [String], group: String) throws -> TestProcess.Outcome {
             let user = ["--reuid", "65534", "--regid", "65534", "--groups", group]
-            let status = try ChildProcess(
-                path: "/usr/bin/setpriv",
-                arguments: user + [program] + command + ["--data", folder], log: log
-            ).wait()
-            return ProcessMesh.Run(
-                code: (status >> 8) & 0xFF,
-                output: String(decoding: try FileBytes.read(log), as: UTF8.self))
+            return try TestProcess.run(
+                "/usr/bin/setpriv", user + [program] + command + ["--data", folder])
         }
         let stranger = try run(["pause"], group: "65534")
         #expect(stranger.code == 1 && stranger.output.contains("Permission denied"))
@@ -103,29 +96,19 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
             "--stats", "--seed", "3", "--max-tokens", "150", "--temperature", "1",
         ]
         let alone = try mesh.run(asked + ["--alone"])
-        let prompt = try mesh.begin(
-            asked + ["--peer", first.description, "--swarm", mesh.swarm, "--wait", "30"])
-        let deadline = SystemClock.now() + .seconds(40)
-        var chain: Substring?
-        while chain == nil, SystemClock.now() < deadline {
-            let lines = prompt.output.split(separator: "\n")
-            if lines.contains(where: { $0.hasPrefix("{\"delta\"") }) {
-                chain = lines.last { $0.hasPrefix("{\"chain\"") }
-            }
-            usleep(500)
-        }
-        // Every stage of the first chain, in quick succession.
-        let nodes = chain.map { $0.split(separator: "\"node\":\"").dropFirst() } ?? []
-        for index in 0..<6 {
-            let directory = try DataDirectory(mesh.data(index))
-            guard let id = directory.runningNode()?.id.description,
-                nodes.contains(where: { $0.hasPrefix(id) })
-            else { continue }
+        let prompt = try mesh.hold(
+            asked + ["--peer", first.description, "--swarm", mesh.swarm, "--wait", "30"],
+            afterTokenCount: 1)
+        let stages = try prompt.chain.map { try DataDirectory(mesh.data(mesh.index(of: $0))) }
+        try #require(!stages.isEmpty, "\(prompt.process.output)")
+        // Every stage of the first chain, in quick succession, and the later ones with steps in flight.
+        for directory in stages {
             try directory.pause(until: nil)
             #expect(directory.nudge())
+            try prompt.release()
             usleep(20_000)
         }
-        let together = prompt.finish()
+        let together = prompt.process.finish()
         #expect(alone.code == 0 && together.code == 0, "\(together.output)")
         #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
     }

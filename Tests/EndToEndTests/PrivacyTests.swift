@@ -4,13 +4,14 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests which computers see a prompt, with a paused local node and a stranger in the default
 /// swarm.
 @Suite(.serialized, .built("bored")) final class PrivacyTests {
     private let mesh: ProcessMesh
-    private let own: ProcessMesh.Running
+    private let own: TestProcess
     private let data: [String]
     private let stranger: String
 
@@ -19,17 +20,14 @@ import Testing
         data = ["--data", mesh.clientData]
         own = try mesh.begin(["node", "--listen", "127.0.0.1:0", "--run", "always"] + data)
         stranger = try DataDirectory(mesh.data(1)).keys().id.short
-        for _ in 0..<3_000 where !own.output.contains(" ready ") { usleep(10_000) }
+        try own.wait(for: " ready ")
         let address = try #require(try DataDirectory(mesh.clientData).runningNode()).address
         try mesh.start(1, peer: address, swarm: "public")
         try mesh.waitForLayers(1)
         try #require(try mesh.run(["pause"] + data).code == 0)
     }
 
-    deinit {
-        own.process.terminate()
-        own.process.wait()
-    }
+    deinit { own.stop() }
 
     private var strangerStageCount: Int { mesh.log(1).ranges(of: " stage  ").count }
 
@@ -53,10 +51,7 @@ import Testing
         invites: Bool
     ) throws {
         let (server, address) = try mesh.serve(data)
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         _ = try HTTPExchange("GET", "/mesh", at: address)
         if invites { try DataDirectory.noteInvited(in: mesh.clientData) }
         let body = #"{"stream":true,"max_tokens":5,"messages":[{"role":"user","content":"Hi"}]}"#

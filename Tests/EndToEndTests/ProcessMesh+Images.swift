@@ -1,6 +1,7 @@
 import Foundation
 import JSON
 import TestModels
+import TestProcesses
 import Testing
 
 /// Helpers for the tests that show pictures to the tiny random vision models.

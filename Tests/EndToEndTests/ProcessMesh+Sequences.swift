@@ -1,6 +1,7 @@
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 extension ProcessMesh {

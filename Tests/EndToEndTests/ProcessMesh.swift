@@ -3,34 +3,15 @@ import Networking
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
-/// One test's node processes, on loopback in their own swarm. They stop when the test ends.
+/// One test's node processes, on loopback in their own swarm. They are killed when the test ends.
 final class ProcessMesh {
-    /// The exit code and output of one command.
-    struct Run {
-        var code: Int32
-        var output: String
-
-        /// The text of a field, from the last JSON line that contains it.
-        func field(_ name: String) -> String? {
-            for line in output.split(separator: "\n").reversed() {
-                guard let start = line.firstRange(of: "\"\(name)\":") else { continue }
-                let rest = line[start.upperBound...]
-                if rest.hasPrefix("["), let end = rest.firstIndex(of: "]") {
-                    return String(rest[...end])
-                }
-                return String(rest.prefix { $0 != "," && $0 != "}" })
-            }
-            return nil
-        }
-    }
-
     let program: String
     let swarm: String
     private let place: TemporaryDirectory
-    private var running: [Int: ChildProcess] = [:]
-    private var runCount = 0
+    private var running: [Int: TestProcess] = [:]
 
     /// Throws if the program was not built. Tests that use this have the `.built("bored")` trait.
     init(named name: String) throws {
@@ -39,16 +20,13 @@ final class ProcessMesh {
         place = try TemporaryDirectory(prefix: "bored-tests")
     }
 
-    deinit {
-        for node in running.values { node.terminate() }
-        // Kill any node that has not left by then, so that a bug here cannot hang the tests.
-        usleep(500_000)
-        for node in running.values { node.kill() }
-        for node in running.values { node.wait() }
-    }
+    /// The nodes must end before their directories are removed.
+    deinit { for node in running.values { node.kill() } }
 
     func data(_ index: Int) -> String { place.path + "/node\(index)" }
     var clientData: String { place.path + "/client" }
+
+    // MARK: Nodes
 
     /// Starts or restarts a node. `swarm` defaults to the mesh's own.
     func start(
@@ -57,103 +35,88 @@ final class ProcessMesh {
         var arguments = [
             "node", "--listen", "127.0.0.1:0", "--swarm", other ?? swarm, "--data", data(index),
         ]
-        // Nodes on one machine would otherwise mistake each other's CPU load for the owner's.
-        if !extra.contains("--run") { arguments += ["--run", "always"] }
         if let peer { arguments += ["--peer", peer.description] }
-        running[index] = try ChildProcess(
-            path: program, arguments: arguments + extra, log: place.path + "/\(index).log")
+        running[index] = try TestProcess(
+            program, arguments + Self.sharingMachine(extra), log: place.path + "/\(index).log")
+    }
+
+    /// Adds the defaults for a node that shares its machine with others. It would otherwise mistake
+    /// their CPU load for the owner's, and start a thread for every core.
+    static func sharingMachine(_ options: [String]) -> [String] {
+        [["--run", "always"], ["--threads", "1"]].filter { !options.contains($0[0]) }
+            .flatMap(\.self) + options
     }
 
     /// Kills a node without notice to its peers.
-    func kill(_ index: Int) {
-        guard let node = running.removeValue(forKey: index) else { return }
-        node.kill()
-        node.wait()
-    }
-
-    /// A node's log so far.
-    func log(_ index: Int) -> String {
-        (try? FileBytes.read("\(place.path)/\(index).log"))
-            .map { String(decoding: $0, as: UTF8.self) } ?? ""
-    }
+    func kill(_ index: Int) { running.removeValue(forKey: index)?.kill() }
 
     func processID(_ index: Int) -> pid_t? { running[index]?.processID }
 
-    /// Waits until a node has loaded layers.
-    func waitForLayers(_ index: Int) throws {
-        let end = SystemClock.now() + .seconds(30)
-        while !log(index).contains(" ready ") {
-            guard SystemClock.now() < end else {
-                throw SystemError(code: ETIMEDOUT, call: log(index))
-            }
-            usleep(10_000)
+    /// The index of the running node with an ID.
+    func index(of id: String) throws -> Int {
+        try #require(
+            try running.keys.first {
+                try DataDirectory(data($0)).runningNode()?.id.description == id
+            })
+    }
+
+    /// A node's log so far.
+    func log(_ index: Int) -> String { contents(ofLog: "\(place.path)/\(index).log") }
+
+    /// The ends of all running nodes' logs, to explain a failure.
+    var logs: String {
+        running.keys.sorted().map { "node \($0):\n\(log($0).suffix(4_000))" }.joined()
+    }
+
+    /// Waits until a node has logged a text `count` times.
+    func wait(
+        for text: String, count: Int = 1, in index: Int, within limit: Interval = .seconds(30),
+        file: String = #fileID, line: Int = #line
+    ) throws {
+        try eventually(within: limit, showing: logs, file: file, line: line) {
+            log(index).ranges(of: text).count >= count
         }
     }
+
+    /// Waits until a node has loaded layers.
+    func waitForLayers(_ index: Int) throws { try wait(for: " ready ", in: index) }
 
     /// Waits until a node reports its listening address, and returns it.
     func address(_ index: Int) throws -> PeerAddress {
-        let deadline = SystemClock.now() + .seconds(20)
         let directory = try DataDirectory(data(index))
-        while SystemClock.now() < deadline {
-            if let node = directory.runningNode(), node.processID == running[index]?.processID ?? -1
-            {
-                return node.address
+        return try eventually(within: .seconds(20), showing: log(index)) {
+            directory.runningNode().flatMap {
+                $0.processID == processID(index) ?? -1 ? $0.address : nil
             }
-            usleep(5_000)
         }
-        throw SystemError(code: ETIMEDOUT, call: "node \(index)")
     }
+
+    // MARK: Commands
 
     /// Runs the program to completion.
-    func run(_ arguments: [String]) throws -> Run {
-        runCount += 1
-        let log = place.path + "/run\(runCount).log"
-        let status = try ChildProcess(path: program, arguments: arguments, log: log).wait()
-        let output = (try? FileBytes.read(log)).map { String(decoding: $0, as: UTF8.self) } ?? ""
-        return Run(code: (status >> 8) & 0xFF, output: output)
+    func run(_ arguments: [String]) throws -> TestProcess.Outcome {
+        try TestProcess.run(program, arguments)
     }
 
-    /// A command that runs in the background of a test.
-    struct Running {
-        let process: ChildProcess
-        let log: String
+    /// Starts the program in the background.
+    func begin(_ arguments: [String]) throws -> TestProcess { try TestProcess(program, arguments) }
 
-        /// The output so far.
-        var output: String {
-            (try? FileBytes.read(log)).map { String(decoding: $0, as: UTF8.self) } ?? ""
-        }
-
-        func finish() -> Run {
-            let status = process.wait()
-            return Run(code: (status >> 8) & 0xFF, output: output)
-        }
-    }
-
-    func begin(_ arguments: [String]) throws -> Running {
-        runCount += 1
-        let log = place.path + "/run\(runCount).log"
-        return Running(
-            process: try ChildProcess(path: program, arguments: arguments, log: log), log: log)
+    /// Starts a prompt, and holds its response after some tokens.
+    func hold(
+        _ arguments: [String], afterTokenCount count: Int, within limit: Interval = .seconds(40)
+    ) throws -> HeldPrompt {
+        try HeldPrompt([program] + arguments, afterTokenCount: count, within: limit)
     }
 
     /// Starts `bored serve` on a free port and waits until it is listening.
-    func serve(_ arguments: [String]) throws -> (server: Running, address: PeerAddress) {
+    func serve(_ arguments: [String]) throws -> (server: TestProcess, address: PeerAddress) {
         let server = try begin(["serve", "--json", "--listen", "127.0.0.1:0"] + arguments)
-        let deadline = SystemClock.now() + .seconds(30)
-        while SystemClock.now() < deadline {
-            let place = server.output.split(separator: "http://").dropFirst().first
-            if let place, let address = PeerAddress(String(place.prefix { $0 != "\"" })) {
-                return (server, address)
-            }
-            usleep(10_000)
-        }
-        server.process.kill()
-        throw SystemError(code: ETIMEDOUT, call: server.finish().output)
+        return (server, try server.listeningAddress())
     }
 
     /// Runs a prompt on the mesh, or with `--alone` if no peer is given.
     func prompt(_ text: String, through peer: PeerAddress? = nil, _ extra: [String] = []) throws
-        -> Run
+        -> TestProcess.Outcome
     {
         let wait = extra.contains("--wait") ? [] : ["--wait", "30"]
         let way =
@@ -164,22 +127,36 @@ final class ProcessMesh {
     }
 
     func health(of peer: PeerAddress, swarm other: String? = nil, _ extra: [String] = []) throws
-        -> Run
+        -> TestProcess.Outcome
     {
         let mesh = ["--peer", peer.description, "--swarm", other ?? swarm, "--data", clientData]
         return try run(["health", "--json"] + mesh + extra)
     }
 
-    /// Polls `bored health` until `isWanted` holds, and returns the last result either way.
-    func health(of peer: PeerAddress, _ extra: [String] = [], until isWanted: (Run) -> Bool) throws
-        -> Run
-    {
-        let deadline = SystemClock.now() + .seconds(30)
-        while true {
+    /// Waits until `bored health` gives a result that `isWanted`, and returns it.
+    func health(
+        of peer: PeerAddress, _ extra: [String] = [], file: String = #fileID, line: Int = #line,
+        until isWanted: (TestProcess.Outcome) -> Bool
+    ) throws -> TestProcess.Outcome {
+        var last = ""
+        return try eventually(showing: last + logs, file: file, line: line) {
             let run = try health(of: peer, extra)
-            if isWanted(run) || SystemClock.now() > deadline { return run }
-            usleep(100_000)
+            last = run.output
+            return isWanted(run) ? run : nil
         }
+    }
+}
+
+extension TestProcess {
+    /// Waits until `bored serve --json` is listening, and returns its address.
+    func listeningAddress() throws -> PeerAddress {
+        var address: PeerAddress?
+        try wait {
+            let rest = output.split(separator: "http://").dropFirst().first
+            address = rest.flatMap { PeerAddress(String($0.prefix { $0 != "\"" })) }
+            return address != nil
+        }
+        return try #require(address)
     }
 }
 

@@ -1,6 +1,7 @@
 import Glibc
 import Store
 import Tensors
+import TestProcesses
 import Testing
 import Wire
 
@@ -28,7 +29,7 @@ import Wire
     }
 
     private func bring(_ file: String, _ mesh: ProcessMesh, to data: String, _ extra: [String] = [])
-        throws -> ProcessMesh.Run
+        throws -> TestProcess.Outcome
     {
         let run = try mesh.run(
             ["model", "import", file, "--name", "tiny", "--data", data, "--json"] + extra)

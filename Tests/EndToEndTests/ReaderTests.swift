@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests commands whose output reader stalls or exits.
@@ -25,40 +26,35 @@ import Testing
         let block = [UInt8](repeating: 46, count: 4_096)
         while unsafe write(reader, block, block.count) > 0 {}
         let data = mesh.data(0)
-        let node = try ChildProcess(
-            path: mesh.program,
-            arguments: [
+        let node = try TestProcess(
+            mesh.program,
+            [
                 "node", "--listen", "127.0.0.1:0", "--swarm", mesh.swarm, "--data", data, "--run",
                 "always",
             ], log: path)
         defer { node.kill() }
         let directory = try DataDirectory(data)
-        let deadline = SystemClock.now() + .seconds(20)
-        while directory.runningNode() == nil, SystemClock.now() < deadline { usleep(10_000) }
-        let address = try #require(directory.runningNode()?.address)
+        let address = try eventually(within: .seconds(20)) { directory.runningNode()?.address }
         let health = try mesh.health(of: address) { $0.code == 0 && $0.field("idleCount") == "1" }
         #expect(health.code == 0, "\(health.output)")
-        node.terminate()
-        #expect(node.wait() == 0)
+        #expect(node.stop().code == 0)
     }
 
     @Test func `a watch ends with its reader`() throws {
         try mesh.start(0)
         let address = try mesh.address(0)
         let (path, reader) = try makePipe()
-        let watch = try ChildProcess(
-            path: mesh.program,
-            arguments: [
+        let watch = try TestProcess(
+            mesh.program,
+            [
                 "health", "--watch", "--json", "--peer", address.description, "--swarm", mesh.swarm,
                 "--data", mesh.clientData,
             ], log: path)
         var wanted = pollfd(fd: reader, events: Int16(POLLIN), revents: 0)
         // The pointer refers to one local struct.
         #expect(unsafe poll(&wanted, 1, 20_000) == 1)
-        let start = SystemClock.now()
         close(reader)
-        #expect(watch.wait() == 0)
-        #expect(SystemClock.now().since(start) < .seconds(10))
+        #expect(watch.finish(within: .seconds(10)).code == 0)
     }
 
     @Test func `tables that are written into a file have no codes for a screen`() throws {
@@ -68,12 +64,8 @@ import Testing
             "health", "--watch", "--peer", address.description, "--swarm", mesh.swarm, "--data",
             mesh.clientData,
         ])
-        let deadline = SystemClock.now() + .seconds(20)
-        while watch.output.split(separator: "nodes seen").count < 3, SystemClock.now() < deadline {
-            usleep(50_000)
-        }
-        watch.process.terminate()
-        let run = watch.finish()
+        try watch.wait(within: .seconds(20)) { watch.output.ranges(of: "nodes seen").count >= 2 }
+        let run = watch.stop()
         #expect(run.code == 0 && run.output.contains("nodes seen"))
         #expect(!run.output.contains("\u{1B}"))
     }

@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 /// Tests `/v1/rerank` and `bored rerank`, and large requests to one computer.

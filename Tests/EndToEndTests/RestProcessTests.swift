@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 import TestServer
 import Testing
 
@@ -17,7 +18,7 @@ import Testing
                 "serve", "--listen", "127.0.0.1:0", "--alone", "--data", mesh.data(2),
             ],
             "health --watch": ["health", "--watch", "--data", mesh.clientData] + member,
-        ].mapValues { try? mesh.begin($0).process }
+        ].mapValues { try? mesh.begin($0) }
         let chats = [
             "chat": try TerminalProcess(
                 mesh.program, ["chat", "--data", mesh.data(3)] + member),
@@ -25,9 +26,8 @@ import Testing
                 mesh.program, ["chat", "--alone", "--data", mesh.data(4)]),
         ]
         defer {
-            for process in commands.values.compactMap(\.self) { process.terminate() }
             for chat in chats.values { chat.type("\u{4}") }
-            for process in commands.values.compactMap(\.self) { process.wait() }
+            for process in commands.values.compactMap(\.self) { process.stop() }
             for chat in chats.values { _ = chat.finish() }
         }
         for chat in chats.values { try chat.wait(for: "> ") }
@@ -38,13 +38,13 @@ import Testing
         }
         let node: pid_t = try #require(mesh.processID(0))
         running["node"] = node
-        for (name, share) in restingShares(of: running) {
+        for (name, share) in try restingShares(of: running) {
             #expect(share < 0.02, "\(name) uses \(share) of a core")
         }
     }
 
-    /// Both delays are far from the command's timeout of 5 s, so a busy machine changes no outcome.
-    @Test(arguments: [(1, 0), (60, 1)] as [(UInt32, CInt)])
+    /// The command's timeout is 5 s.
+    @Test(arguments: [(4, 0), (60, 1)] as [(UInt32, CInt)])
     func `a page that is slow to answer is waited for in silence`(seconds: UInt32, exitCode: CInt)
         throws
     {
@@ -53,20 +53,18 @@ import Testing
             return .init(#"{"status":"ok"}"#)
         }
         let address = String(server.address.dropFirst("http://".count))
-        let page = try ChildProcess(
-            path: "/usr/bin/env",
-            arguments: ["BROWSER=true", BuiltProgram("bored").path, "page", "--listen", address],
-            log: "/dev/null")
+        let page = try TestProcess(
+            "/usr/bin/env",
+            ["BROWSER=true", BuiltProgram("bored").path, "page", "--listen", address])
         #expect(try #require(restingShares(of: ["page": page.processID])["page"]) < 0.02)
-        #expect(page.wait() == exitCode << 8)
+        #expect(page.finish().code == exitCode)
     }
 
     /// The fraction of a core that each process uses while idle. Takes the lowest of several
     /// measurements, to exclude startup work.
-    private func restingShares(of processes: [String: pid_t]) -> [String: Double] {
+    private func restingShares(of processes: [String: pid_t]) throws -> [String: Double] {
         var shares: [String: Double] = [:]
-        let end = SystemClock.now() + .seconds(30)
-        repeat {
+        try eventually(showing: "\(shares)") {
             let (start, before) = (SystemClock.now(), processes.mapValues(processorSeconds(of:)))
             usleep(2_500_000)
             let seconds = SystemClock.now().since(start).seconds
@@ -74,7 +72,8 @@ import Testing
                 let share = (processorSeconds(of: process) - (before[name] ?? 0)) / seconds
                 shares[name] = min(shares[name] ?? 1, share)
             }
-        } while shares.values.contains { $0 >= 0.02 } && SystemClock.now() < end
+            return shares.values.allSatisfy { $0 < 0.02 }
+        }
         return shares
     }
 

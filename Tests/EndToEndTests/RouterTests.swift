@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Verifies the lab's routers, which other tests rely on.

@@ -4,6 +4,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Tokenizers
 
@@ -12,9 +13,9 @@ import Tokenizers
     @Test func `twenty streams go on unchanged when a stage is killed`() throws {
         let mesh = try ServedMesh(nodeCount: 4, layerCount: 3)
         let asked = (0..<20).map { number in mesh.ask(seed: number % 4, tokenCount: 300) }
-        #expect(asked.read { $0.allSatisfy { !$0.text.isEmpty } })
+        try asked.read { $0.allSatisfy { !$0.text.isEmpty } }
         mesh.kill(try #require(mesh.workingNodes.first))
-        #expect(asked.read { $0.allSatisfy(\.hasEnded) })
+        try asked.read { $0.allSatisfy(\.hasEnded) }
         let expected = try (0..<4).map { try mesh.expectedText(seed: $0, tokenCount: 300) }
         for (number, client) in asked.enumerated() {
             #expect(client.text == expected[number % 4])
@@ -26,7 +27,7 @@ import Tokenizers
         let mesh = try ServedMesh(nodeCount: 2, layerCount: 6)
         let expected = try (0..<4).map { try mesh.expectedText(seed: $0, tokenCount: 12) }
         let asked = (0..<200).map { number in mesh.ask(seed: number % 4, tokenCount: 12) }
-        #expect(asked.read { $0.allSatisfy(\.hasEnded) })
+        try asked.read { $0.allSatisfy(\.hasEnded) }
         for (number, client) in asked.enumerated() where client.status != 429 {
             #expect(client.status == 200 && client.text == expected[number % 4])
         }
@@ -36,21 +37,19 @@ import Tokenizers
     @Test func `who leaves frees the stages that computed for them`() throws {
         let mesh = try ServedMesh(nodeCount: 2, layerCount: 6)
         let asked = (0..<8).map { number in mesh.ask(seed: number, tokenCount: 400) }
-        #expect(asked.read { $0.allSatisfy { !$0.text.isEmpty } })
+        try asked.read { $0.allSatisfy { !$0.text.isEmpty } }
         #expect(!mesh.workingNodes.isEmpty)
         for client in asked { client.close() }
-        for _ in 0..<500 where !mesh.workingNodes.isEmpty { usleep(10_000) }
-        #expect(mesh.workingNodes.isEmpty)
+        try eventually(within: .seconds(5), showing: mesh.mesh.logs) { mesh.workingNodes.isEmpty }
         #expect(asked.allSatisfy { $0.finishReason == nil })
     }
 
     @Test func `a signal lets answers end that are on their way`() throws {
         let mesh = try ServedMesh(nodeCount: 1, layerCount: 6)
         let asked = [mesh.ask(seed: 1, tokenCount: 300)]
-        #expect(asked.read { !$0[0].text.isEmpty })
-        mesh.server.process.terminate()
-        #expect(mesh.server.finish().code == 0)
-        #expect(asked.read { $0[0].hasEnded })
+        try asked.read { !$0[0].text.isEmpty }
+        #expect(mesh.server.stop().code == 0)
+        try asked.read { $0[0].hasEnded }
         #expect(asked[0].text == (try mesh.expectedText(seed: 1, tokenCount: 300)))
     }
 }
@@ -58,7 +57,7 @@ import Tokenizers
 /// Nodes with the embedded model, and a gateway that uses them.
 private final class ServedMesh {
     let mesh: ProcessMesh
-    let server: ProcessMesh.Running
+    let server: TestProcess
     private let address: PeerAddress
     private let first: PeerAddress
     private let nodeCount: Int
@@ -85,10 +84,7 @@ private final class ServedMesh {
         endlessly = model.eosIDs
     }
 
-    deinit {
-        server.process.terminate()
-        server.process.wait()
-    }
+    deinit { server.stop() }
 
     func ask(seed: Int, tokenCount: Int) -> StreamingClient {
         let biases = endlessly.map { "\"\($0)\":-100" }.joined(separator: ",")

@@ -1,6 +1,7 @@
 import JSON
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests the models that `bored serve` lists, and its errors for unknown or unsuitable models.
@@ -8,7 +9,7 @@ import Testing
     /// A gateway whose store has an encoder and a model with a tag.
     private final class Site {
         let mesh: ProcessMesh
-        private let server: ProcessMesh.Running
+        private let server: TestProcess
         private let address: PeerAddress
 
         /// - Parameter isAlone: If false, the gateway uses a mesh that has no nodes.
@@ -28,10 +29,7 @@ import Testing
             (server, address) = try mesh.serve(way + data)
         }
 
-        deinit {
-            server.process.terminate()
-            server.process.wait()
-        }
+        deinit { server.stop() }
 
         func get(_ path: String) throws -> JSONValue {
             try HTTPExchange("GET", path, at: address).json()
@@ -95,10 +93,7 @@ import Testing
         let (server, address) = try mesh.serve([
             "--peer", node.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
         ])
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         let list = try HTTPExchange("GET", "/v1/models", at: address).json()
         #expect(list["data"]?.array?.map { $0["id"] } == [.string("boredling")])
     }

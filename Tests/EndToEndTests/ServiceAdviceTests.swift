@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Tests what a user who adds a model without `--service` is told on a machine with the package.

@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Tests a data directory shared across two networks, as by two containers with one volume.

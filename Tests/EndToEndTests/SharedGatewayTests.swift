@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Store
 import Synchronization
+import TestProcesses
 import Testing
 
 /// Tests `bored serve` with concurrent clients, some of them unauthorized.
@@ -11,7 +12,7 @@ import Testing
     /// A standalone gateway that runs the whole model itself.
     private final class Site {
         let mesh: ProcessMesh
-        private let server: ProcessMesh.Running
+        private let server: TestProcess
         let address: PeerAddress
 
         init(_ arguments: [String] = []) throws {
@@ -20,10 +21,7 @@ import Testing
                 ["--alone", "--data", mesh.clientData] + arguments)
         }
 
-        deinit {
-            server.process.terminate()
-            server.process.wait()
-        }
+        deinit { server.stop() }
 
         func ask(_ body: String, _ headers: [String] = []) throws -> HTTPExchange {
             try HTTPExchange(

@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests, on real processes, a model that is too large for the nodes that serve it.
@@ -22,9 +23,7 @@ import Testing
             "--data", mesh.clientData, "--max-tokens", "5", "--wait", "60",
         ])
         let sentence = "for the 2 nodes that serve it: waiting for more memory"
-        let deadline = SystemClock.now() + .seconds(30)
-        while !prompt.output.contains(sentence), SystemClock.now() < deadline { usleep(50_000) }
-        #expect(prompt.output.contains(sentence))
+        try prompt.wait(for: sentence)
         try mesh.start(2, peer: first, small)
         let run = prompt.finish()
         #expect(run.code == 0, "\(run.output)")

@@ -6,6 +6,7 @@ import Ledger
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -29,7 +30,7 @@ import Wire
         roster = try #require(try DataDirectory(mesh.data(0)).roster())
     }
 
-    private func run(_ index: Int, _ words: String...) throws -> ProcessMesh.Run {
+    private func run(_ index: Int, _ words: String...) throws -> TestProcess.Outcome {
         try mesh.run(["fleet"] + words + ["--json", "--data", mesh.data(index)])
     }
 

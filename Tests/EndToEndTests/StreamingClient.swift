@@ -1,6 +1,7 @@
 import Glibc
 import JSON
 import Primitives
+import TestProcesses
 
 /// A non-blocking client for streamed responses from `bored serve`, so that one test can run many
 /// at once. It uses HTTP/1.0, so a response ends when its connection closes.
@@ -81,13 +82,13 @@ final class StreamingClient {
 }
 
 extension [StreamingClient] {
-    /// Reads from all clients until `isDone` holds. Returns false on timeout.
-    func read(until isDone: ([StreamingClient]) -> Bool) -> Bool {
-        for _ in 0..<30_000 {
+    /// Reads from all clients until `isDone` holds.
+    func read(
+        file: String = #fileID, line: Int = #line, until isDone: ([StreamingClient]) -> Bool
+    ) throws {
+        try eventually(within: .seconds(60), file: file, line: line) {
             for client in self { client.read() }
-            if isDone(self) { return true }
-            usleep(2_000)
+            return isDone(self)
         }
-        return false
     }
 }

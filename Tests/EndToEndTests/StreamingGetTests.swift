@@ -4,6 +4,7 @@ import Platform
 import Primitives
 import Store
 import Synchronization
+import TestProcesses
 import TestServer
 import Testing
 
@@ -25,13 +26,13 @@ import Testing
     private func hub(_ files: [String: [UInt8]], hook: @escaping Hook = { _ in nil }) throws
         -> TestServer
     {
-        _ = try shell("mkdir -p \(source)")
+        try TestProcess.shell("mkdir -p \(source)")
         let entries = try files.map { name, bytes in
             let stream = unsafe fopen(source + "/" + name, "w")
             // The count is the buffer's size.
             unsafe fwrite(bytes, 1, bytes.count, stream)
             unsafe fclose(stream)
-            let hash = try shell("sha256sum \(source)/\(name)").output.prefix(64)
+            let hash = try TestProcess.shell("sha256sum \(source)/\(name)").output.prefix(64)
             return #"{"rfilename":"\#(name)","lfs":{"sha256":"\#(hash)","size":\#(bytes.count)}}"#
         }
         let listing = #"{"id":"owner/tiny","siblings":[\#(entries.joined(separator: ","))]}"#
@@ -42,24 +43,20 @@ import Testing
         }
     }
 
-    private func shell(_ command: String) throws -> ProcessMesh.Run {
-        let log = mesh.data(9) + "-\(UInt32.random(in: 0...UInt32.max)).log"
-        let process = try ChildProcess(path: "/bin/sh", arguments: ["-c", command], log: log)
-        return ProcessMesh.Running(process: process, log: log).finish()
-    }
-
-    private func get(from hub: TestServer, _ options: String = "") throws -> ProcessMesh.Run {
-        try shell(
+    private func get(from hub: TestServer, _ options: String = "") throws -> TestProcess.Outcome {
+        try TestProcess.shell(
             "env -i HF_ENDPOINT=\(hub.address) HOME=\(mesh.data(8)) BORED_NO_LOCAL_DISCOVERY=1 "
                 + "\(mesh.program) model get owner/tiny --json --data \(data) \(options)")
     }
 
     /// Checks that a download gave the same model as importing its files, and left nothing else.
-    private func expectImport(_ run: ProcessMesh.Run) throws {
+    private func expectImport(_ run: TestProcess.Outcome) throws {
         let imported = try mesh.run(["model", "import", source, "--json", "--data", mesh.data(2)])
         #expect(run.code == 0 && imported.code == 0, "\(run.output) \(imported.output)")
         #expect(run.field("digest") == imported.field("digest"))
-        let lists = try [data, mesh.data(2)].map { try shell("cd \($0); find models | sort") }
+        let lists = try [data, mesh.data(2)].map {
+            try TestProcess.shell("cd \($0); find models | sort")
+        }
         #expect(lists[0].output == lists[1].output)
         #expect(unsafe access(data + "/downloads", F_OK) != 0)
     }
@@ -115,7 +112,8 @@ import Testing
         #expect(try mesh.run(["model", "import", other, "--name", "x", "--data", data]).code == 0)
         #expect(try mesh.run(["model", "remove", "x", "--data", data]).code == 0)
         // A piece that is gone, like one handed to another computer, is converted again.
-        #expect(try shell("rm $(ls -S \(data)/models/imports/*/* | head -n 1)").code == 0)
+        #expect(
+            try TestProcess.shell("rm $(ls -S \(data)/models/imports/*/* | head -n 1)").code == 0)
         isBroken.store(false, ordering: .relaxed)
         let count = server.requests.count
         try expectImport(try get(from: server))
@@ -130,7 +128,7 @@ import Testing
         let server = try hub(["tiny.gguf": right]) { [wrong] in .file(wrong, for: $0) }
         let run = try get(from: server)
         #expect(run.code == 1 && run.output.contains("match its checksum"), "\(run.output)")
-        #expect(try shell("find \(data) -type f -size +8k").output.isEmpty)
+        #expect(try TestProcess.shell("find \(data) -type f -size +8k").output.isEmpty)
     }
 
     @Test(arguments: [true, false])

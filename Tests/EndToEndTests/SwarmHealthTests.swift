@@ -1,4 +1,5 @@
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests `bored health --swarm-wide` against real processes.

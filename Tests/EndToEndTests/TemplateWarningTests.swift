@@ -1,4 +1,5 @@
 import Primitives
+import TestProcesses
 import Testing
 
 /// Tests that the commands which read a model's files say when they don't use its chat template.

@@ -1,4 +1,5 @@
 import Primitives
+import TestProcesses
 import Testing
 
 /// Compares the output on a real terminal with the output to a file.

@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestProcesses
 import Testing
 
 /// Runs a program on a pseudoterminal, so that a test can type input and read the output.
@@ -89,19 +90,20 @@ final class TerminalProcess {
         }
     }
 
-    /// Waits for the program to exit and returns its exit code. Kills it if it neither exits nor
+    /// Waits for the program to exit and returns its exit code. The test fails if it neither exits nor
     /// writes anything.
     func finish() -> Int32 {
         while read() {}
-        let end = SystemClock.now() + .seconds(30)
         var status: Int32 = 0
-        // The pointer refers to a local variable.
-        while unsafe waitpid(processID, &status, WNOHANG) == 0 {
-            if SystemClock.now() > end { kill(processID, SIGKILL) }
-            usleep(2_000)
+        do {
+            // The pointer refers to a local variable.
+            try eventually { unsafe waitpid(processID, &status, WNOHANG) != 0 }
+        } catch {
+            Issue.record("the program did not exit: \(output.suffix(2_000))")
+            return -SIGKILL
         }
         isTaken = true
-        return status & 0x7F == 0 ? (status >> 8) & 0xFF : -(status & 0x7F)
+        return TestProcess.code(ofStatus: status)
     }
 
     /// Returns false on timeout, or if the program has closed the terminal.

@@ -1,5 +1,6 @@
 import Foundation
 import Store
+import TestProcesses
 import Testing
 
 /// Tests how the encoding of a text file without a byte order mark is detected.

@@ -6,6 +6,7 @@ import Synchronization
 import Tasks
 import Tensors
 import TestModels
+import TestProcesses
 import Testing
 import Transformers
 import Vision

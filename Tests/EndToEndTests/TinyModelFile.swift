@@ -2,6 +2,7 @@ import Glibc
 import Primitives
 import Store
 import Tensors
+import TestProcesses
 
 /// Builds a GGUF file for a tiny random-weight model, optionally with experts, quantized matrices
 /// or separate RoPE divisors for long contexts, or for an encoder.

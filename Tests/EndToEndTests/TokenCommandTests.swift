@@ -1,5 +1,6 @@
 import Glibc
 import Store
+import TestProcesses
 import Testing
 
 /// Tests the tokenizer and chat template commands as real processes.

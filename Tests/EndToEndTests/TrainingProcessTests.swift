@@ -5,6 +5,7 @@ import Primitives
 import Store
 import Tasks
 import Tensors
+import TestProcesses
 import Testing
 
 /// Tests `bored train`, alone and on a mesh of real processes.
@@ -33,7 +34,7 @@ import Testing
             ] + more
     }
 
-    private func hash(_ run: ProcessMesh.Run) throws -> String {
+    private func hash(_ run: TestProcess.Outcome) throws -> String {
         try #require(run.code == 0, "\(run.output)")
         return try #require(run.field("sha256"))
     }
@@ -50,15 +51,8 @@ import Testing
     }
 
     /// Waits until a running command's output meets a condition.
-    private func wait(for client: ProcessMesh.Running, until isMet: (String) -> Bool) throws {
-        let deadline = SystemClock.now() + .minutes(3)
-        while !isMet(client.output) {
-            guard SystemClock.now() < deadline, !client.output.contains("bored:") else {
-                client.process.kill()
-                throw SystemError(code: ETIMEDOUT, call: client.finish().output)
-            }
-            usleep(2_000)
-        }
+    private func wait(for client: TestProcess, until isMet: (String) -> Bool) throws {
+        try client.wait(within: .minutes(3)) { isMet(client.output) }
     }
 
     @Test func `mixed nodes give the adapter that one computer gives, though one dies`() throws {
@@ -78,7 +72,7 @@ import Testing
             return Set(lines.flatMap { $0["workers"]?.array ?? [] }.map(\.string)).count == 3
         }
         mesh.kill(1)
-        kill(client.process.processID, SIGINT)
+        client.send(SIGINT)
         let interrupted = client.finish()
         #expect(interrupted.code == 130, "\(interrupted.output)")
         #expect(Files.byteCount(path("peers/adapter_model.safetensors")) == nil)
@@ -184,7 +178,7 @@ import Testing
     @Test func `a run shows its losses to the web UI, and locks its directory`() throws {
         let client = try mesh.begin(train(to: "out", steps: 1_000_000, ["--threads", "1"]))
         defer {
-            client.process.kill()
+            client.kill()
             _ = client.finish()
         }
         try wait(for: client) { _ in

@@ -5,6 +5,7 @@ import Store
 import Synchronization
 import Tasks
 import Tensors
+import TestProcesses
 import Testing
 import Training
 import Transformers

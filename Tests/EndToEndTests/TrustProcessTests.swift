@@ -4,6 +4,7 @@ import Pipelines
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Wire
 
@@ -21,7 +22,7 @@ import Wire
         return first
     }
 
-    private func text(_ run: ProcessMesh.Run, _ field: String) throws -> String {
+    private func text(_ run: TestProcess.Outcome, _ field: String) throws -> String {
         try #require(run.field(field), "\(run.output)").filter { $0 != "\"" }
     }
 
@@ -39,10 +40,7 @@ import Wire
             try text(answer, "ids")
                 == text(mesh.prompt(Self.question, through: peer, Self.seed), "ids"))
         #expect(mesh.log(1).contains("boredling is no longer readable"))
-        let end = SystemClock.now() + .seconds(60)
-        while mesh.log(1).ranges(of: " ready ").count < 2, SystemClock.now() < end {
-            usleep(50_000)
-        }
+        try mesh.wait(for: " ready ", count: 2, in: 1, within: .seconds(60))
         #expect(mesh.log(1).ranges(of: " ready ").count == 2, "\(mesh.log(1))")
     }
 
@@ -88,7 +86,7 @@ import Wire
         _ = try start(2, in: mesh)
         let system = String(repeating: "Be brief and kind. ", count: 30)
         let options = Self.seed + ["--system", system, "--activations", "q8"]
-        func ask(_ question: String) throws -> ProcessMesh.Run {
+        func ask(_ question: String) throws -> TestProcess.Outcome {
             try mesh.run(
                 [
                     "prompt", question, "--json", "--max-tokens", "40", "--check", "twice", "--as",
@@ -153,7 +151,7 @@ import Wire
 
     @Test func `a fleet is made, joined, asked by region, and shuts a member out`() throws {
         let mesh = try ProcessMesh(named: "fleet")
-        func run(_ index: Int, _ words: String...) throws -> ProcessMesh.Run {
+        func run(_ index: Int, _ words: String...) throws -> TestProcess.Outcome {
             try mesh.run(words + ["--json", "--data", mesh.data(index)])
         }
         let key = try text(run(0, "fleet", "new", "cars", "--region", "us"), "key")

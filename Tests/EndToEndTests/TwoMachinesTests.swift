@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestProcesses
 import Testing
 
 /// Tests realistic deployments: two machines, containers, and a laptop that changes networks.
@@ -59,14 +60,7 @@ struct TwoMachinesTests {
         let prompt = ["--draft", "none", "--wait", "30", "--peer", "10.77.1.1:7777"]
         let whole = try machines.ask(on: 1, "Tell me a story", prompt)
         #expect(whole.code == 0 && whole.output.count > 200, "\(whole.output)")
-        let text = try machines.ask(on: 1, "Tell me a story", prompt) { output in
-            while !output().contains("\n") || output().split(separator: "\n").count < 2 {
-                usleep(500)
-            }
-            // Suspend the node so that the response cannot finish before the change.
-            _ = kill(node.processID, SIGSTOP)
-            defer { _ = kill(node.processID, SIGCONT) }
-            #expect(output().count < whole.output.count)
+        let text = try machines.ask(on: 1, "Tell me a story", prompt, suspending: node) {
             try machines.ip(1, "address flush dev wlan1")
             try machines.ip(1, "link set wlan1 down")
             try machines.ip(1, "address add 10.77.2.2/24 dev wlan2")

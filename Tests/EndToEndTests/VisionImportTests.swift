@@ -2,6 +2,7 @@ import JSON
 import Platform
 import Primitives
 import TestModels
+import TestProcesses
 import TestServer
 import Testing
 
@@ -15,15 +16,13 @@ import Testing
 
     /// Runs a script in a scratch directory, with `$V` set to the reference models' directory.
     @discardableResult
-    private func shell(_ script: String) throws -> ProcessMesh.Run {
-        let log = mesh.data(9) + "-\(UInt32.random(in: 0...UInt32.max)).log"
+    private func shell(_ script: String) throws -> TestProcess.Outcome {
         let start = "V='\(Self.models)'; mkdir -p \(folder); cd \(folder); "
-        let process = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", start + script], log: log)
-        return ProcessMesh.Running(process: process, log: log).finish()
+        return try TestProcess.shell(start + script)
     }
 
-    private func bored(_ words: String, store: Int = 1, hub: String = "") throws -> ProcessMesh.Run
+    private func bored(_ words: String, store: Int = 1, hub: String = "") throws
+        -> TestProcess.Outcome
     {
         try shell(
             "env -i HF_ENDPOINT=\(hub) HOME=\(mesh.data(8)) BORED_NO_LOCAL_DISCOVERY=1 "
@@ -63,10 +62,7 @@ import Testing
         #expect(try bored("model list --json").field("supersededBy") == seeing.field("digest"))
 
         let (server, address) = try mesh.serve(["--alone", "--data", mesh.data(1)])
-        defer {
-            server.process.terminate()
-            server.process.wait()
-        }
+        defer { server.stop() }
         let listed = try HTTPExchange("GET", "/v1/models/eye", at: address).json()
         #expect(listed["capabilities"]?["image_input"]?["supported"] == .bool(true))
         let tags = try HTTPExchange("GET", "/api/tags", at: address).json()["models"]?.array

@@ -4,6 +4,7 @@ import Pipelines
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 import Trust
 import Wire
@@ -24,7 +25,8 @@ import Wire
         return first
     }
 
-    private func ask(_ extra: [String], through peer: PeerAddress? = nil) throws -> ProcessMesh.Run
+    private func ask(_ extra: [String], through peer: PeerAddress? = nil) throws
+        -> TestProcess.Outcome
     {
         let way = peer.map { ["--peer", $0.description, "--swarm", mesh.swarm] } ?? ["--alone"]
         return try mesh.run(
@@ -45,10 +47,8 @@ import Wire
         try file.close()
     }
 
-    private func waitForLog(of index: Int, until isDone: (String) -> Bool) {
-        let end = SystemClock.now() + .seconds(60)
-        while !isDone(mesh.log(index)), SystemClock.now() < end { usleep(20_000) }
-        #expect(isDone(mesh.log(index)), "\(mesh.log(index))")
+    private func waitForLog(of index: Int, until isDone: (String) -> Bool) throws {
+        try eventually(within: .seconds(60), showing: mesh.logs) { isDone(mesh.log(index)) }
     }
 
     /// Imports a model named `tiny` with finite weights that overflow: in the output head, or in
@@ -98,7 +98,7 @@ import Wire
         try spoil(piece: 3, in: mesh.data(0))
         let (run, right) = (try ask(["--wait", "1"], through: peer), try ask([]).field("ids"))
         #expect(run.code == 1 || run.field("ids") == right, "\(run.output)")
-        waitForLog(of: 0) {
+        try waitForLog(of: 0) {
             $0.contains("layer 2 is damaged") && $0.ranges(of: " ready ").count > 1
         }
         #expect(try ask([], through: peer).field("ids") == right)
@@ -115,14 +115,16 @@ import Wire
         for index in 1...2 { try mesh.spoilWeights(of: index) }
         let evidence = mesh.clientData + "/evidence"
         // Two of the three possible pairs of chains disagree.
-        var last: ProcessMesh.Run?
+        var last: TestProcess.Outcome?
         for _ in 0..<30 where !FileManager.default.fileExists(atPath: evidence) {
             last = try ask(["--check", "twice"], through: peer)
         }
         #expect(try last?.field("ids") == ask([]).field("ids"))
         let accused = try FileManager.default.contentsOfDirectory(atPath: evidence)
         let faulty = try #require(try (1...2).first { try accused == [id($0).short] })
-        waitForLog(of: faulty) { $0.contains("disputed a result of boredling; layer 2 is damaged") }
+        try waitForLog(of: faulty) {
+            $0.contains("disputed a result of boredling; layer 2 is damaged")
+        }
     }
 
     @Test func `an audit lifts the ban that rests on its evidence, and no other`() throws {

@@ -7,6 +7,7 @@ import Runtime
 import Sensors
 import Store
 import Synchronization
+import TestProcesses
 import Testing
 import Wire
 
@@ -20,10 +21,8 @@ struct PresenceWatchTests {
         func add(_ presence: Presence) { list.withLock { $0.append(presence) } }
         var all: [Presence] { list.withLock { $0 } }
 
-        func wait(for expected: [Presence]) -> Bool {
-            let deadline = SystemClock.now() + .seconds(20)
-            while all != expected, SystemClock.now() < deadline { usleep(2_000) }
-            return all == expected
+        func wait(for expected: [Presence], line: Int = #line) throws {
+            try eventually(within: .seconds(20), showing: "\(all)", line: line) { all == expected }
         }
     }
 
@@ -69,20 +68,20 @@ struct PresenceWatchTests {
         #expect(first.first.isEmpty)
         try directory.pause(until: nil)
         #expect(directory.nudge())
-        #expect(verdicts.wait(for: [.paused]))
+        try verdicts.wait(for: [.paused])
         #expect(directory.askPresence()?.presence == "paused")
         first.finish()
         let again = try watch(directory, verdicts)
         #expect(again.first == [.verdict(.paused)])
         try directory.resume()
         #expect(directory.nudge())
-        #expect(verdicts.wait(for: [.paused, .idle]))
+        try verdicts.wait(for: [.paused, .idle])
         // An expired pause has no effect.
         try directory.pause(until: SystemClock.wallSeconds() - 1)
         #expect(directory.nudge())
         try directory.pause(until: SystemClock.wallSeconds() + 1_000)
         #expect(directory.nudge())
-        #expect(verdicts.wait(for: [.paused, .idle, .paused]))
+        try verdicts.wait(for: [.paused, .idle, .paused])
         again.finish()
     }
 
@@ -99,7 +98,7 @@ struct PresenceWatchTests {
         let broker = connect(directory)
         say("Vehicle.IsMoving ", to: broker)
         say("true\n", to: broker)
-        #expect(verdicts.wait(for: [.vehicleMoving]))
+        try verdicts.wait(for: [.vehicleMoving])
         // Other clients send an unterminated line and binary data.
         let endless = connect(directory)
         say(String(repeating: "x", count: 4_000), to: endless)
@@ -113,7 +112,7 @@ struct PresenceWatchTests {
         let crowd = (0..<40).map { _ in connect(directory) }
         for client in crowd { close(client) }
         say("{\"path\":\"Vehicle.IsMoving\",\"value\":false}\n", to: broker)
-        #expect(verdicts.wait(for: [.vehicleMoving, .idle]))
+        try verdicts.wait(for: [.vehicleMoving, .idle])
         var report = directory.askPresence()
         // The crowd's slots are freed as soon as the disconnects are noticed.
         while report == nil { report = directory.askPresence() }
@@ -137,7 +136,7 @@ struct PresenceWatchTests {
         #expect(verdicts.all.isEmpty && directory.askPresence()?.presence == "idle")
         second.note(isWorking: true, trafficByteCount: 400_000)
         #expect(directory.nudge())
-        #expect(verdicts.wait(for: [.dataBudgetSpent]))
+        try verdicts.wait(for: [.dataBudgetSpent])
         second.finish()
         let third = try watch(directory, verdicts, budget)
         #expect(third.first == [.verdict(.dataBudgetSpent)])

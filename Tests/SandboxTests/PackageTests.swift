@@ -2,6 +2,7 @@ import Platform
 import Sandbox
 import Tasks
 import TestGuests
+import TestProcesses
 import Testing
 import Workloads
 
@@ -23,12 +24,9 @@ struct PackageTests {
             sed -i "s|^ExecStart=|&$1|" bored-job@.service
             systemd-analyze verify --man=no ./bored-job.socket ./bored-job@.service
             """
-        let shell = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", script, Guests.root, path], log: path + "/log")
-        let status = shell.wait()
-        let log = Files.text(path + "/log") ?? ""
+        let run = try TestProcess.shell(script, [Guests.root, path])
         // systemd only warns about a setting that it does not know.
-        #expect(status == 0 && !log.contains("bored-job"), "\(log)")
+        #expect(run.code == 0 && !run.output.contains("bored-job"), "\(run.output)")
         let installed = workload(SandboxRuntime(directory: path + "/usr/lib/bored-jobs"))
         #expect(try WebAssemblyVector.task.result(on: installed) == WebAssemblyVector.result)
     }

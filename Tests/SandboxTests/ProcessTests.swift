@@ -5,6 +5,7 @@ import Sandbox
 import Synchronization
 import Tasks
 import TestGuests
+import TestProcesses
 import Testing
 import Workloads
 
@@ -36,7 +37,7 @@ private final class WatchedTask: @unchecked Sendable {
     /// its supervisor.
     func processes() throws -> (guest: pid_t, supervisor: pid_t) {
         var found: (guest: pid_t, supervisor: pid_t)?
-        try eventually("the sandbox starts") {
+        try eventually(within: .minutes(5), showing: "the sandbox starts") {
             let ids = Files.list("/proc").compactMap { pid_t($0) }.filter {
                 Files.text("/proc/\($0)/comm") == "bored-sandbox"
                     && Files.text("/proc/\($0)/cmdline")?.contains(directory.path) == true
@@ -54,7 +55,9 @@ private final class WatchedTask: @unchecked Sendable {
     }
 
     func outcome() throws -> TaskOutcome? {
-        try eventually("the task ends") { ending.withLock { $0 != nil } }
+        try eventually(within: .minutes(5), showing: "the task ends") {
+            ending.withLock { $0 != nil }
+        }
         return ending.withLock { $0 }
     }
 }
@@ -76,13 +79,19 @@ private func hasEnded(_ process: pid_t) -> Bool {
         defer { watched.control.give(.stop) }
         let (guest, supervisor) = try watched.processes()
         watched.control.give(.pause)
-        try eventually("it pauses") { status("State", of: guest)?.hasPrefix("T") == true }
+        try eventually(within: .minutes(5), showing: "it pauses") {
+            status("State", of: guest)?.hasPrefix("T") == true
+        }
         #expect(Files.list("/proc/\(guest)/fd").isEmpty)
         #expect(Files.text("/proc/\(supervisor)/environ") ?? "" == "")
         watched.control.give(.run)
-        try eventually("it resumes") { status("State", of: guest)?.hasPrefix("R") == true }
+        try eventually(within: .minutes(5), showing: "it resumes") {
+            status("State", of: guest)?.hasPrefix("R") == true
+        }
         watched.control.give(.pause)
-        try eventually("it pauses") { status("State", of: guest)?.hasPrefix("T") == true }
+        try eventually(within: .minutes(5), showing: "it pauses") {
+            status("State", of: guest)?.hasPrefix("T") == true
+        }
         watched.control.give(.stop)
         #expect(try watched.outcome() == .stopped)
         #expect(status("State", of: guest) == nil && status("State", of: supervisor) == nil)
@@ -96,7 +105,7 @@ private func hasEnded(_ process: pid_t) -> Bool {
         kill(supervisor, SIGKILL)
         #expect("\(try #require(try first.outcome()))".contains("the program was killed"))
         #expect(try second.outcome() == .gaveUp("the sandbox exited without a result"))
-        try eventually("the guest dies") { hasEnded(guest) }
+        try eventually(within: .minutes(5), showing: "the guest dies") { hasEnded(guest) }
     }
 
     @Test func `limits that differ between computers give no result, and the next task runs`()
@@ -138,12 +147,9 @@ private func hasEnded(_ process: pid_t) -> Bool {
     }
 
     @Test func `the seccomp filter kills a process for system calls outside its list`() throws {
-        let directory = try TemporaryDirectory(prefix: "bored-sandbox")
-        let check = try ChildProcess(
-            path: Guests.runtimeDirectory + "/bored-sandbox", arguments: ["check"],
-            log: directory.path + "/log")
-        #expect(check.wait() == 0)
-        let report = Files.text(directory.path + "/log") ?? ""
+        let check = try TestProcess.run(Guests.runtimeDirectory + "/bored-sandbox", ["check"])
+        #expect(check.code == 0)
+        let report = check.output
         #expect(report.ranges(of: ": denied").count == 6 && !report.contains("NOT"), "\(report)")
     }
 
@@ -156,13 +162,8 @@ private func hasEnded(_ process: pid_t) -> Bool {
         try Files.write(reply.bytes, to: directory.path + "/reply", isDurable: false)
         // A script that this process wrote could be busy in another thread's child, and not start.
         let script = "#!/bin/sh\n/bin/cat \(directory.path)/reply >&0\n"
-        try ChildProcess(
-            path: "/bin/sh",
-            arguments: [
-                "-c", "printf %s \"$0\" > $1 && chmod +x $1", script,
-                directory.path + "/bored-sandbox",
-            ], log: "/dev/null"
-        ).wait()
+        try TestProcess.shell(
+            "printf %s \"$0\" > $1 && chmod +x $1", [script, directory.path + "/bored-sandbox"])
         let workload = workload(SandboxRuntime(directory: directory.path))
         let (vector, before) = (WebAssemblyVector.task, SystemClock.now())
         #expect("\(try vector.outcome(on: workload))".contains("counts fuel differently"))
@@ -176,21 +177,18 @@ private func hasEnded(_ process: pid_t) -> Bool {
             "needs systemd: sudo apt-get install systemd"))
     func `a socket is used if it accepts, and a child process otherwise`() throws {
         let directory = try TemporaryDirectory(prefix: "bored-sandbox")
-        let (socket, log) = (directory.path + "/socket", directory.path + "/log")
+        let socket = directory.path + "/socket"
         let (vector, expected) = (WebAssemblyVector.task, WebAssemblyVector.result)
         let both = SandboxRuntime(directory: Guests.runtimeDirectory, socketPath: socket)
         #expect(try vector.result(on: workload(both)) == expected)
-        let activator = try ChildProcess(
-            path: "/usr/bin/systemd-socket-activate",
-            arguments: [
+        let activator = try TestProcess(
+            "/usr/bin/systemd-socket-activate",
+            [
                 "--listen", socket, "--accept", "--inetd",
                 Guests.runtimeDirectory + "/bored-sandbox", "serve",
-            ], log: log)
-        defer {
-            activator.kill()
-            activator.wait()
-        }
-        try eventually("it listens") { Files.text(log)?.contains("Listening") == true }
+            ])
+        defer { activator.kill() }
+        try activator.wait(for: "Listening")
         let socketOnly = SandboxRuntime(directory: directory.path, socketPath: socket)
         #expect(try vector.result(on: workload(socketOnly)) == expected)
     }

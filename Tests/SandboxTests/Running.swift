@@ -63,12 +63,3 @@ extension WebAssemblyTask {
         return try #require(result, "\(outcome)")
     }
 }
-
-/// Waits until a condition holds, and fails the test if it has not after five minutes.
-func eventually(_ what: String, _ condition: () -> Bool) throws {
-    let (deadline, pause) = (SystemClock.now() + .minutes(5), Wakeup())
-    while !condition() {
-        try #require(SystemClock.now() < deadline, "\(what)")
-        pause.wait(until: SystemClock.now() + .milliseconds(20)) { false }
-    }
-}

@@ -9,6 +9,7 @@ import Service
 import Store
 import Synchronization
 import Tensors
+import TestProcesses
 import Testing
 import TextGeneration
 import Tokenizers
@@ -57,7 +58,7 @@ import Wire
         let fixture = try ServiceFixture()
         defer { fixture.finish() }
         let many = try fixture.ask("Tell me a story.", seed: 1, tokenCount: 60, answerCount: 128)
-        many.waitForText()
+        try many.waitForText()
         _ = try fixture.ask("Hi", seed: 1, tokenCount: 3).wait()
         // At the back of the queue, the request would have waited for most of the others.
         #expect(many.endedCount < Limits.entryRequestCount)
@@ -77,7 +78,7 @@ import Wire
         // Concurrent requests keep this one running long enough.
         let asked = try (0..<16).map { try fixture.askEndlessly("Count.", seed: $0) }
         let long = asked[0]
-        long.waitForText()
+        try long.waitForText()
         fixture.service.cancel(long.id)
         for other in asked.dropFirst() { _ = try other.wait() }
         #expect(!long.hasEnded)
@@ -184,25 +185,21 @@ final class Asked: Sendable {
     var endedCount: Int { told.withLock { $0.endedCount } }
     var hasEnded: Bool { endedCount > 0 }
 
-    func waitForText() { wait { !$0.texts.isEmpty } }
+    func waitForText() throws { try wait { !$0.texts.isEmpty } }
 
     func wait() throws -> Told {
-        wait { $0.failure != nil || ($0.answerCount > 0 && $0.endedCount == $0.answerCount) }
+        try wait { $0.failure != nil || ($0.answerCount > 0 && $0.endedCount == $0.answerCount) }
         let told = told.withLock { $0 }
         if let failure = told.failure { throw failure }
         return told
     }
 
     func failure() throws -> GatewayError? {
-        wait { $0.failure != nil || $0.endedCount > 0 }
+        try wait { $0.failure != nil || $0.endedCount > 0 }
         return told.withLock { $0.failure }
     }
 
-    /// The timeout is generous, because it only guards against hangs.
-    private func wait(_ isDone: (Told) -> Bool) {
-        let limit = SystemClock.now() + .seconds(60)
-        while SystemClock.now() < limit, !told.withLock({ isDone($0) }) {
-            Thread.sleep(forTimeInterval: 0.002)
-        }
+    private func wait(_ isDone: (Told) -> Bool) throws {
+        try eventually(within: .seconds(60)) { told.withLock { isDone($0) } }
     }
 }

@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Service
 import Store
+import TestProcesses
 import Testing
 
 /// A runner of model actions whose `bored` is a shell script that logs its arguments.
@@ -19,7 +20,7 @@ private final class ScriptedActions {
         try Files.write(Array(text.utf8), to: program + ".txt", isDurable: false)
         // Another test's child could inherit a descriptor for writing, which would block exec.
         let install = [program + ".txt", program]
-        try ChildProcess(path: "/usr/bin/install", arguments: install, log: "/dev/null").wait()
+        try TestProcess.run("/usr/bin/install", install)
         actions = ModelActions(
             program: program, options: ["BORED_SWARM=home"],
             store: ModelStore(path: place.path + "/models"), isAlone: isAlone)
@@ -37,12 +38,10 @@ private final class ScriptedActions {
     func progress(until isWanted: (JSONValue) -> Bool = { $0["state"] != .string("running") })
         throws -> JSONValue
     {
-        for _ in 0..<4_000 {
-            let action = try #require(try JSONValue(parsing: Array(actions.status.utf8))["action"])
-            if isWanted(action) { return action }
-            usleep(5_000)
+        try eventually(within: .seconds(20), showing: actions.status) { () -> JSONValue? in
+            let action = try JSONValue(parsing: Array(actions.status.utf8))["action"]
+            return action.flatMap { isWanted($0) ? $0 : nil }
         }
-        throw SystemError(code: ETIMEDOUT, call: actions.status)
     }
 }
 
@@ -145,9 +144,7 @@ private final class ScriptedActions {
         try stale.publish(in: own, for: [local], isForGroup: false)
         let staleFile = own + "/owner-token-127.0.0.1-7777"
         #expect(Files.permissions(staleFile)?.mode == 0o600)
-        try ChildProcess(
-            path: "/usr/bin/touch", arguments: ["-d", "yesterday", staleFile], log: "/dev/null"
-        ).wait()
+        try TestProcess.run("/usr/bin/touch", ["-d", "yesterday", staleFile])
         let all = [PeerAddress(0, 0, 0, 0, port: 7777)]
         try token.publish(in: service, for: all, isForGroup: true)
         #expect(Files.permissions(service + "/owner-token-0.0.0.0-7777")?.mode == 0o640)

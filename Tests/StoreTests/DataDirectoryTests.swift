@@ -6,6 +6,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestProcesses
 import Testing
 
 struct DataDirectoryTests {
@@ -139,8 +140,7 @@ struct DataDirectoryTests {
         // As after kill -9: the file remains, but no process holds the lock.
         #expect(scratch.read("node.json") != nil)
         // A process that another test is spawning also holds the descriptor until it calls exec.
-        for _ in 0..<200 where directory.runningNode() != nil { usleep(5_000) }
-        #expect(directory.runningNode() == nil)
+        try eventually { directory.runningNode() == nil }
         let lock = try directory.lock()
         directory.withdraw(holding: lock)
         #expect(scratch.read("node.json") == nil)

@@ -1,4 +1,5 @@
 import Platform
+import TestProcesses
 
 /// Builds WebAssembly programs for tests, from text in the WebAssembly text format or in C.
 public enum Guests {
@@ -39,11 +40,8 @@ public enum Guests {
         let directory = try TemporaryDirectory(prefix: "bored-guest")
         let path = directory.path
         try Files.write(Array(text.utf8), to: path + "/" + name, isDurable: false)
-        let compiler = try ChildProcess(
-            path: "/bin/sh", arguments: ["-c", "cd \(path) && \(command)"], log: path + "/log")
-        guard compiler.wait() == 0 else {
-            throw BuildError(description: Files.text(path + "/log") ?? command)
-        }
+        let compiler = try TestProcess.shell("cd \(path) && \(command)")
+        guard compiler.code == 0 else { throw BuildError(description: compiler.output) }
         return try FileBytes.read(directory.path + "/guest.wasm", limit: 64 << 20)
     }
 }
