@@ -1,6 +1,6 @@
 public import Primitives
 
-/// The flags byte of a node record.
+/// The flags byte of a node record. All of its bits are assigned: new features use `Capabilities`.
 public struct RecordFlags: OptionSet, Hashable, Sendable {
     public let rawValue: UInt8
     public init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -42,6 +42,9 @@ public enum ArithmeticScheme: UInt8, Sendable {
 /// covered by the signature, so that later versions can add fields.
 public struct NodeRecord: Hashable, Sendable {
     public static let version: UInt8 = 1
+    private static let addressByteCount = 19
+    /// What the software field holds if a node reports no version, but has later fields to send.
+    private static let unknownSoftware = SoftwareVersion(0, 0, 0)
 
     public let flags: RecordFlags
     public let scheme: UInt8
@@ -62,6 +65,8 @@ public struct NodeRecord: Hashable, Sendable {
     /// The version of the program that a node runs. Nil for older nodes, and if the record had no
     /// room for it.
     public let software: SoftwareVersion?
+    /// The optional protocol features that a node supports, besides those in `flags`.
+    public let capabilities: Capabilities
     /// The node ID, derived from the node's public signing key and its proof-of-work nonce.
     public let id: NodeID
     /// The whole node record in wire format, including the signature.
@@ -83,12 +88,15 @@ public struct NodeRecord: Hashable, Sendable {
     }
 
     /// Creates and signs the record in which a node announces its keys and addresses to peers.
+    ///
+    /// A record that would be too large omits `software`. With capabilities it omits the last of
+    /// `addresses` instead, because older nodes would read them as the missing version.
     public init(
         keys: NodeKeys, sequence: UInt64, addresses: [PeerAddress], flags: RecordFlags = [],
         region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil,
-        software: SoftwareVersion? = nil
+        software: SoftwareVersion? = nil, capabilities: Capabilities = []
     ) {
-        precondition(uplink == nil && software == nil || reach != nil)
+        precondition(uplink == nil && software == nil && capabilities.isEmpty || reach != nil)
         precondition(addresses.count <= Limits.recordAddressCount && region.utf8.count <= 8)
         self.flags = flags
         self.scheme = ArithmeticScheme.exact1.rawValue
@@ -97,9 +105,9 @@ public struct NodeRecord: Hashable, Sendable {
         self.agreementKey = keys.agreementKey
         self.puzzleNonce = keys.puzzleNonce
         self.region = region
-        self.addresses = addresses
         self.reach = reach
         self.uplink = uplink
+        self.capabilities = capabilities
         self.id = keys.id
         var writer = ByteWriter(reserving: Limits.recordByteCount)
         writer.write(Self.version)
@@ -110,14 +118,20 @@ public struct NodeRecord: Hashable, Sendable {
         writer.write(agreementKey)
         writer.write(puzzleNonce)
         writer.writeString(region)
-        writer.writeVarint(addresses.count)
-        for address in addresses { writer.write(address) }
         let needed = reach?.encoded ?? []
-        let all = needed + (uplink?.encoded ?? UplinkClaim.unmeasured) + (software?.encoded ?? [])
-        // The extension has one byte of length, and the signature follows it.
-        let hasRoom = writer.bytes.count + 1 + all.count + 64 <= Limits.recordByteCount
-        self.software = hasRoom ? software : nil
-        writer.writeBlob(self.software == nil ? needed + (uplink?.encoded ?? []) : all)
+        var fields = needed + (uplink?.encoded ?? UplinkClaim.unmeasured)
+        fields += (software ?? Self.unknownSoftware).encoded
+        if !capabilities.isEmpty { fields += capabilities.encoded }
+        // The address count and the extension's length take one byte each, and the signature 64.
+        let addressRoom = Limits.recordByteCount - writer.bytes.count - 2 - fields.count - 64
+        let addressCount = addressRoom / Self.addressByteCount
+        let hasAllFields =
+            !capabilities.isEmpty || (software != nil && addresses.count <= addressCount)
+        self.addresses = hasAllFields ? Array(addresses.prefix(addressCount)) : addresses
+        self.software = hasAllFields && software != Self.unknownSoftware ? software : nil
+        writer.writeVarint(self.addresses.count)
+        for address in self.addresses { writer.write(address) }
+        writer.writeBlob(hasAllFields ? fields : needed + (uplink?.encoded ?? []))
         writer.write(keys.sign(writer.bytes).bytes)
         encoded = writer.bytes
     }
@@ -142,7 +156,9 @@ public struct NodeRecord: Hashable, Sendable {
         var extended = ByteReader(try reader.readBlob(limit: Limits.recordByteCount))
         reach = Reach(from: &extended)
         uplink = reach == nil ? nil : UplinkClaim(from: &extended)
-        software = reach == nil ? nil : SoftwareVersion(from: &extended)
+        let softwareField = reach == nil ? nil : SoftwareVersion(from: &extended)
+        software = softwareField == Self.unknownSoftware ? nil : softwareField
+        capabilities = softwareField == nil ? [] : Capabilities(amongFields: &extended)
         guard reader.remaining == 64 else { throw reader.remaining < 64 ? .truncated : .trailing }
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
         encoded = bytes

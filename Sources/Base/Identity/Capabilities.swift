@@ -1,0 +1,33 @@
+internal import Primitives
+
+/// The optional protocol features that a node announces in its record, beyond the eight that the
+/// flags byte holds. Protocol.md assigns the bits. Those that this version does not know are kept.
+public struct Capabilities: OptionSet, Hashable, Sendable {
+    public let rawValue: UInt64
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
+
+    /// The tag of the capability field among the tagged fields that end a record's extension.
+    private static let tag: UInt8 = 1
+
+    /// Finds the capability field among a record's tagged fields. The set is empty if there is no
+    /// such field, or if a malformed field precedes it.
+    init(amongFields reader: inout ByteReader) {
+        while let tag = try? reader.readUInt8(),
+            let value = try? reader.readBlob(limit: Limits.recordByteCount)
+        {
+            guard tag == Self.tag else { continue }
+            self.init(rawValue: value.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) })
+            return
+        }
+        self.init(rawValue: 0)
+    }
+
+    /// The capability field with its tag and length, without trailing zero bytes.
+    var encoded: [UInt8] {
+        let byteCount = 8 - rawValue.leadingZeroBitCount / 8
+        var writer = ByteWriter(reserving: 2 + byteCount)
+        writer.write(Self.tag)
+        writer.writeBlob((0..<byteCount).map { UInt8(truncatingIfNeeded: rawValue >> (8 * $0)) })
+        return writer.bytes
+    }
+}
