@@ -139,7 +139,7 @@ class Record:
         nonce = reader.take(8)
         self.region = reader.string(8)
         self.addresses = reader.list(4, Reader.address)
-        reader.blob(320)
+        self.extension = reader.blob(320)
         check(reader.left() == 64, "a signature ends the record")
         self.signature = reader.take(64)
         self.work = digest("bored work", self.signing_key + nonce)

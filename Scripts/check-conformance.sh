@@ -1,5 +1,6 @@
 #!/bin/bash
-# Checks the program against a second implementation, written in Python from Protocol.md alone.
+# Checks the program against a second implementation, written in Python from Protocol.md and
+# docs/specs alone.
 #
 # usage: Scripts/check-conformance.sh BORED    (after `make python`)
 set -euo pipefail
@@ -13,6 +14,11 @@ trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -rf "$work"' EXIT
 "${python[@]}" Scripts/exact_training.py | cmp - Tests/Vectors/training.json
 "${python[@]}" Scripts/protocol_vectors.py | tee "$work/vectors"
 if grep -q SKIPPED "$work/vectors"; then exit 1; fi
+"${python[@]}" Tests/Vectors/gossip.py
+"${python[@]}" Scripts/reproduce_vectors.py
+"${python[@]}" Scripts/conformance_discovery.py
+"${python[@]}" Scripts/conformance_fleets.py
+"${python[@]}" Scripts/conformance_tasks.py
 
 "$bored" node --listen 127.0.0.1:0 --data "$work/node" --swarm conformance --run always \
     --no-port-mapping --no-local-discovery > "$work/log" 2>&1 &

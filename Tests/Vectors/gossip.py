@@ -89,7 +89,10 @@ def check(name, data):
         lines(reader)
         lines(reader)
     elif kind == 0x2A:
-        assert reader.u8() <= 3
+        flag = reader.u8()
+        assert flag <= 1
+        if flag:
+            reader.varint()
         for _ in range(reader.varint()):
             reader.take(2)
             state(reader)
@@ -97,6 +100,7 @@ def check(name, data):
         reader.take(6 * reader.varint())
     elif kind == 0x28:
         reader.take(5)
+        lines(reader)
     elif kind == 0x29:
         reader.take(36)
     else:
@@ -110,7 +114,7 @@ for name, text in table.items():
 line = bytes([1, 2, 3, 4, 5, 6]) + struct.pack("<IB", 7, 9)
 probe = struct.pack("<BIBI", 0x27, 258, 1, 7) + b"\1" + line + b"\2" + line + line
 assert table["probe"] == probe.hex()
-assert table["probeReply"] == struct.pack("<BIB", 0x28, 258, 1).hex()
+assert table["probeReply"] == struct.pack("<BIBB", 0x28, 258, 1, 0).hex()
 assert table["askStates"] == "2b01010203040506" and table["askAllStates"] == "2b00"
 assert table["disconnect"] == "24"
 print(len(table), "messages fit")
