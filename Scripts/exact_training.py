@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Computes Tests/Vectors/training.json by the chapter "Training" of Protocol.md.
+"""Computes Tests/Vectors/training.json by docs/specs/training.md.
 
 The model is a tiny Qwen 3 with random weights. Every operation is emulated exactly, one number at a
 time, with the functions of exact_1.py.

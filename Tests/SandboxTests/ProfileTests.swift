@@ -18,7 +18,7 @@ import Workloads
         #expect(try reader.readUInt32() == folded)
     }
 
-    /// The expected counts follow from the rules in Protocol.md.
+    /// The expected counts follow from the rules in docs/specs/wasm-1.md.
     @Test(arguments: [
         ("", 1), ("nop (block (drop (i32.add (i32.const 1) (i32.const 2))))", 4),
         ("(memory.fill (i32.const 0) (i32.const 0) (i32.const 1000))", 1_005),

@@ -78,7 +78,7 @@ private struct Block {
     }
 }
 
-/// A row quantized to 8 bits as Protocol.md specifies.
+/// A row quantized to 8 bits as docs/specs/arithmetic.md specifies.
 private struct RoundedRow {
     var quants: [Int] = []
     var scales: [Float] = []

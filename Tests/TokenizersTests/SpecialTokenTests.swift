@@ -16,7 +16,7 @@ struct SpecialTokenTests {
         return model
     }
 
-    /// A reference implementation that follows Protocol.md literally, one token at a time.
+    /// A reference implementation that follows model-format.md literally, one token at a time.
     private func expected(_ text: [UInt8], _ model: TokenizerModel, parses: Bool) -> [Int] {
         let specials = (256..<max(256, model.tokens.count)).filter { !model.tokens[$0].isEmpty }
         func counts(_ id: Int) -> Bool { parses || model.types[id] == .userDefined }

@@ -161,7 +161,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         #expect(abs(counts[2] - 900) < 200)
     }
 
-    /// A naive implementation of the sampling in Protocol.md, which sorts the whole vocabulary.
+    /// A naive implementation of the sampling in arithmetic.md, which sorts the whole vocabulary.
     private func plainDraw(_ logits: [Float], _ settings: SamplingSettings, position: Int) -> Int {
         let ranked = logits.indices.sorted { (-logits[$0], $0) < (-logits[$1], $1) }
         let selected = settings.topK == 0 ? ranked : Array(ranked.prefix(settings.topK))

@@ -1,5 +1,5 @@
 """Writes weight-formats.json: the IQ codebooks, and a panel and a matmul for each interleaved weight
-format and for FP8. The blocks are read as Protocol.md describes them, and checked against the gguf
+format and for FP8. The blocks are read as arithmetic.md specifies, and checked against the gguf
 library, which also supplies the codebooks.
 
 Run after `make reference-models` with:

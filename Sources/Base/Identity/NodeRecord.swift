@@ -30,7 +30,7 @@ public struct RecordFlags: OptionSet, Hashable, Sendable {
 /// The arithmetic rules that a node implements to compute bit-identical results. Nodes with
 /// different rules are never combined in one chain.
 public enum ArithmeticScheme: UInt8, Sendable {
-    /// The deterministic arithmetic that Protocol.md specifies as exact-1, with which every node
+    /// The deterministic arithmetic exact-1 (docs/specs/arithmetic.md), with which every node
     /// computes the same bits.
     case exact1 = 1
 }

@@ -1,4 +1,4 @@
-/// The precision of a request's residual stream. Protocol.md specifies the activation formats.
+/// The precision of a request's residual stream. arithmetic.md specifies the activation formats.
 ///
 /// The stream is rounded after every layer, not only between stages, so the output does not depend
 /// on how the layers are split. The raw value is what goes on the wire.

@@ -1,4 +1,4 @@
-// Rounds the residual stream to a request's activation format (Protocol.md, "Activation formats").
+// Rounds the residual stream to a request's activation format (docs/specs/arithmetic.md).
 // Every operation is exact or rounded once, so the same C serves all SIMD targets.
 #include <string.h>
 

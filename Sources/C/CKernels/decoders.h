@@ -1,4 +1,4 @@
-// Decoders for the quantized weight formats (Protocol.md, exact-1, "Quantized weights").
+// Decoders for the quantized weight formats (docs/specs/arithmetic.md, "Quantized weights").
 //
 // A decoder is two functions over one block of a panel. A group is 32 consecutive weights, a quad
 // is four, and a part is the weights that share a scale: a group, or half of one.

@@ -61,7 +61,7 @@ extern const struct bored_kernels bored_dotprod_kernels, bored_i8mm_kernels;
 #define BORED_INFINITY_BITS 0x7F800000u
 #define BORED_NAN_BITS 0x7FC00000u
 
-// Constants of exp, as specified in Protocol.md.
+// Constants of exp, as specified in docs/specs/arithmetic.md.
 #define BORED_EXP_HIGHEST 0x1.64p6f
 #define BORED_EXP_LOWEST -0x1.ap6f
 #define BORED_LOG2_E 0x1.715476p0f

@@ -1,4 +1,4 @@
-// Packs rows of GGML blocks into panels (Protocol.md, exact-1, "Panels"). A format has a packing
+// Packs rows of GGML blocks into panels (arithmetic.md, "Panels"). A format has a packing
 // function of its own only if it is BORED_REGROUPED.
 #include "formats.h"
 

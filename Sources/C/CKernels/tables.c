@@ -1,5 +1,5 @@
 // Double-precision sine, cosine and power for RoPE tables, which are computed once and rounded to
-// Float32. exact-1 (Protocol.md) fixes the order of operations and which of them are fused. The
+// Float32. exact-1 (arithmetic.md) fixes the order of operations and which of them are fused. The
 // functions in Swift's `ExactMath` are different and do not use fused operations.
 #include "kernels.h"
 

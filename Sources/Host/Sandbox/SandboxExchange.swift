@@ -19,7 +19,7 @@ public struct SandboxRequest: Sendable {
     }
 }
 
-/// What a guest did in the sandbox. The status is that of the "wasm-1" profile in Protocol.md.
+/// What a guest did in the sandbox. The status is that of the profile in docs/specs/wasm-1.md.
 public struct SandboxReply: Sendable {
     public let status: UInt32
     public let fuel: UInt64

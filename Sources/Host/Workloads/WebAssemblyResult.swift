@@ -14,7 +14,7 @@ public struct WebAssemblyResult: Sendable {
         case invalidTask
     }
 
-    /// A fatal error in a WebAssembly program, numbered as in Protocol.md.
+    /// A fatal error in a WebAssembly program, numbered as in docs/specs/wasm-1.md.
     public enum Trap: UInt8, Sendable {
         case unreachable = 1
         case memoryOutOfBounds, tableOutOfBounds, nullCall, wrongSignature

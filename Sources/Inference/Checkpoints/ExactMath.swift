@@ -2,7 +2,7 @@
 /// divisions in a fixed order. They return the same bits on every machine, which the C library does
 /// not guarantee.
 public enum ExactMath {
-    /// Computes e^x for x <= 0, as specified in Protocol.md. Returns 0 for x below -708 and for
+    /// Computes e^x for x <= 0, as specified in arithmetic.md. Returns 0 for x below -708 and for
     /// NaN.
     ///
     /// The error is below 2 ulp.
@@ -29,7 +29,7 @@ public enum ExactMath {
         return sum * Double(bitPattern: UInt64(bitPattern: Int64(n) + 1_023) << 52)
     }
 
-    /// Computes the natural logarithm of a positive, finite, normal x, as specified in Protocol.md.
+    /// Computes the natural logarithm of a positive, finite, normal x (see arithmetic.md).
     ///
     /// The error is below 2 ulp.
     @inlinable

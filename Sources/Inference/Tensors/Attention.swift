@@ -200,7 +200,7 @@ private struct AttentionParts {
 // MARK: two-term mode
 
 /// Attention in two-term mode, which adds precision by caching each key and value as a Float16 plus
-/// its rounding error, in a head of double width (see `exact-1` in Protocol.md).
+/// its rounding error, in a head of double width (see `exact-1` in docs/specs/arithmetic.md).
 extension Kernels {
     /// Expands attention heads to double width for a higher-precision KV cache. Keys and values
     /// (`isCached`) are split into the nearest Float16 and the remainder. Queries are duplicated,

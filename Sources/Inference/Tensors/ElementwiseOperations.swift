@@ -190,7 +190,7 @@ extension Kernels {
     }
 
     /// Computes the softmax of a range of a buffer in place. The denominator is summed in 16 lanes
-    /// in a fixed order (sum16 in Protocol.md), so that the result is deterministic.
+    /// in a fixed order (sum16 in docs/specs/arithmetic.md), so that the result is deterministic.
     public func softmax(_ x: inout FloatBuffer, _ range: Range<Int>) {
         precondition(range.lowerBound >= 0 && range.upperBound <= x.count)
         guard !range.isEmpty else { return }

@@ -52,7 +52,7 @@ public enum ProductKind: Int, Sendable, CaseIterable {
     }
 }
 
-/// The operations of a forward pass for one SIMD target. Protocol.md specifies their results bit
+/// The operations of a forward pass for one SIMD target. arithmetic.md specifies their results bit
 /// for bit as `exact-1`.
 ///
 /// A row's result never depends on the other rows in the batch or on the number of threads.

@@ -118,7 +118,7 @@ extension Kernels {
 // MARK: two-term mode
 
 /// Matmuls in two-term mode, which represents each input as a quantized term plus its quantized
-/// remainder (see `exact-1` in Protocol.md).
+/// remainder (see `exact-1` in docs/specs/arithmetic.md).
 extension Kernels {
     /// Runs a quantized matmul with extra precision: splits each input row into its 8-bit rounding
     /// and the remainder, multiplies both by the weights, and adds the results.

@@ -1,6 +1,6 @@
 import CKernels
 
-/// The compute kernels for recurrent layers, whose arithmetic Protocol.md specifies as `exact-1`.
+/// The compute kernels for recurrent layers, as docs/specs/arithmetic.md specifies them.
 extension Kernels {
     /// Applies a causal depthwise convolution across rows, in place.
     ///

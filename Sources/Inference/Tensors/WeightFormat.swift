@@ -1,8 +1,8 @@
 import CKernels
 
 /// The storage format of a weight matrix: Float16, FP8, or a GGML quantization type with its values
-/// unchanged. The formats are the rows of the kernels' table (`weight_formats.h`), and Protocol.md
-/// defines each one under `exact-1`.
+/// unchanged. The formats are the rows of the kernels' table (`weight_formats.h`), and
+/// docs/specs/arithmetic.md defines each one under `exact-1`.
 public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
     /// The weight format's number in a piece header.
     public let rawValue: UInt8

@@ -70,7 +70,7 @@ extension MutableRawSpan {
 }
 
 /// A view of a weight matrix with `outputCount` rows of `inputCount` elements, packed in panels of
-/// 32 rows (see `exact-1` in Protocol.md).
+/// 32 rows (see `exact-1` in docs/specs/arithmetic.md).
 @safe public struct PanelMatrix: Sendable {
     public static let panelWidth = Int(BORED_PANEL_WIDTH)
 

@@ -11,7 +11,7 @@ extension TokenizerModel {
         return all.enumerated().reduce(0) { $0 | ($1.element ? 1 << UInt8($1.offset) : 0) }
     }
 
-    /// Serializes the tokenizer in its canonical binary format, as specified in Protocol.md.
+    /// Serializes the tokenizer in its canonical binary format, as specified in model-format.md.
     public func encode() -> [UInt8] {
         var writer = ByteWriter(reserving: 16 * tokens.count)
         writer.write(Self.magic)
@@ -141,7 +141,7 @@ extension TokenizerModel {
 
 extension Normalization {
     /// Serializes a tokenizer's normalization step as a tag byte and its operands, as specified in
-    /// Protocol.md.
+    /// docs/specs/model-format.md.
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .composed: writer.write(UInt8(1))
@@ -213,7 +213,7 @@ extension Normalization {
 }
 
 extension Splitting {
-    /// Serializes a pre-tokenizer step as a tag byte and its operands, as specified in Protocol.md.
+    /// Serializes a pre-tokenizer step as a tag byte and its operands (see model-format.md).
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .pattern(let text, let behavior, let isInverted):

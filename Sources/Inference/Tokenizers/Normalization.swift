@@ -1,7 +1,7 @@
 import CUTF8Proc
 import Primitives
 
-/// A tokenizer's normalization step, applied to text before it is split into words. Protocol.md
+/// A tokenizer's normalization step, applied to text before it is split into words. model-format.md
 /// specifies the steps.
 public enum Normalization: Hashable, Sendable {
     /// A normalization step that converts text to Unicode NFC, canonical composition (UAX #15).

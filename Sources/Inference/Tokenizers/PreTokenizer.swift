@@ -143,7 +143,7 @@ private struct WordParts {
     }
 }
 
-/// A pre-tokenizer step, which further splits the words from the previous step. Protocol.md
+/// A pre-tokenizer step, which further splits the words from the previous step. model-format.md
 /// specifies the steps.
 public enum Splitting: Hashable, Sendable {
     /// What a pre-tokenizer does with each match of the regular expression that it splits text on.

@@ -2,7 +2,7 @@ import Primitives
 
 /// A tokenizer's vocabulary and rules, without the lookup tables that `Tokenizer` builds from them.
 ///
-/// It is distributed with a model's embedding matrix, in the format that Protocol.md specifies.
+/// It is distributed with a model's embedding matrix, in the format that model-format.md specifies.
 public struct TokenizerModel: Hashable, Sendable {
     /// The algorithm that encodes a word as tokens.
     public enum Kind: UInt8, Hashable, Sendable {

@@ -3,7 +3,7 @@ import Checkpoints
 import Tensors
 import Transformers
 
-/// The forward and backward passes of LoRA fine-tuning ("Training" in Protocol.md).
+/// The forward and backward passes of LoRA fine-tuning (docs/specs/training.md).
 ///
 /// Every sum runs over the examples and their tokens in order, so the results do not depend on how
 /// examples are packed into passes, or on which activations are kept.

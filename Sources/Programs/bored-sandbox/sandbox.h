@@ -1,4 +1,4 @@
-// bored-sandbox runs one WebAssembly task under the "wasm-1" profile of Protocol.md.
+// bored-sandbox runs one WebAssembly task under the profile in docs/specs/wasm-1.md.
 //
 // Its standard input is a stream socket to `bored`, which sends a request, and then single bytes
 // that pause and resume the task. Closing the socket ends the task. The first process, the

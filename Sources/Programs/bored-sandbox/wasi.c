@@ -1,4 +1,4 @@
-// A deterministic WASI preview 1 that makes no system calls. Protocol.md specifies each function.
+// A deterministic WASI preview 1 that makes no system calls. wasm-1.md specifies each function.
 //
 // Descriptor 3 is an empty, read-only root directory. Without one, a guest's C library would refuse
 // to open files by itself, and the task's result could not say that the guest had tried.

@@ -1,5 +1,5 @@
 // OpenCL C 1.2: definitions shared by all kernels, and exact-1's elementary functions
-// (Protocol.md).
+// (docs/specs/arithmetic.md).
 //
 // GPU division and square root may be off by a few ULPs, so both use integer arithmetic.
 #pragma OPENCL FP_CONTRACT OFF

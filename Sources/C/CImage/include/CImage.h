@@ -1,5 +1,5 @@
 // Decodes JPEG, PNG and WebP files to upright, opaque 8-bit RGB with libjpeg-turbo, libpng and
-// libwebp. Protocol.md specifies the pixels.
+// libwebp. docs/specs/model-format.md specifies the pixels.
 //
 // Each library is loaded with dlopen on first use, because linking it would slow the startup of
 // every command. The functions print nothing, and may be called from any thread.

@@ -1,5 +1,5 @@
 #pragma once
-/// CPU kernels for the `exact-1` arithmetic (Protocol.md). Every function gives bit-identical
+/// CPU kernels for the `exact-1` arithmetic (arithmetic.md). Every function gives bit-identical
 /// results on every CPU and every SIMD target (`level`). Float16 values are passed as uint16_t bit
 /// patterns.
 ///

@@ -1,5 +1,5 @@
 #pragma once
-/// CPU kernels for fine-tuning (Protocol.md, "Training"). Like the others, they give the same bits
+/// CPU kernels for fine-tuning (docs/specs/training.md). Like the others, they give the same bits
 /// on every CPU and SIMD target.
 #include <stddef.h>
 #include <stdint.h>

@@ -2,7 +2,7 @@
 // kernels, the OpenCL kernels and Swift all take their formats from this table.
 //
 // To add a format, append a row here and write its decoder in decoders.h. A format's position in
-// the table is its number in a piece header (Protocol.md), so rows are never reordered.
+// the table is its number in a piece header (model-format.md), so rows are never reordered.
 #ifndef BORED_QUANTIZED_FORMATS
 
 enum {

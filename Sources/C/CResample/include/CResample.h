@@ -1,5 +1,5 @@
 // Resizes 8-bit RGB images along one axis, in integer arithmetic that gives the same pixels on
-// every CPU. Protocol.md specifies the result, which is also that of Pillow's `Image.resize`.
+// every CPU. model-format.md specifies the result, which is also that of Pillow's `Image.resize`.
 #ifndef BORED_CRESAMPLE_H
 #define BORED_CRESAMPLE_H
 

@@ -1,7 +1,7 @@
 import Checkpoints
 public import Grammars
 
-/// Samples tokens from logits, exactly as Protocol.md specifies.
+/// Samples tokens from logits, exactly as docs/specs/arithmetic.md specifies.
 ///
 /// Tokens are ranked by descending logit, with ties going to the lower ID. A NaN logit counts as
 /// negative infinity. Buffers are reused between draws.
@@ -156,8 +156,8 @@ public struct Sampler: Sendable {
 }
 
 extension Sampler {
-    /// Applies the logit biases and penalties, rounding each operation to Float32 (see Protocol.md
-    /// on sampling).
+    /// Applies the logit biases and penalties, rounding each operation to Float32 (see
+    /// docs/specs/arithmetic.md on sampling).
     ///
     /// `ids` holds the prompt followed by the response so far, which starts at `promptCount`. IDs
     /// outside the vocabulary are ignored.
@@ -196,7 +196,7 @@ extension Sampler {
 /// A counter-based random number generator, keyed by seed and position.
 ///
 /// Recomputing a position on any node draws the same number. The mixing function is SplitMix64's
-/// (Steele, Lea, Flood 2014; Protocol.md).
+/// (Steele, Lea, Flood 2014; docs/specs/arithmetic.md).
 public enum PositionRandom {
     private static let increment: UInt64 = 0x9E37_79B9_7F4A_7C15
 

@@ -76,7 +76,7 @@ extension ModelShape {
 }
 
 /// The layout of the image values, which follow each token's activations between stages in a
-/// request with images (see Protocol.md on the forward pass). Zeros describe plain text.
+/// request with images (see model-format.md on the forward pass). Zeros describe plain text.
 extension ModelShape {
     /// The number of values that each token of a request with images carries in addition to its
     /// activations.

@@ -102,7 +102,7 @@ public enum ModelError: Error, Hashable, Sendable {
 // MARK: rows
 
 /// The layout of a row, which is the data sent between stages for one token: its residual stream,
-/// plus any extra data that later layers need (see Protocol.md on the forward pass).
+/// plus any extra data that later layers need (see docs/specs/model-format.md on the forward pass).
 extension ModelShape {
     /// The size of one token's activations and the layers that share their keys and values,
     /// computed once per model.

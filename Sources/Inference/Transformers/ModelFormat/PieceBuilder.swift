@@ -6,7 +6,7 @@ import Tokenizers
 /// Converts a checkpoint into model pieces, streaming each matrix in panels of 32 rows.
 ///
 /// The checkpoint's `StoragePolicy` decides which quantized matrices keep their format. The same
-/// checkpoint and policy yield the same bytes on every machine (Protocol.md).
+/// checkpoint and policy yield the same bytes on every machine (docs/specs/model-format.md).
 public struct PieceBuilder: Sendable {
     public let shape: ModelShape
     private let checkpoint: Checkpoint

@@ -1,7 +1,7 @@
 import Primitives
 public import Tensors
 
-/// The byte layout of one piece of a model (Protocol.md).
+/// The byte layout of one piece of a model (docs/specs/model-format.md).
 ///
 /// Piece 0 holds the embedding and output head, piece 1 + i holds layer i, and the MTP layer, if
 /// any, comes last. A piece is a 64-byte header followed by its sections in a fixed order, each
@@ -313,7 +313,7 @@ extension PieceLayout {
 
 // MARK: layers
 
-/// The order of the tensors in a layer's piece (see Protocol.md on pieces). Optional tensors have
+/// The order of the tensors in a layer's piece (see model-format.md). Optional tensors have
 /// fixed positions and never change the order of the others.
 extension PieceLayout {
     mutating func addLayer(_ index: Int, _ shape: ModelShape) {

@@ -2,7 +2,7 @@ import Primitives
 import Tensors
 
 /// The canonical encoding of a model's hyperparameters (its shape), as carried in manifests (see
-/// Protocol.md on shapes). Equal shapes have equal bytes, and non-canonical input is rejected.
+/// model-format.md on shapes). Equal shapes have equal bytes, and non-canonical input is rejected.
 /// Absent values are encoded as 0.
 extension ModelShape {
     /// The supported versions of the encoding of a model's hyperparameters. Version 2 adds the
@@ -275,8 +275,8 @@ extension Int {
 
 // MARK: version 2
 
-/// The feature flags that version 2 adds to a model's encoded hyperparameters (see Protocol.md on
-/// shapes). The features' parameters follow the flags, in flag order.
+/// The feature flags that version 2 adds to a model's encoded hyperparameters (see model-format.md
+/// on shapes). The features' parameters follow the flags, in flag order.
 struct SecondVersionParts: OptionSet {
     let rawValue: UInt32
 
