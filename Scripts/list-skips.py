@@ -45,7 +45,7 @@ def main() -> int:
         for test in tests:
             print(f"    {test}")
     if groups:
-        print('See "Tests with extra requirements" in CONTRIBUTING.md.')
+        print('See "Tests with extra requirements" in docs/internals/testing.md.')
     if os.environ.get("CI") != "true":
         return 0
     if not all(reason.startswith(HARDWARE) for reason in groups):
