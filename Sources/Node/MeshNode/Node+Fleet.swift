@@ -6,7 +6,7 @@ internal import Sessions
 internal import Trust
 internal import Wire
 
-/// Fleet membership: propagates revocations and keeps requests within a region.
+/// Fleet membership: propagates revocations.
 extension Node {
     /// The fleet's revocation lists that this node enforces; empty outside a fleet.
     public var revocations: RevocationHistory { sessions.revocations }
@@ -50,24 +50,5 @@ extension Node {
     ) {
         let bytes = [MessageKind.revocations.rawValue] + list.encoded
         deliver(OutgoingMessage(to: peer, priority: .control, bytes: bytes), at: now, into: &outbox)
-    }
-
-    /// Whether a peer is in the region to which the owner restricts requests, judging only by the
-    /// fleet certificate from its handshake.
-    func isInRegion(_ peer: NodeID) -> Bool {
-        guard let region = settings.trust.region, peer != id else { return true }
-        return sessions.certificate(of: peer)?.region == region
-    }
-
-    /// Contacts the holders that claim to be in the region to which requests are restricted, to
-    /// obtain the fleet certificates that prove it.
-    mutating func meetRegion(for request: RoutedRequest, at now: Instant) {
-        guard let region = settings.trust.region else { return }
-        let unmet = holders(of: request.model, at: now).candidates.map(\.id).filter {
-            !sessions.isKnown($0) && knownRecord(of: $0)?.region == region
-        }
-        for peer in unmet.prefix(NodeSettings.spareAskCountOfAll) {
-            gossip.askOwnState(of: peer, into: &outgoing)
-        }
     }
 }

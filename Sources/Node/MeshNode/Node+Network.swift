@@ -1,9 +1,11 @@
 internal import Gossip
 internal import Identity
+internal import Kademlia
+internal import Pipelines
 public import Primitives
 internal import Reachability
 internal import Sessions
-import Wire
+internal import Wire
 
 /// Tracks the node's addresses, from local network changes and from what peers observe, and
 /// measures its uplink.
@@ -90,5 +92,31 @@ extension Node {
         if uplink.update(rate: rate, lossPerMillion: loss, at: now) {
             changeRecord(addresses: record.addresses, at: now)
         }
+    }
+
+    /// Sets whether the connection is metered and should be spared, regardless of presence. Peers
+    /// are notified, or they would keep probing at the usual rate.
+    public mutating func setLine(
+        isSpared: Bool, at now: Instant, into outbox: inout Outbox
+    ) {
+        if isSpared != isLineSpared {
+            isLineSpared = isSpared
+            changeRecord(addresses: record.addresses, at: now)
+        }
+        settle(at: now, into: &outbox)
+    }
+
+    mutating func changeRecord(addresses: [PeerAddress], at now: Instant) {
+        var flags = settings.recordFlags
+        if isLineSpared { flags.insert(.metered) }
+        record = NodeRecord(
+            keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,
+            region: settings.region, reach: reachability.reach, uplink: uplink.claim,
+            software: settings.software)
+        sessions.update(record: record)
+        kademlia.update(record: record)
+        gossip.update(record: record, at: now, into: &outgoing)
+        pipelines.client.update(record: record)
+        stateChanged = true
     }
 }

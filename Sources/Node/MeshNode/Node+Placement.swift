@@ -1,13 +1,11 @@
-internal import Circle
 internal import Gossip
 internal import Identity
 internal import Kademlia
 internal import Pieces
 internal import Pipelines
 internal import Placement
-public import Primitives
-internal import Tasks
-public import Wire
+internal import Primitives
+internal import Wire
 
 /// Tells layer placement which layers the nearby nodes hold, and applies its choice of layers for
 /// this node.
@@ -106,83 +104,5 @@ extension Node {
             apply(catalog.hold(layers, of: model, holderCount: sources.count), at: now)
         case .release(let model): apply(catalog.release(model), at: now)
         }
-    }
-}
-
-/// Handles a node's computer becoming idle or ceasing to be, and its connection becoming metered.
-extension Node {
-    /// Applies a new presence from the idle sensors. A node that stops being idle migrates or ends
-    /// its stages, releases its layers and stops downloading for others. When it is idle again, it
-    /// chooses layers as it does at startup. Its own requests are unaffected.
-    public mutating func setPresence(
-        _ presence: Presence, at now: Instant, into outbox: inout Outbox
-    ) {
-        precondition(presence != .leaving, "Node.beginLeaving and Node.leave say goodbye for good")
-        if presence != reasonToRefuseOutsiders ?? self.presence, self.presence != .leaving {
-            let wasIdle = self.presence == .idle
-            let servesCircle = settings.circle.servesDuring.contains(presence)
-            self.presence = servesCircle ? .idle : presence
-            reasonToRefuseOutsiders = servesCircle ? presence : nil
-            note(.presence(presence))
-            dismissTasks()
-            if servesCircle { dismissOutsiders(at: now) }
-            if wasIdle, self.presence != .idle { reclaim(at: now) }
-            if !wasIdle, self.presence == .idle { resume(at: now) }
-            stateChanged = true
-        }
-        settle(at: now, into: &outbox)
-    }
-
-    /// Sets whether the connection is metered and should be spared, regardless of presence. Peers
-    /// are notified, or they would keep probing at the usual rate.
-    public mutating func setLine(
-        isSpared: Bool, at now: Instant, into outbox: inout Outbox
-    ) {
-        if isSpared != isLineSpared {
-            isLineSpared = isSpared
-            changeRecord(addresses: record.addresses, at: now)
-        }
-        settle(at: now, into: &outbox)
-    }
-
-    /// Whether the node is running a stage or a task, or downloading or loading layers.
-    public var isWorkingForOthers: Bool {
-        stageCount > 0 || catalog.isBusy || tasks.isWorkingForOthers
-    }
-
-    /// Hands over the stages of clients outside the circle, and keeps the layers for the circle.
-    private mutating func dismissOutsiders(at now: Instant) {
-        pipelines.server.migrate(
-            computeUntil: now + NodeSettings.reclaimServeTime,
-            until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing
-        ) { [circle] in !circle.contains($0) }
-    }
-
-    private mutating func reclaim(at now: Instant) {
-        pipelines.server.migrateAll(
-            computeUntil: now + NodeSettings.reclaimServeTime,
-            until: now + NodeSettings.reclaimKeepTime,
-            at: now, into: &outgoing)
-        apply(catalog.suspendServedModels(), at: now)
-        // Stages that still serve need their layers for a moment.
-        deadlines.release = stageCount > 0 ? now + NodeSettings.reclaimServeTime : now
-        releaseLayers(at: now)
-    }
-
-    /// Unloads all layers that a node serves, once it has stopped being idle and no stage needs
-    /// them.
-    mutating func releaseLayers(at now: Instant) {
-        guard deadlines.release <= now else { return }
-        deadlines.release = .never
-        for entry in catalog.servedEntries { placement.unwant(entry.manifest.manifest.digest) }
-    }
-
-    private mutating func resume(at now: Instant) {
-        deadlines.release = .never
-        for entry in catalog.servedEntries {
-            placement.want(WantedModel(entry.manifest.manifest), at: now)
-            apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
-        }
-        tellPins()
     }
 }

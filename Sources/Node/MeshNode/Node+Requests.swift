@@ -152,21 +152,6 @@ extension Node {
         return isHere
     }
 
-    /// Starts a graceful shutdown: stages migrate while they keep serving, and new work is refused.
-    /// Call `leave` when `stageCount` is 0, or at `deadline`.
-    public mutating func beginLeaving(
-        until deadline: Instant, at now: Instant, into outbox: inout Outbox
-    ) {
-        if presence == .idle {
-            pipelines.server.migrateAll(
-                computeUntil: deadline, until: deadline, at: now, into: &outgoing)
-        }
-        presence = .leaving
-        dismissTasks()
-        stateChanged = true
-        settle(at: now, into: &outbox)
-    }
-
     /// The number of stages running on this node, including those of its own requests.
     public var stageCount: Int { pipelines.server.stageCount }
 

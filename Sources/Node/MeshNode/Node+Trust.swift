@@ -1,8 +1,11 @@
 internal import Accounting
+internal import Gossip
 internal import Identity
 internal import Pipelines
+internal import Placement
 public import Primitives
 internal import Sessions
+internal import Trust
 internal import Wire
 
 /// Gives the policy that decides which peers to trust its inputs: the peers' addresses and the
@@ -35,5 +38,24 @@ extension Node {
     /// from the peer's record.
     func party(of peer: NodeID, _ record: NodeRecord?) -> Party {
         Party(peer, at: sessions.address(of: peer) ?? record?.addresses.first)
+    }
+
+    /// Whether a peer is in the region to which the owner restricts requests, judging only by the
+    /// fleet certificate from its handshake.
+    func isInRegion(_ peer: NodeID) -> Bool {
+        guard let region = settings.trust.region, peer != id else { return true }
+        return sessions.certificate(of: peer)?.region == region
+    }
+
+    /// Contacts the holders that claim to be in the region to which requests are restricted, to
+    /// obtain the fleet certificates that prove it.
+    mutating func meetRegion(for request: RoutedRequest, at now: Instant) {
+        guard let region = settings.trust.region else { return }
+        let unmet = holders(of: request.model, at: now).candidates.map(\.id).filter {
+            !sessions.isKnown($0) && knownRecord(of: $0)?.region == region
+        }
+        for peer in unmet.prefix(NodeSettings.spareAskCountOfAll) {
+            gossip.askOwnState(of: peer, into: &outgoing)
+        }
     }
 }

@@ -44,6 +44,32 @@ extension Node {
     }
 }
 
+/// The node's own counters of traffic and dropped work. Each core has separate counters.
+public struct NodeCounters: NamedCounters, Hashable {
+    public var unknownKinds: UInt64 = 0
+    public var messagesWithoutRecord: UInt64 = 0
+    public var messagesRefused: UInt64 = 0
+    public var malformedChannelMessages: UInt64 = 0
+    /// Messages dropped by the per-peer rate limiter.
+    public var overdrawn: UInt64 = 0
+    public var notesLeftOut: UInt64 = 0
+    /// The message bytes that each protocol has handed to the transport for sending.
+    public var sent = ModuleTraffic()
+
+    public init() {}
+
+    public var named: KeyValuePairs<String, UInt64> {
+        [
+            "unknownKinds": unknownKinds,
+            "lettersWithoutRecord": messagesWithoutRecord,
+            "lettersRefused": messagesRefused,
+            "malformedChannelMessages": malformedChannelMessages,
+            "overdrawn": overdrawn,
+            "notesLeftOut": notesLeftOut,
+        ]
+    }
+}
+
 /// The message bytes of each protocol, such as gossip or the DHT, excluding packet overhead.
 public struct ModuleTraffic: NamedCounters, Hashable {
     public private(set) var kademlia: UInt64 = 0

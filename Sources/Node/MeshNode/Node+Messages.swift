@@ -1,0 +1,115 @@
+internal import Circle
+internal import Gossip
+internal import Identity
+internal import Kademlia
+internal import Pieces
+internal import Pipelines
+internal import Policies
+public import Primitives
+internal import Sessions
+internal import Tasks
+internal import Trust
+internal import Wire
+
+/// Passes messages between the protocol cores and the sessions.
+extension Node {
+    /// Delivers a complete message from an authenticated peer, bypassing sessions. This is for
+    /// drivers with their own sessions, and for tests of hostile peers.
+    public mutating func receive(
+        message bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
+    ) {
+        route(bytes, from: peer, at: now, into: &outbox)
+        settle(at: now, into: &outbox)
+    }
+
+    /// Dispatches a message from a peer to the protocol that its first byte selects, subject to the
+    /// peer's rate limit.
+    mutating func route(
+        _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
+    ) {
+        if directory.heard(from: peer) { neighborsChanged = true }
+        guard let first = bytes.first, let kind = MessageKind(rawValue: first) else {
+            counters.unknownKinds += 1
+            return
+        }
+        let party = sessions.party(of: peer)
+        // A client serves no one and receives what it requested, so it needs no rate limit.
+        let isFree = peer == id || isTransient
+        guard isFree || accounts.admits(kind, byteCount: bytes.count, from: party, at: now) else {
+            counters.overdrawn += 1
+            return
+        }
+        let before = outgoing.sentByteCount
+        defer {
+            accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
+        }
+        switch kind.module {
+        case .policies:
+            policies.revokedIDs = revocations.members
+            policies.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break
+        case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .circle: receiveCircleMessage(bytes, from: peer, at: now)
+        case .collection: receiveCollectionMessage(kind, bytes, from: peer)
+        case .pipelines:
+            if kind == .openStage {
+                let isOutsider = reasonToRefuseOutsiders != nil && !circle.contains(peer)
+                pipelines.server.refusalOfEntry = isOutsider ? .leaving : unpaidRefusal(of: peer)
+            }
+            pipelines.receive(
+                bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
+        case .tasks: receiveTaskMessage(bytes, from: peer, at: now)
+        case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
+        // The sender only needs the transport's acknowledgments.
+        case .reachability where kind == .uplinkProbe: break
+        case .reachability where kind == .revocations:
+            receiveRevocations(bytes, from: peer, at: now, into: &outbox)
+        case .reachability where kind == .certificates:
+            receiveCertificates(bytes, from: peer, at: now, into: &outbox)
+        case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
+        }
+    }
+
+    mutating func deliver(_ message: OutgoingMessage, at now: Instant, into outbox: inout Outbox) {
+        let peer = message.recipient
+        guard peer != id else {
+            route(message.bytes, from: id, at: now, into: &outbox)
+            return
+        }
+        // A voucher for a stage that has gone stays in this node's ledger, and is sent if it
+        // returns.
+        if message.module == .accounting, !sessions.isEstablished(peer) { return }
+        if !sessions.isKnown(peer) {
+            guard let record = knownRecord(of: peer) else {
+                counters.messagesWithoutRecord += 1
+                peerUnreachable(peer, at: now)
+                return
+            }
+            // Only DHT traffic backs off. A request may need the peer now.
+            if message.module == .kademlia, directory.isBackingOff(from: record, at: now) {
+                return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
+            }
+            dial(record, at: now, into: &outbox)
+            greetFirst(peer, at: now, into: &outbox)
+        }
+        let verdict = sessions.send(
+            message.bytes, to: peer, priority: message.priority, isUrgent: message.isUrgent,
+            at: now, into: &outbox)
+        guard verdict != .accepted else {
+            counters.sent.add(message.bytes)
+            return
+        }
+        counters.messagesRefused += 1
+        // Report the loss now, or the step would only be missed after a timeout.
+        if message.priority == .activation { pipelines.peerLost(peer, at: now, into: &outgoing) }
+        if message.module == .tasks { tasks.peerLost(peer, at: now) }
+    }
+}
+
+extension OutgoingMessage {
+    fileprivate var module: MessageKind.Module? {
+        bytes.first.flatMap(MessageKind.init(rawValue:))?.module
+    }
+}

@@ -1,0 +1,75 @@
+internal import Gossip
+internal import Identity
+internal import Kademlia
+internal import Primitives
+internal import Sessions
+internal import Wire
+
+/// The timers that belong to the node itself rather than to a core.
+struct NodeDeadlines: Sendable {
+    var measure: Instant
+    var publish: Instant
+    var seeds: Instant
+    /// When layer placement next receives the batched changes in the states of nearby nodes.
+    var placement = Instant.never
+    var far: Instant
+    /// When the node releases its layers after it stops being idle.
+    var release = Instant.never
+
+    init(start: Instant) {
+        measure = start + NodeSettings.roundTripSampleInterval
+        publish = start + NodeSettings.adPublishInterval
+        seeds = start + NodeSettings.seedWait
+        far = start + NodeSettings.farQuestionInterval
+    }
+
+    var earliest: Instant {
+        min(min(min(measure, placement), min(far, release)), min(publish, seeds))
+    }
+}
+
+/// The node's own timers: measurements, announcements and searches.
+extension Node {
+    mutating func fireOwn(at now: Instant, into outbox: inout Outbox) {
+        for address in directory.takeDueBootstrapPeers(at: now) {
+            sessions.inquire(address, at: now, into: &outbox)
+        }
+        if deadlines.measure <= now {
+            deadlines.measure = now + NodeSettings.roundTripSampleInterval
+            for peer in sessions.establishedPeers {
+                guard let roundTrip = sessions.roundTrip(to: peer) else { continue }
+                gossip.measured(roundTrip: roundTrip, to: peer, at: now)
+            }
+            measureDemand(at: now)
+            expireDeposits(at: now)
+            tendPolicyModels(at: now)
+            adoptAgreedAddress(at: now)
+            tendAnchors(at: now, into: &outbox)
+            tendUplink(at: now)
+            // Load changes too often to gossip every change, so it is sampled here.
+            if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
+        }
+        if deadlines.placement <= now { tellPlacement(at: now) }
+        lookAtWantedLayers(at: now)
+        refreshVisitor(at: now)
+        if deadlines.publish <= now { publishAds(at: now) }
+        if deadlines.far <= now { askFar(at: now) }
+        releaseLayers(at: now)
+        if deadlines.seeds <= now {
+            deadlines.seeds = now + NodeSettings.seedInterval
+            let seeds = kademlia.seeds(count: Limits.seedCount)
+            if !seeds.isEmpty { emit(event: .keepSeeds(seeds)) }
+        }
+        if searchDeadline <= now {
+            searchManifests(at: now)
+            advanceRequests(at: now)
+            apply(verifier.fire(at: now), at: now)
+        }
+    }
+
+    /// When the node next has to retry a search for a manifest or for stages, or stop waiting for
+    /// the attestations of a chain that returned a wrong result.
+    var searchDeadline: Instant {
+        min(catalog.searches.nextDeadline, min(verifier.nextDeadline, router.nextDeadline))
+    }
+}
