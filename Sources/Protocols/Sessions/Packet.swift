@@ -21,7 +21,6 @@ enum ProtocolConstants {
     static let introductionByteCounts = 13...14 + Limits.recordByteCount
 
     static let cookieLifetime = Interval.seconds(120)
-    static let keyLifetime = Interval.seconds(180)
     static let keyPacketCount: UInt64 = 1 << 60
     /// A session that has carried fewer bytes than this under its current keys counts as quiet, and
     /// rekeys only after an hour.
@@ -190,10 +189,6 @@ struct PacketWriter {
     mutating func put(_ source: [UInt8], from start: Int, count added: Int) {
         copyBytes(source, from: start, count: added, into: &bytes, at: count)
         count += added
-    }
-
-    static func varintByteCount(_ value: UInt64) -> Int {
-        value == 0 ? 1 : (70 - value.leadingZeroBitCount) / 7
     }
 }
 
