@@ -27,12 +27,12 @@ extension Node {
     /// dropped unless an administrator has signed it for its sender.
     mutating func receiveCollectionMessage(_ kind: MessageKind, _ bytes: [UInt8], from peer: NodeID)
     {
-        guard let door = sessions.door, !isCrowded else { return }
+        guard let admission = sessions.admission, !isCrowded else { return }
         if kind == .vouchers, isTransient, let page = try? VoucherPage(decoding: bytes) {
             emit(event: .vouchersArrived(page, from: peer))
         } else if kind == .askVouchers, !isTransient,
             let query = try? VoucherQuery(decoding: bytes),
-            query.permit.admits(peer, at: door, suite: settings.suite)
+            query.permit.admits(peer, under: admission, suite: settings.suite)
         {
             emit(.readVouchers(after: query.position, for: peer))
         }

@@ -64,10 +64,10 @@ extension Node {
         case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
         // The sender only needs the transport's acknowledgments.
         case .reachability where kind == .uplinkProbe: break
-        case .reachability where kind == .revocations:
-            receiveRevocations(bytes, from: peer, at: now, into: &outbox)
-        case .reachability where kind == .certificates:
-            receiveCertificates(bytes, from: peer, at: now, into: &outbox)
+        case .reachability where kind == .revocations || kind == .certificates:
+            let events = membership.receive(
+                bytes, from: peer, presenting: certificate(of: peer), &sessions.admission)
+            apply(events, at: now, into: &outbox)
         case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
         }
     }

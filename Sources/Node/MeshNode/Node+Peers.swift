@@ -210,8 +210,9 @@ extension Node {
     ) {
         switch event {
         case .established(let record, let address):
-            tellRevocations(to: record.id, at: now, into: &outbox)
-            passOnRenewal(to: record.id, at: now, into: &outbox)
+            let events = membership.peerEstablished(
+                record.id, presenting: certificate(of: record.id), sessions.admission)
+            apply(events, at: now, into: &outbox)
             established(record, address, at: now)
         case .recordChanged(let record): kademlia.learn(record, at: now, into: &outgoing)
         case .message(let peer, let bytes): route(bytes, from: peer, at: now, into: &outbox)

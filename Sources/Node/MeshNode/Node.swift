@@ -35,6 +35,7 @@ public struct Node: ~Copyable, Core {
     var workerSearch = WorkerSearch()
     var accounting: NodeAccounts
     var circle: CircleCore
+    var membership = MembershipCore()
     var policies: PolicyCore
     var duties = FleetDuties()
     /// The status reports that a client has collected from its fleet, or nil if it asks for none.
@@ -45,8 +46,6 @@ public struct Node: ~Copyable, Core {
         didSet { catalog.depositedByteCount = deposits.byteCount }
     }
     var aliases = ModelAliases()
-    /// The renewed certificates that this node holds for other fleet members.
-    var heldRenewals = OrderedTable<NodeID, Certificate>()
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
     var directory: PeerDirectory

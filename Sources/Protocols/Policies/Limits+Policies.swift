@@ -12,4 +12,9 @@ extension Limits {
     static let policyFanOut = (count: 32, interval: Interval.milliseconds(20))
     /// The size limit of the member's name and of each model's name in a status report.
     static let statusNameByteCount = 255
+    /// The most renewed fleet certificates in one message. Further ones are ignored.
+    public static let renewalsPerMessage = 64
+    /// The most renewed certificates that a node holds for absent fleet members. The one that
+    /// expires first is dropped.
+    static let heldCertificateCount = 1_024
 }

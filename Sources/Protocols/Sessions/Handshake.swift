@@ -161,8 +161,8 @@ extension SessionCore {
             context.counters.droppedUnauthentic += 1
             return
         }
-        let admitted = context.door?.admits(payload: payload, of: sessions.entries[slot].id)
-        guard context.door == nil || admitted != nil,
+        let admitted = context.admission?.admits(payload: payload, of: sessions.entries[slot].id)
+        guard context.admission == nil || admitted != nil,
             let answer = openAnswer(admitted?.rest ?? payload, slot: slot)
         else {
             context.counters.droppedWrongRecord += 1
@@ -277,8 +277,9 @@ extension SessionCore {
         }
         let known = sessions.slot(of: record.id).flatMap { sessions.entries[$0].record }
         let isKnownRecord = known?.encoded == record.encoded
-        let certificate = context.door?.admits(Array(payload.prefix(passByteCount)), of: record.id)
-        guard context.door == nil || certificate != nil,
+        let certificate = context.admission?.admits(
+            Array(payload.prefix(passByteCount)), of: record.id)
+        guard context.admission == nil || certificate != nil,
             isKnownRecord
                 || record.isAuthentic(
                     suite: context.suite, puzzleBitCount: context.settings.puzzleBitCount)

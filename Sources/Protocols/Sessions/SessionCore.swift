@@ -548,7 +548,7 @@ struct SessionContext {
     var paths = RelayedPaths()
     var calls = DialGuard()
     var uplink = Uplink()
-    var door: FleetAdmission?
+    var admission: FleetAdmission?
     var calledHosts = DialedHosts()
     /// The bytes held for incoming messages that are still being reassembled, across all sessions.
     var reassemblyByteCount = 0
@@ -560,7 +560,7 @@ struct SessionContext {
         self.settings = settings
         suite = keys.suite
         ownID = keys.id
-        door = settings.door
+        admission = settings.door
         ownRecord = record
         events = GrowingRing(vacant: .unreachable(keys.id))
         self.entropy = EntropyStream(seed: entropy)

@@ -42,9 +42,10 @@ public struct CollectionPermit: Hashable, Sendable {
 
     fileprivate init(_ signature: FleetSignature) { self.signature = signature }
 
-    func admits(_ collector: NodeID, at door: FleetAdmission, suite: CryptoSuite) -> Bool {
-        door.trusts(signature)
-            && signature.isValid(for: Self.purpose + collector.bytes, in: door.fleet, suite: suite)
+    func admits(_ collector: NodeID, under admission: FleetAdmission, suite: CryptoSuite) -> Bool {
+        admission.trusts(signature)
+            && signature.isValid(
+                for: Self.purpose + collector.bytes, in: admission.fleet, suite: suite)
     }
 }
 
