@@ -318,7 +318,7 @@ let package = Package(
             "Policies",
             ["Primitives", "Identity", "Wire", "Policies", "TestNetwork", "TestVectors"]),
         tests("Tasks", ["Primitives", "Identity", "Wire", "Tasks", "TestVectors"]),
-        tests("Trust", ["Primitives", "Trust"]),
+        tests("Trust", ["Primitives", "Wire", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
         tests(

@@ -57,12 +57,13 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         let ofFleet = CircleMessage.hello.encoded(proof: CircleKey.fleet.proof(from: eve, to: bob))
         for forged in [bytes, reflected, ofFleet, Array(bytes.prefix(9))] {
             let isTaken = core.receive(
-                forged, from: eve, isClient: true, at: .origin, into: &outgoing)
+                forged, from: eve, isClient: true, mayAddModels: true, at: .origin, into: &outgoing)
             #expect(!isTaken)
         }
         let (isSilent, event) = (outgoing.isEmpty, core.nextEvent())
         #expect(isSilent && event == nil && core.models.entries.isEmpty)
-        let isTaken = core.receive(bytes, from: alice, isClient: true, at: .origin, into: &outgoing)
+        let isTaken = core.receive(
+            bytes, from: alice, isClient: true, mayAddModels: true, at: .origin, into: &outgoing)
         #expect(isTaken && core.models.entries.map(\.model) == [digest(9)])
     }
 

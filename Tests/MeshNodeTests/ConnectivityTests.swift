@@ -90,8 +90,11 @@ import Trust
         var settings = TrustSettings()
         settings.trusted = [id(2)]
         func isStranger(_ number: Int, at address: PeerAddress?) -> Bool {
-            TrustPolicy(own: id(0), settings: settings, entropy: .zero)
-                .isStranger(id(number), at: address, ownAddresses: [], isOnInternet: true)
+            let peer = TrustPolicy(own: id(0), settings: settings, entropy: .zero)
+                .relation(to: id(number), at: address, ownAddresses: [], isOnInternet: true)
+            var permissions = PeerPermissions()
+            permissions.check = settings.check
+            return permissions.refusal(of: .skipChecks, by: peer) != nil
         }
         #expect(isStranger(1, at: address(1)) && isStranger(1, at: nil))
         #expect(!isStranger(1, at: .numbered(1)) && !isStranger(2, at: address(2)))

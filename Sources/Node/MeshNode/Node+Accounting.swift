@@ -4,6 +4,7 @@ internal import Pieces
 internal import Pipelines
 internal import Primitives
 internal import Sessions
+internal import Trust
 public import Wire
 
 /// Connects a node's pipelines to its accounts, and hands the driver what belongs in the ledger.
@@ -72,18 +73,10 @@ extension Node {
 
     // MARK: as a stage
 
-    /// Why this node refuses to run a stage for a client under its fleet's terms, if it does.
-    mutating func unpaidRefusal(of peer: NodeID) -> RefusalReason? {
-        guard peer != id else { return nil }
-        let signs = keepsAccounts(peer)
-        return
-            switch accounting.stage.admission(
-                of: member(of: peer), signs: signs, accounting.journal)
-        {
-        case .accepted: nil
-        case .unpaid: signs ? .unpaid : .leaving
-        case .overdrawn: .busy
-        }
+    /// Where a client stands under the payment terms of this node's fleet.
+    mutating func payment(of peer: NodeID) -> PeerPayment {
+        guard peer != id else { return .accepted }
+        return accounting.payment(of: member(of: peer), signs: keepsAccounts(peer))
     }
 
     /// Opens or closes a stage's account of a request together with its KV cache.

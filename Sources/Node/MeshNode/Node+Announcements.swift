@@ -22,8 +22,7 @@ extension Node {
         let plans = placement.holdings.filter { !$0.isReady }
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
         aliases.announce(in: &state)
-        state.presence =
-            isLeaving ? .leaving : presence == .idle ? reasonToRefuseOutsiders ?? .idle : presence
+        state.presence = announcedPresence
         state.activeRequestCount = stageCount
         state.memoryMebibytes = Int(offeredMemoryByteCount >> 20)
         let changed = state != gossip.ownState

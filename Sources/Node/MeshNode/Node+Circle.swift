@@ -2,10 +2,11 @@ public import Circle
 internal import Gossip
 internal import Identity
 internal import Pieces
-import Pipelines
+internal import Pipelines
 internal import Placement
 public import Primitives
 internal import Sessions
+internal import Trust
 internal import Wire
 
 /// Connects a node to its circle, the computers that trust each other: membership, names, and
@@ -75,7 +76,13 @@ extension Node {
 
     mutating func receiveCircleMessage(_ bytes: [UInt8], from peer: NodeID, at now: Instant) {
         let isClient = sessions.record(of: peer)?.isTransient ?? true
-        _ = circle.receive(bytes, from: peer, isClient: isClient, at: now, into: &outgoing)
+        // A peer's first message proves its membership, and is dropped if the proof is wrong.
+        var member = relation(to: peer)
+        member.isInCircle = true
+        _ = circle.receive(
+            bytes, from: peer, isClient: isClient,
+            mayAddModels: permissions.refusal(of: .addModel, by: member) == nil, at: now,
+            into: &outgoing)
     }
 
     /// Puts this node's proof of membership ahead of its first message to a node of its circle,

@@ -1,6 +1,7 @@
 internal import Circle
 internal import Pieces
 public import Primitives
+internal import Trust
 public import Wire
 
 /// Moves the pieces of a model to the nodes of a circle while the model is being imported, so that
@@ -59,9 +60,7 @@ extension Node {
         let isCounted = deposits[piece.root] != nil || catalog.takesSpace(root: piece.root)
         let used = catalog.downloadedByteCount
         let hasRoom = isCounted || used + piece.byteCount <= settings.diskByteLimit ?? .max
-        // A download takes little CPU time, so someone who uses the computer won't notice it.
-        let isWilling = [.idle, .userActive, .foreignLoad].contains(presence) && !isTransient
-        guard isWilling, settings.circle.takesModels, hasRoom,
+        guard permits(.storePiece, by: importer), hasRoom,
             deposits.add(piece, from: importer, .checking, at: now)
         else {
             let answer = CircleMessage.pieceKept(root: piece.root, isKept: false)

@@ -53,13 +53,7 @@ extension Node {
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
         case .circle: receiveCircleMessage(bytes, from: peer, at: now)
         case .collection: receiveCollectionMessage(kind, bytes, from: peer)
-        case .pipelines:
-            if kind == .openStage {
-                let isOutsider = reasonToRefuseOutsiders != nil && !circle.contains(peer)
-                pipelines.server.refusalOfEntry = isOutsider ? .leaving : unpaidRefusal(of: peer)
-            }
-            pipelines.receive(
-                bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
+        case .pipelines: receivePipelineMessage(kind, bytes, from: party, at: now)
         case .tasks: receiveTaskMessage(bytes, from: peer, at: now)
         case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
         // The sender only needs the transport's acknowledgments.

@@ -1,8 +1,8 @@
-internal import Circle
 internal import Pipelines
 internal import Placement
 public import Primitives
 internal import Tasks
+internal import Trust
 public import Wire
 
 /// Gives the computer back when it stops being idle or the node shuts down, and resumes work when
@@ -15,14 +15,12 @@ extension Node {
         _ presence: Presence, at now: Instant, into outbox: inout Outbox
     ) {
         precondition(presence != .leaving, "Node.beginLeaving and Node.leave say goodbye for good")
-        if presence != reasonToRefuseOutsiders ?? self.presence, self.presence != .leaving {
+        if presence != sensedPresence, sensedPresence != .leaving {
             let wasIdle = self.presence == .idle
-            let servesCircle = settings.circle.servesDuring.contains(presence)
-            self.presence = servesCircle ? .idle : presence
-            reasonToRefuseOutsiders = servesCircle ? presence : nil
+            sensedPresence = presence
             note(.presence(presence))
             dismissTasks()
-            if servesCircle { dismissOutsiders(at: now) }
+            if self.presence == .idle { dismissStages(at: now) }
             if wasIdle, self.presence != .idle { reclaim(at: now) }
             if !wasIdle, self.presence == .idle { resume(at: now) }
             stateChanged = true
@@ -39,7 +37,7 @@ extension Node {
             pipelines.server.migrateAll(
                 computeUntil: deadline, until: deadline, at: now, into: &outgoing)
         }
-        presence = .leaving
+        sensedPresence = .leaving
         dismissTasks()
         stateChanged = true
         settle(at: now, into: &outbox)
@@ -50,12 +48,14 @@ extension Node {
         stageCount > 0 || catalog.isBusy || tasks.isWorkingForOthers
     }
 
-    /// Hands over the stages of clients outside the circle, and keeps the layers for the circle.
-    private mutating func dismissOutsiders(at now: Instant) {
+    /// Hands over the stages of the clients that may no longer use this node, and keeps the layers
+    /// for the others.
+    private mutating func dismissStages(at now: Instant) {
+        let unwanted = Set(pipelines.server.entries.filter { !permits(.continueWork, by: $0) })
         pipelines.server.migrate(
             computeUntil: now + NodeSettings.reclaimServeTime,
-            until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing
-        ) { [circle] in !circle.contains($0) }
+            until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing,
+            isMeant: unwanted.contains)
     }
 
     private mutating func reclaim(at now: Instant) {

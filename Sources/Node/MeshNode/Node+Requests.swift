@@ -8,6 +8,7 @@ public import Pipelines
 internal import Placement
 public import Primitives
 internal import Sessions
+internal import Trust
 internal import Wire
 
 /// The driver's interface to this node's own requests and to its work as a stage, and the handling
@@ -155,7 +156,27 @@ extension Node {
     /// The number of stages running on this node, including those of its own requests.
     public var stageCount: Int { pipelines.server.stageCount }
 
-    // MARK: events
+    // MARK: messages and events
+
+    mutating func receivePipelineMessage(
+        _ kind: MessageKind, _ bytes: [UInt8], from party: Party, at now: Instant
+    ) {
+        let refusal = kind == .openStage ? stageRefusal(of: party.peer) : nil
+        pipelines.receive(
+            bytes, from: party, offerRefusal: refusal, paths: { sessions.path(to: $0) }, at: now,
+            into: &outgoing)
+    }
+
+    /// The reason that an entry is given if it may not open a stage here.
+    private mutating func stageRefusal(of entry: NodeID) -> RefusalReason? {
+        let action = PeerAction.runStage(payment(of: entry))
+        return switch permissions.refusal(of: action, by: relation(to: entry)) {
+        case nil: nil
+        case .busy, .forbidden: .leaving
+        case .unpaid: .unpaid
+        case .overdrawn: .busy
+        }
+    }
 
     mutating func handle(
         _ event: PipelineEvent, at now: Instant, into outbox: inout Outbox

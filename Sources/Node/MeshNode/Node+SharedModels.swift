@@ -3,6 +3,7 @@ internal import Pieces
 internal import Placement
 internal import Policies
 public import Primitives
+internal import Trust
 public import Wire
 
 /// A circle member's request for a manifest by name, which waits while the driver looks in the
@@ -142,7 +143,7 @@ extension Node {
     /// Holds back a circle member's request for a manifest by a name that this node doesn't know,
     /// until the driver has looked in the store. Returns whether it did.
     mutating func asksStore(for message: [UInt8], from peer: NodeID) -> Bool {
-        guard !isTransient, !isCrowded, settings.circle.takesModels, circle.contains(peer),
+        guard !isCrowded, permits(.addModel, by: peer),
             case .name(let name) = ManifestQuery(askedIn: message),
             !catalog.entries.contains(where: { $0.name == name })
         else { return false }

@@ -1,5 +1,4 @@
 internal import Accounting
-internal import Circle
 internal import Gossip
 public import Identity
 internal import Pipelines
@@ -126,31 +125,26 @@ extension Node {
 
     mutating func receiveTaskMessage(_ bytes: [UInt8], from id: NodeID, at now: Instant) {
         guard let record = id == self.id ? record : sessions.record(of: id) else { return }
+        let (permissions, relation) = (permissions, relation(to: id))
         var peer = TaskPeer(workerProfile(record))
-        peer.isInCircle = circle.contains(id)
-        if verifier.policy.isBanned(id) { tasks.expel(id, at: now) }
         if id != self.id {
             peer.party = sessions.party(of: id)
-            peer.refusal =
-                isTransient || unpaidRefusal(of: id) == .unpaid
-                ? .forbidden : isDismissing(id) ? .busy : nil
             peer.zone = sessions.address(of: id).map(PeerZone.init) ?? .internet
-            peer.mayGetInputs = !self.record.isMetered && !isDismissing(id)
         }
-        let isChecked = isStranger(id)
+        peer.isInCircle = relation.isInCircle
+        peer.refusal = permissions.refusal(of: .runTask(payment(of: id)), by: relation)
+            .map { $0 == .busy ? .busy : .forbidden }
+        peer.mayGetInputs = permissions.refusal(of: .forwardInputs, by: relation) == nil
+        let isChecked = permissions.refusal(of: .skipChecks, by: relation) != nil
+        if verifier.policy.isBanned(id) { tasks.expel(id, at: now) }
         tasks.receive(
             bytes, from: peer, check: { isChecked ? verifier.drawTaskCheck(of: id) : .none },
             at: now)
     }
 
-    /// Whether this node does no work for a peer now, because it is in use or leaving.
-    private func isDismissing(_ peer: NodeID) -> Bool {
-        isLeaving || presence != .idle || reasonToRefuseOutsiders != nil && !circle.contains(peer)
-    }
-
     /// Stops the tasks of the peers that this node no longer works for.
     mutating func dismissTasks() {
-        let unwanted = Set(tasks.servedPeers.filter { isDismissing($0) })
+        let unwanted = Set(tasks.servedPeers.filter { !permits(.continueWork, by: $0) })
         tasks.dismiss(where: unwanted.contains)
     }
 

@@ -1,4 +1,5 @@
 internal import Accounting
+internal import Circle
 internal import Gossip
 internal import Identity
 internal import Pipelines
@@ -8,8 +9,8 @@ internal import Sessions
 internal import Trust
 internal import Wire
 
-/// Gives the policy that decides which peers to trust its inputs: the peers' addresses and the
-/// wall-clock time.
+/// Gathers the facts from which `PeerPermissions` decides what a peer may have this node do, and
+/// `TrustPolicy` which peers may compute for it.
 extension Node {
     /// Sets the wall-clock time, in seconds since 1970, for state that outlives the process.
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
@@ -20,13 +21,31 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    var permissions: PeerPermissions {
+        var permissions = PeerPermissions()
+        permissions.presence = announcedPresence
+        permissions.servesCircleDuring = settings.circle.servesDuring
+        (permissions.isClient, permissions.isMetered) = (isTransient, record.isMetered)
+        permissions.takesModels = settings.circle.takesModels
+        permissions.check = settings.trust.check
+        return permissions
+    }
+
+    func relation(to peer: NodeID) -> PeerRelation {
+        var relation = verifier.policy.relation(
+            to: peer, at: sessions.directAddress(of: peer), ownAddresses: record.addresses,
+            isOnInternet: sessions.hasMetStrangers)
+        relation.isInCircle = circle.contains(peer)
+        return relation
+    }
+
+    func permits(_ action: PeerAction, by peer: NodeID) -> Bool {
+        permissions.refusal(of: action, by: relation(to: peer)) == nil
+    }
+
     /// Whether a peer's results are subject to checks on a second chain, and its reputation affects
     /// chain selection.
-    func isStranger(_ peer: NodeID) -> Bool {
-        verifier.policy.isStranger(
-            peer, at: sessions.directAddress(of: peer), ownAddresses: record.addresses,
-            isOnInternet: sessions.hasMetStrangers)
-    }
+    func isStranger(_ peer: NodeID) -> Bool { !permits(.skipChecks, by: peer) }
 
     /// The members of a request's chain that are not explicitly trusted.
     func strangers(in id: RequestID) -> [Party] {

@@ -60,11 +60,8 @@ public struct Node: ~Copyable, Core {
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
-    /// Whether the node's computer is idle, and if not, why. The node serves others only while it
-    /// is idle. A node that keeps serving its circle counts as idle.
-    public internal(set) var presence = Presence.idle
-    /// Why the node currently serves only its circle, or nil if it makes no difference.
-    var reasonToRefuseOutsiders: Presence?
+    /// The latest verdict of the idle sensors, or `.leaving` once a shutdown has begun.
+    var sensedPresence = Presence.idle
     var isLineSpared = false
     var random: SeededRandom
     var deadlines: NodeDeadlines
@@ -133,6 +130,15 @@ public struct Node: ~Copyable, Core {
     public var id: NodeID { keys.id }
     public var findings: NetworkFindings { directory.findings }
     public var isTransient: Bool { settings.flags.contains(.transient) }
+
+    /// Whether the node's computer is idle, and if not, why. The node serves others only while it
+    /// is idle. A node that keeps serving its circle counts as idle.
+    public var presence: Presence {
+        settings.circle.servesDuring.contains(sensedPresence) ? .idle : sensedPresence
+    }
+
+    /// The presence that the node gossips. Its circle knows whether it is served regardless.
+    var announcedPresence: Presence { isLeaving ? .leaving : sensedPresence }
 
     public mutating func nextEffect() -> NodeEffect? { effects.popFirst() }
 

@@ -92,8 +92,11 @@ public struct CircleCore: Sendable {
     }
 
     /// Handles a circle message. Returns false if it is malformed or its sender is a stranger.
+    ///
+    /// - Parameter mayAddModels: Whether the sender, once it has proven its membership, may make
+    ///   this node serve models.
     public mutating func receive(
-        _ bytes: [UInt8], from peer: NodeID, isClient: Bool, at now: Instant,
+        _ bytes: [UInt8], from peer: NodeID, isClient: Bool, mayAddModels: Bool, at now: Instant,
         into outgoing: inout MessageQueue
     ) -> Bool {
         guard let key = settings.key, let (message, proof) = try? CircleMessage.decode(bytes),
@@ -110,10 +113,11 @@ public struct CircleCore: Sendable {
                 learn(member, at: now, into: &outgoing)
             }
         case .serveModel(let model):
-            guard settings.takesModels, !self.isClient else { break }
+            guard mayAddModels else { break }
             request(model, isServed: true)
             events.append(.modelWanted(model, by: peer))
-        case .pins(let pins, let isNews): adopt(pins, from: peer, isNews: isNews, into: &outgoing)
+        case .pins(let pins, let isNews):
+            adopt(pins, from: peer, isNews: isNews, mayAddModels: mayAddModels, into: &outgoing)
         case .keepPiece(let piece): events.append(.pieceOffered(piece, by: peer))
         case .pieceKept(let root, let isKept):
             events.append(.pieceAnswered(root: root, by: peer, isKept: isKept))
@@ -188,7 +192,8 @@ public struct CircleCore: Sendable {
 
     /// Merges decisions to pin or release models, and passes on those that are new.
     private mutating func adopt(
-        _ pins: [ModelPin], from sender: NodeID, isNews: Bool, into outgoing: inout MessageQueue
+        _ pins: [ModelPin], from sender: NodeID, isNews: Bool, mayAddModels: Bool,
+        into outgoing: inout MessageQueue
     ) {
         let adopted = models.merge(pins)
         guard !adopted.isEmpty, !isClient else { return }
@@ -197,7 +202,7 @@ public struct CircleCore: Sendable {
             send(.pins(adopted, isNews: isNews), to: other, into: &outgoing)
         }
         events.append(.modelsChanged)
-        for pin in adopted where settings.takesModels && (pin.isPinned || isNews) {
+        for pin in adopted where mayAddModels && (pin.isPinned || isNews) {
             events.append(
                 pin.isPinned ? .modelWanted(pin.model, by: sender) : .modelReleased(pin.model))
         }

@@ -108,9 +108,11 @@ public struct PipelineCore: ~Copyable, MessageCore {
 
     /// Dispatches a pipeline message to this node's entry or stage role. The sender comes with its
     /// network, against whose quota its requests are counted.
+    ///
+    /// - Parameter offerRefusal: Why the sender may not open a stage here, whatever it offers.
     public mutating func receive(
-        _ bytes: [UInt8], from party: Party, paths: PathLookup = { _ in nil }, at now: Instant,
-        into outgoing: inout MessageQueue
+        _ bytes: [UInt8], from party: Party, offerRefusal: RefusalReason? = nil,
+        paths: PathLookup = { _ in nil }, at now: Instant, into outgoing: inout MessageQueue
     ) {
         let peer = party.peer
         var reader = ByteReader(bytes)
@@ -141,7 +143,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
                 server.receiveClose(message, from: peer, paths: paths, into: &outgoing)
             case .testimony: client.emit(.testimony(try Attestation(decoding: bytes), from: peer))
             case .openStage:
-                try server.receiveOffer(&reader, bytes, from: party, at: now, into: &outgoing)
+                try server.receiveOffer(
+                    &reader, bytes, from: party, refusal: offerRefusal, at: now, into: &outgoing)
             case .layersWanted:
                 let wanted = try LayersWanted(from: &reader)
                 server.emit(.layersWanted(model: wanted.model, layers: wanted.layers))

@@ -25,9 +25,6 @@ public struct StageServer: ~Copyable {
     /// leaving.
     var acceptsStages = true
     private var servesOthers = true
-    /// Why the node refuses the next offer to run a stage, whatever it asks for: its entry is
-    /// outside the circle or doesn't pay. The node sets this before it passes on each offer.
-    public var refusalOfEntry: RefusalReason?
     /// The memory budget for the output activations that this node's stages keep for failover
     /// replay. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
@@ -56,6 +53,9 @@ public struct StageServer: ~Copyable {
 
     /// The number of inference requests for which this node is running a stage.
     public var stageCount: Int { requests.count }
+
+    /// The entry of each request for which this node is running a stage.
+    public var entries: [NodeID] { requests.keys.map(\.entry) }
 
     /// The number of inference requests for one model for which this node is running a stage.
     public func stageCount(of model: Digest) -> Int {
@@ -175,8 +175,8 @@ public struct StageServer: ~Copyable {
     // MARK: becoming a stage
 
     mutating func receiveOffer(
-        _ reader: inout ByteReader, _ bytes: [UInt8], from party: Party, at now: Instant,
-        into outgoing: inout MessageQueue
+        _ reader: inout ByteReader, _ bytes: [UInt8], from party: Party,
+        refusal: RefusalReason?, at now: Instant, into outgoing: inout MessageQueue
     ) throws(WireError) {
         var offer = try StageOffer(from: &reader)
         offer.party = party
@@ -187,7 +187,7 @@ public struct StageServer: ~Copyable {
         }
         // The session authenticates the sender, so a refusal needs no signature check.
         let digest = StageAnswer.digest(ofOffer: bytes)
-        if let reason = refusalReason(for: offer) {
+        if let reason = acceptsStages ? refusal ?? refusalReason(for: offer) : .leaving {
             return answer(offer, digest: digest, refusal: reason, into: &outgoing)
         }
         guard entry.isAuthentic(suite: keys.suite, puzzleBitCount: puzzleBitCount),
@@ -218,8 +218,6 @@ public struct StageServer: ~Copyable {
     }
 
     private func refusalReason(for offer: StageOffer) -> RefusalReason? {
-        guard acceptsStages else { return .leaving }
-        if let refusalOfEntry { return refusalOfEntry }
         let known = requests[offer.request]
         // A node appears once per chain. It can be its own neighbor only as the entry.
         guard known.map({ $0.seat < offer.seat }) ?? true,

@@ -1,6 +1,7 @@
 internal import Accounting
 internal import Pipelines
 internal import Primitives
+internal import Trust
 
 /// A node's accounting state: its accounts as a stage and as a client, and what they need to know
 /// about its requests and models.
@@ -22,6 +23,17 @@ struct NodeAccounts: Sendable {
     var nextDeadline: Instant {
         draining.values.reduce(min(stage.nextDeadline, client.nextDeadline)) {
             min($0, $1.deadline)
+        }
+    }
+
+    /// Where a fleet member stands under the fleet's payment terms.
+    ///
+    /// - Parameter signs: Whether the member's client is new enough to sign vouchers.
+    mutating func payment(of member: NodeID, signs: Bool) -> PeerPayment {
+        switch stage.admission(of: member, signs: signs, journal) {
+        case .accepted: .accepted
+        case .unpaid: signs ? .unpaid : .unpaidWithoutVouchers
+        case .overdrawn: .overdrawn
         }
     }
 }

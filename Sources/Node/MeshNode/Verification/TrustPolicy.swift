@@ -29,8 +29,6 @@ package struct TrustPolicy: Sendable {
 
     /// Whether a request must be verified on a second chain, and fails rather than run unchecked.
     var requiresCheck: Bool { settings.check == .twice }
-    /// Whether the results of peers on the local network are verified like those of any other peer.
-    private var checksLocalPeers: Bool { settings.check == .spot || settings.check == .twice }
 
     func isTrusted(_ peer: NodeID) -> Bool { peer == own || settings.trusted.contains(peer) }
 
@@ -38,21 +36,26 @@ package struct TrustPolicy: Sendable {
         !isTrusted(peer) && reputation.isShunned(peer, at: calendarSeconds)
     }
 
-    /// Whether a peer's results are subject to checks, and its reputation affects chain selection.
-    /// By default, peers on this computer or its local network are exempt.
+    /// Whether a peer is this node, is trusted, and is on this computer or its local network. The
+    /// caller knows whether it is in the circle.
     ///
     /// - Parameters:
     ///   - address: The address of the direct session with the peer, if there is one.
     ///   - isOnInternet: Whether this node has ever reached a peer on a public address.
-    package func isStranger(
-        _ peer: NodeID, at address: PeerAddress?, ownAddresses: [PeerAddress], isOnInternet: Bool
-    ) -> Bool {
-        guard !isTrusted(peer) else { return false }
-        if checksLocalPeers { return true }
-        guard let address else { return isOnInternet }
-        // With IPv6, the computers on a home network have public addresses.
-        return !address.isPrivate
-            && (address.isIPv4 || !ownAddresses.contains { $0.high == address.high })
+    package func relation(
+        to peer: NodeID, at address: PeerAddress?, ownAddresses: [PeerAddress], isOnInternet: Bool
+    ) -> PeerRelation {
+        var relation = PeerRelation()
+        (relation.isSelf, relation.isTrusted) = (peer == own, isTrusted(peer))
+        if let address {
+            // With IPv6, the computers on a home network have public addresses.
+            relation.isNearby =
+                address.isPrivate
+                || !address.isIPv4 && ownAddresses.contains { $0.high == address.high }
+        } else {
+            relation.isNearby = !isOnInternet
+        }
+        return relation
     }
 
     /// Updates the reputation of some peers after good or bad conduct, and returns the event that

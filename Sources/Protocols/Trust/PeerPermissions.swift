@@ -1,0 +1,116 @@
+public import Wire
+
+/// Decides what a peer may have this node do: use it while its computer is busy, add a model, run a
+/// program, or accept results without checking them.
+///
+/// The peer is already connected. Outside a fleet, anyone who knows the swarm may connect. In a
+/// fleet, the handshake requires a certificate that `FleetAdmission` accepts.
+public struct PeerPermissions: Sendable {
+    /// Whether the computer is idle, and if not, why.
+    public var presence = Presence.idle
+    /// The reasons for not being idle during which the node still serves its circle. For any other
+    /// reason it unloads its layers, and so can serve nobody.
+    public var servesCircleDuring: [Presence] = []
+    /// Whether the node is an ephemeral client, which works only for itself.
+    public var isClient = false
+    public var isMetered = false
+    /// Whether the owner lets the circle make this node download and serve models.
+    public var takesModels = true
+    /// Whose sandboxed programs the owner allows, besides those of the listed publishers.
+    public var runsProgramsOfCircle = false
+    public var runsProgramsOfAnyone = false
+    public var check = TrustSettings.Check.strangers
+
+    public init() {}
+
+    /// Why a peer may not have this node do something, or nil if it may.
+    public func refusal(of action: PeerAction, by peer: PeerRelation) -> PeerRefusal? {
+        // Only the circle may use a busy node.
+        let isAvailable =
+            presence == .idle || peer.isInCircle && servesCircleDuring.contains(presence)
+        let mayAddModels = peer.isInCircle && takesModels && !isClient
+        switch action {
+        case .continueWork: return peer.isSelf || isAvailable ? nil : .busy
+        case .runStage(let payment):
+            guard !peer.isSelf else { return nil }
+            guard isAvailable else { return .busy }
+            switch payment {
+            case .accepted: return nil
+            case .unpaid: return .unpaid
+            case .unpaidWithoutVouchers: return .forbidden
+            case .overdrawn: return .overdrawn
+            }
+        case .runTask(let payment):
+            guard !peer.isSelf else { return nil }
+            guard !isClient else { return .forbidden }
+            return payment == .unpaid ? .unpaid : isAvailable ? nil : .busy
+        case .forwardInputs:
+            guard !peer.isSelf else { return nil }
+            return isMetered ? .forbidden : isAvailable ? nil : .busy
+        case .addModel: return mayAddModels ? nil : .forbidden
+        case .storePiece:
+            guard mayAddModels else { return .forbidden }
+            // A download takes little CPU time, so someone who uses the computer won't notice it.
+            return isAvailable || presence == .userActive || presence == .foreignLoad ? nil : .busy
+        case .runProgram(let isFromListedPublisher):
+            let isAllowed = runsProgramsOfAnyone || runsProgramsOfCircle && peer.isInCircle
+            return isAllowed || isFromListedPublisher ? nil : .forbidden
+        case .skipChecks:
+            let checksNearbyPeers = check == .spot || check == .twice
+            return peer.isTrusted || peer.isNearby && !checksNearbyPeers ? nil : .forbidden
+        }
+    }
+}
+
+/// Something that a peer wants of this node.
+public enum PeerAction: Hashable, Sendable {
+    /// Keep running the stages and tasks that the node has accepted from the peer.
+    case continueWork
+    /// Run layers for a new request.
+    case runStage(PeerPayment)
+    case runTask(PeerPayment)
+    /// Pass a job's inputs on to its other workers.
+    case forwardInputs
+    /// Download and serve a model, or offer one that is in the store.
+    case addModel
+    /// Store a piece of a model that the peer is still importing.
+    case storePiece
+    /// Run the peer's WebAssembly program, in a task that `runTask` has to allow too.
+    case runProgram(isFromListedPublisher: Bool)
+    /// Accept the peer's results without spot checks, and keep no reputation for it.
+    case skipChecks
+}
+
+/// How a peer is related to this node. A stranger has none of these relations.
+public struct PeerRelation: Hashable, Sendable {
+    public var isSelf = false
+    /// Whether the peer belongs to this node's circle. Every member of its fleet does.
+    public var isInCircle = false
+    /// Whether the peer is this node, or its owner has named it with `--trust`.
+    public var isTrusted = false
+    /// Whether the peer is on this computer or its local network.
+    public var isNearby = false
+
+    public init() {}
+}
+
+/// Where a peer stands under the payment terms of this node's fleet.
+public enum PeerPayment: Hashable, Sendable {
+    /// The peer pays, or doesn't have to.
+    case accepted
+    /// The fleet serves only its gateways, and the peer is not one.
+    case unpaid
+    /// The fleet serves only its gateways, and the peer's software is too old to sign vouchers.
+    case unpaidWithoutVouchers
+    /// The peer has left too much work unsigned.
+    case overdrawn
+}
+
+/// Why a peer may not have this node do something.
+public enum PeerRefusal: Hashable, Sendable {
+    /// The computer is not idle, or the node is leaving.
+    case busy
+    case forbidden
+    case unpaid
+    case overdrawn
+}
