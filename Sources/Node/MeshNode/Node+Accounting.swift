@@ -40,7 +40,7 @@ extension Node {
 
     private mutating func layerWork(of model: Digest) -> [LayerWork] {
         if let known = accounting.models[model] { return known }
-        let signed = pieceCore.manifest(model) ?? pieceCore.manifest(aliases.resolve(model))
+        let signed = pieceCore.manifest(model) ?? pieceCore.manifest(sharing.aliases.resolve(model))
         guard let layers = signed.flatMap({ settings.layerWork($0.manifest) }) else { return [] }
         if accounting.models.count == Limits.modelsPerNode { accounting.models = OrderedTable() }
         accounting.models[model] = layers

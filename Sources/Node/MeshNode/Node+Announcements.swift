@@ -21,7 +21,7 @@ extension Node {
         var state = gossip.ownState
         let plans = placement.holdings.filter { !$0.isReady }
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
-        aliases.announce(in: &state)
+        sharing.aliases.announce(in: &state)
         state.presence = announcedPresence
         state.activeRequestCount = stageCount
         state.memoryMebibytes = Int(offeredMemoryByteCount >> 20)

@@ -58,6 +58,22 @@ extension Node {
         }
     }
 
+    /// A model with the same weights as a request's, for which a whole chain exists, if any.
+    private func servedTwin(of manifest: ModelManifest, for request: RoutedRequest, at now: Instant)
+        -> Digest?
+    {
+        guard !request.isLocal, !request.isAuxiliary else { return nil }
+        return nearbyModels().first { other in
+            guard other.digest != request.model, other.hasSameLayers(as: manifest) else {
+                return false
+            }
+            var renamed = request
+            renamed.model = other.digest
+            guard case .stages = planner(for: renamed, at: now).firstChain() else { return false }
+            return true
+        }?.digest
+    }
+
     /// Excludes a request's lost stages for a while, and looks for replacements.
     mutating func stagesLost(_ losses: [StageLoss], of id: RequestID, at now: Instant) {
         directory.suspectSilentPeers(at: now)

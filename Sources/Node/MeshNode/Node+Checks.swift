@@ -20,7 +20,7 @@ extension Node {
     /// Removes and returns the models for which a client has disputed this node's results. The
     /// driver should compare their loaded weights with the hashes.
     public mutating func takeDisputedModels() -> [Digest] {
-        pipelines.server.takeDisputedModels().map(aliases.resolve)
+        pipelines.server.takeDisputedModels().map(sharing.aliases.resolve)
     }
 
     /// Reports a request's progress to whoever opened the request: the driver, or the verifier if

@@ -106,7 +106,7 @@ extension Node {
         case .modelWanted(let model, let member): adopt(model, from: member, at: now)
         case .modelReleased(let model):
             guard !duties.servedModels.contains(model) else { return }
-            stopServing(aliases.resolve(model), at: now)
+            stopServing(sharing.aliases.resolve(model), at: now)
         case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)
         case .pieceAnswered(let root, let node, let isKept):
             emit(event: .pieceHandedOff(root: root, to: node, isKept: isKept))
@@ -119,21 +119,6 @@ extension Node {
     func isServingCircle(_ state: NodeState) -> Bool {
         state.presence != .idle
             && circle.member(state.id)?.servesDuring.contains(state.presence) == true
-    }
-
-    /// The members of the circle that may have a model on disk without announcing it: whoever asked
-    /// this node to serve it, then the nodes that list it, then the others.
-    func circlePeers(for model: Digest?) -> [NodeID] {
-        let nodes = circle.members.map(\.id).filter {
-            gossip.known.contains($0) || sessions.isEstablished($0)
-        }
-        guard let model else { return Array(nodes.prefix(NodeSettings.circleAskCount)) }
-        func lists(_ id: NodeID) -> Bool {
-            gossip.known[id]?.signed.state.holding(of: model) != nil
-        }
-        let sponsor = sponsors[model].flatMap { sessions.isEstablished($0) ? [$0] : nil } ?? []
-        let all = sponsor + nodes.filter(lists) + nodes.filter { !lists($0) }
-        return Array(all.prefix(NodeSettings.circleAskCount))
     }
 
     // MARK: requests

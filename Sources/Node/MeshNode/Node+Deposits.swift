@@ -14,7 +14,7 @@ extension Node {
     public mutating func handOff(
         _ piece: PieceEntry, to node: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
-        _ = deposits.add(piece, from: id, .stored, at: now)
+        deposits.beginHandOff(of: piece, by: id, at: now)
         pieceCore.offer(root: piece.root, chunkCount: piece.chunkCount)
         circle.send(.keepPiece(piece), to: node, into: &outgoing)
         settle(at: now, into: &outbox)
@@ -22,7 +22,7 @@ extension Node {
 
     /// Stops offering a piece that was passed to `handOff`.
     public mutating func endHandOff(of piece: PieceEntry) {
-        deposits.remove(piece.root)
+        deposits.endHandOff(of: piece)
         pieceCore.withdraw(root: piece.root)
     }
 
@@ -35,48 +35,30 @@ extension Node {
     public mutating func depositChecked(
         _ piece: PieceEntry, isComplete: Bool, at now: Instant, into outbox: inout Outbox
     ) {
-        guard let deposit = deposits[piece.root] else { return }
-        if isComplete {
-            deposits.set(.stored, of: piece.root)
-            let answer = CircleMessage.pieceKept(root: piece.root, isKept: true)
-            circle.send(answer, to: deposit.importer, into: &outgoing)
-        } else if deposit.phase == .checking {
-            deposits.set(.downloading, of: piece.root)
-            pieceCore.fetch(
-                piece, from: [deposit.importer], knownChunkDigests: nil, presentChunks: [], at: now,
-                into: &outgoing)
-        } else if deposit.phase == .verifying {
-            refuseDeposit(piece.root)
-        }
+        guard deposits.piece(withRoot: piece.root) != nil else { return }
+        apply(deposits.checked(piece, isComplete: isComplete), at: now)
         settle(at: now, into: &outbox)
     }
 
-    /// Accepts a piece from an importer if the disk quota and the owner's limits allow it.
     mutating func considerDeposit(_ piece: PieceEntry, from importer: NodeID, at now: Instant) {
-        // An importer repeats its offer until it has an answer.
-        if let known = deposits[piece.root], known.importer == importer, known.phase != .stored {
-            return
-        }
-        let isCounted = deposits[piece.root] != nil || catalog.takesSpace(root: piece.root)
-        let used = catalog.downloadedByteCount
-        let hasRoom = isCounted || used + piece.byteCount <= settings.diskByteLimit ?? .max
-        guard permits(.storePiece, by: importer), hasRoom,
-            deposits.add(piece, from: importer, .checking, at: now)
-        else {
-            let answer = CircleMessage.pieceKept(root: piece.root, isKept: false)
-            return circle.send(answer, to: importer, into: &outgoing)
-        }
-        emit(.checkDeposit(piece))
+        let events = deposits.consider(
+            piece, from: importer, isPermitted: permits(.storePiece, by: importer),
+            fits: catalog.hasRoom(forDeposit: piece), at: now)
+        apply(events, at: now)
     }
 
-    /// Gives up a piece that could not be downloaded or stored, and tells its importer.
-    mutating func refuseDeposit(_ root: Digest) {
-        guard let deposit = deposits.remove(root) else { return }
-        emit(.discardDeposit(deposit.piece))
-        circle.send(.pieceKept(root: root, isKept: false), to: deposit.importer, into: &outgoing)
-    }
-
-    mutating func expireDeposits(at now: Instant) {
-        for piece in deposits.takeExpired(at: now) { emit(.discardDeposit(piece)) }
+    mutating func apply(_ events: [DepositEvent], at now: Instant) {
+        for event in events {
+            switch event {
+            case .check(let piece): emit(.checkDeposit(piece))
+            case .download(let piece, let importer):
+                pieceCore.fetch(
+                    piece, from: [importer], knownChunkDigests: nil, presentChunks: [], at: now,
+                    into: &outgoing)
+            case .discard(let piece): emit(.discardDeposit(piece))
+            case .answer(let root, let isKept, let importer):
+                circle.send(.pieceKept(root: root, isKept: isKept), to: importer, into: &outgoing)
+            }
+        }
     }
 }

@@ -159,7 +159,7 @@ extension Node {
             placement.unwant(model)
             placement.want(WantedModel(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: model), at: now)
-            tellPins()
+            updatePins()
         }
         stateChanged = true
         settle(at: now, into: &outbox)
@@ -225,7 +225,7 @@ extension Node {
             if !active.isEmpty { emit(.storeManifest(manifest)) }
         case .serve(let manifest):
             if presence == .idle { placement.want(WantedModel(manifest), at: now) }
-            tellPins()
+            updatePins()
         case .layersOnDisk(let model, let layers): placement.setOnDisk(model, layers: layers)
         case .layersUnavailable(let model): placement.loadFailed(model: model, at: now)
         case .loadFinished(let model, let layers, let layerMicroseconds):
@@ -285,12 +285,12 @@ extension Node {
             emit(.storeChunk(piece, index: index, bytes: bytes))
         case .pieceComplete(let root):
             guard let piece = piece(withRoot: root) else { return }
-            if deposits.finishDownload(of: root) { emit(.checkDeposit(piece)) }
+            apply(deposits.finishDownload(of: piece), at: now)
             for (model, index) in catalog.places(of: root) {
                 emit(.completePiece(model: model, pieceIndex: index, piece))
             }
         case .fetchFailed(let root, let failure):
-            refuseDeposit(root)
+            apply(deposits.refuse(root), at: now)
             let isDiskFull = failure == .notStored
             apply(
                 isDiskFull ? catalog.diskRefused(root: root) : catalog.fetchFailed(root: root),
@@ -299,7 +299,7 @@ extension Node {
     }
 
     private func piece(withRoot root: Digest) -> PieceEntry? {
-        catalog.piece(withRoot: root) ?? deposits[root]?.piece
+        catalog.piece(withRoot: root) ?? deposits.piece(withRoot: root)
     }
 
     // MARK: manifests

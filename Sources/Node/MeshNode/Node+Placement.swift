@@ -71,7 +71,7 @@ extension Node {
     /// Handles a client's report that layers are missing. The node probes their supposed holders,
     /// and reconsiders its own layers once those have had time to reply.
     mutating func layersWanted(_ wanted: Digest, _ layers: LayerRange, at now: Instant) {
-        let model = aliases.resolve(wanted)
+        let model = sharing.aliases.resolve(wanted)
         guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed else {
             return
         }

@@ -102,13 +102,13 @@ extension Node {
         if duties.nextSearch <= now {
             duties.nextSearch = now + FleetDuties.searchInterval
             for model in duties.models.map(\.digest)
-            where catalog[aliases.resolve(model)]?.isServed != true {
+            where catalog[sharing.aliases.resolve(model)]?.isServed != true {
                 if pieceCore.manifest(model) == nil { emit(.policy(.findManifest(model))) }
                 adopt(model, from: nil, at: now)
             }
         }
         guard !duties.retirement.models.isEmpty else { return }
-        let wanted = duties.models.map { aliases.resolve($0.digest) }
+        let wanted = duties.models.map { sharing.aliases.resolve($0.digest) }
         let states = workingStates.map(\.state).filter { $0.presence == .idle }
         // A former model may hold the weights of a current one that only has a new name.
         let used = duties.retirement.models.filter { model in
@@ -128,13 +128,6 @@ extension Node {
         guard let layerCount = pieceCore.manifest(model)?.manifest.layerCount else { return false }
         return (0..<layerCount).allSatisfy { layer in
             holdings.contains { $0.layers.contains(layer) }
-        }
-    }
-
-    /// Tells layer placement how many holders the fleet's policy wants for each model's layers.
-    mutating func tellReplicaCounts() {
-        placement.setReplicaCounts { [duties, aliases] model in
-            duties.models.first { aliases.resolve($0.digest) == model }?.replicaCount
         }
     }
 }

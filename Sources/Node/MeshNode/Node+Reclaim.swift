@@ -83,6 +83,6 @@ extension Node {
             placement.want(WantedModel(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
         }
-        tellPins()
+        updatePins()
     }
 }

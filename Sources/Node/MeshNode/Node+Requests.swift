@@ -202,7 +202,7 @@ extension Node {
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let asked):
             account(for: asked, at: now)
-            let work = aliases.resolve(asked)
+            let work = sharing.aliases.resolve(asked)
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):

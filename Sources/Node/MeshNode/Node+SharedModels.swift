@@ -1,8 +1,11 @@
 public import Circle
+internal import Gossip
 internal import Pieces
+internal import Pipelines
 internal import Placement
 internal import Policies
 public import Primitives
+internal import Sessions
 internal import Trust
 public import Wire
 
@@ -65,20 +68,9 @@ extension Node {
 
     // MARK: following the circle
 
-    /// The models that the fleet's policy and then the circle want here, as far as they fit beside
-    /// the configured ones.
+    /// The models that the fleet's policy and the circle want this node to have.
     var sharedModels: [SharedModels.Entry] {
-        let configured = catalog.entries.filter { !$0.isShared }.map(\.manifest.manifest.digest)
-        let listed = duties.servedModels
-        var wanted = listed.map { SharedModels.Entry(model: $0, isServed: true) }
-        wanted += circle.models.entries.filter { !listed.contains($0.model) }.map { entry in
-            var entry = entry
-            entry.isServed = entry.isServed && settings.circle.takesModels
-            return entry
-        }
-        let room = max(0, Limits.modelsPerNode - configured.count - catalog.searches.servedCount)
-        return wanted.filter { configured.contains($0.model) }
-            + wanted.filter { !configured.contains($0.model) }.prefix(room)
+        sharing.wantedModels(ofPolicy: duties.servedModels, circle: circle.models, in: catalog)
     }
 
     /// Whether the circle wants this node to serve a model whose manifest has just arrived.
@@ -90,32 +82,38 @@ extension Node {
     /// Starts serving or offering a model that the circle wants, fetching its manifest if
     /// necessary.
     mutating func adopt(_ model: Digest, from sponsor: NodeID?, at now: Instant) {
-        guard let wanted = sharedModels.first(where: { $0.model == model }) else { return }
-        if let sponsor { sponsors[model] = sponsor }
-        if let entry = catalog[aliases.resolve(model)], entry.isServed || !wanted.isServed {
-            return offerSources(at: now)
-        }
-        if let manifest = pieceCore.manifest(model) {
-            pieceCore.offer(manifest)
-            emit(.storeManifest(manifest))
-        } else if wanted.isServed {
-            pieceCore.findManifest(
-                .digest(model), from: circlePeers(for: model), at: now, into: &outgoing)
+        let events = sharing.adopt(
+            model, manifest: pieceCore.manifest(model), from: sponsor, wanted: sharedModels,
+            in: catalog)
+        apply(events, at: now)
+    }
+
+    mutating func dropUnwantedModels(at now: Instant) {
+        apply(sharing.keepOnly(sharedModels, in: catalog), at: now)
+        updatePins()
+    }
+
+    private mutating func apply(_ events: [SharingEvent], at now: Instant) {
+        for event in events {
+            switch event {
+            case .findManifest(let model):
+                pieceCore.findManifest(
+                    .digest(model), from: circlePeers(for: model), at: now, into: &outgoing)
+            case .storeManifest(let manifest):
+                pieceCore.offer(manifest)
+                emit(.storeManifest(manifest))
+            case .sourcesChanged: offerSources(at: now)
+            case .stopServing(let model): stopServing(model, at: now)
+            case .discard(let model): apply(catalog.discard(model), at: now)
+            }
         }
     }
 
-    /// Stops serving the shared models that the circle has released, and forgets those that newer
-    /// ones have displaced.
-    mutating func dropUnwantedModels(at now: Instant) {
-        let wanted = sharedModels
-        sponsors.removeAll { model, _ in !wanted.contains { $0.model == model } }
-        for entry in catalog.entries where entry.isShared {
-            let model = entry.manifest.manifest.digest
-            let wish = wanted.first { $0.model == model }
-            if wish?.isServed != true { stopServing(model, at: now) }
-            if wish == nil { apply(catalog.discard(model), at: now) }
-        }
-        tellPins()
+    /// The members of the circle that may have a model on disk without announcing it.
+    func circlePeers(for model: Digest?) -> [NodeID] {
+        sharing.sources(
+            of: model, among: circle.members, state: { gossip.known[$0]?.signed.state },
+            isConnected: { sessions.isEstablished($0) })
     }
 
     /// Tries again to get the manifests of shared models that this node should serve but lacks.
@@ -134,10 +132,13 @@ extension Node {
         updateAliases()
     }
 
-    mutating func tellPins() {
+    /// Passes the pinned models, and the replica counts of the fleet's policy, to layer placement.
+    mutating func updatePins() {
         let pins = circle.models.pins.filter(\.isPinned).map(\.model) + duties.models.map(\.digest)
-        placement.setPinned(pins.map { aliases.resolve($0) })
-        tellReplicaCounts()
+        placement.setPinned(pins.map { sharing.aliases.resolve($0) })
+        placement.setReplicaCounts { [duties, sharing] model in
+            duties.models.first { sharing.aliases.resolve($0.digest) == model }?.replicaCount
+        }
     }
 
     /// Holds back a circle member's request for a manifest by a name that this node doesn't know,
@@ -149,5 +150,33 @@ extension Node {
         else { return false }
         emit(.findStoredModel(StoredModelQuery(name: name, message: message, asker: peer)))
         return true
+    }
+
+    // MARK: aliases
+
+    /// Looks for other names of the served models among those of this node and its neighbors.
+    mutating func updateAliases() {
+        guard !isTransient, sharing.updateAliases(of: catalog, among: nearbyModels()) else {
+            return
+        }
+        stateChanged = true
+        updatePins()
+    }
+
+    /// The number of requests that are running on a model's layers, under any of its names.
+    func stageCount(of model: Digest) -> Int {
+        sharing.aliases.digests(of: model).reduce(0) { $0 + pipelines.server.stageCount(of: $1) }
+    }
+
+    /// The manifests of this node's models and of those that its neighbors announce.
+    func nearbyModels() -> [ModelManifest] {
+        var models = catalog.entries.map(\.manifest.manifest)
+        let known = gossip.known.values
+        for index in known.indices {
+            ModelAliases.addModels(of: known[index].signed.state.holdings, to: &models) {
+                pieceCore.manifest($0)?.manifest
+            }
+        }
+        return models
     }
 }

@@ -27,7 +27,9 @@ extension Node {
         status.requestCount = counters.stagesOpened
         status.failureCount =
             counters.stagesRefused + counters.stepsRefused + counters.stagesExpired
-        let unknown = duties.models.map(\.digest).filter { catalog[aliases.resolve($0)] == nil }
+        let unknown = duties.models.map(\.digest).filter {
+            catalog[sharing.aliases.resolve($0)] == nil
+        }
         status.models =
             catalog.servedEntries.map { entry in
                 MemberStatus.Model(

@@ -41,7 +41,7 @@ extension Node {
                 gossip.measured(roundTrip: roundTrip, to: peer, at: now)
             }
             measureDemand(at: now)
-            expireDeposits(at: now)
+            apply(deposits.expire(at: now), at: now)
             tendPolicyModels(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)

@@ -40,12 +40,10 @@ public struct Node: ~Copyable, Core {
     var duties = FleetDuties()
     /// The status reports that a client has collected from its fleet, or nil if it asks for none.
     var statusPoll: OrderedTable<NodeID, MemberReport>?
-    /// For each shared model, the member of the circle that last asked for it and may have it.
-    var sponsors = OrderedTable<Digest, NodeID>()
+    var sharing: ModelSharing
     var deposits = PieceDeposits() {
         didSet { catalog.depositedByteCount = deposits.byteCount }
     }
-    var aliases = ModelAliases()
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
     var directory: PeerDirectory
@@ -112,6 +110,7 @@ public struct Node: ~Copyable, Core {
         circle = CircleCore(
             own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
+        sharing = ModelSharing(takesModels: settings.circle.takesModels)
         directory = PeerDirectory(
             random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()

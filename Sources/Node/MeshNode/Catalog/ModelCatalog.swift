@@ -63,9 +63,11 @@ package struct ModelCatalog: Sendable {
         return awaited
     }
 
-    /// Whether a piece is at least partly on disk, and so counts toward the disk quota already.
-    func takesSpace(root: Digest) -> Bool {
-        places(of: root).contains { models[$0.model]?.takesSpace(piece: $0.index) == true }
+    /// Whether a piece without a manifest fits in the disk quota. One that is at least partly on
+    /// disk as part of a model is counted already.
+    func hasRoom(forDeposit piece: PieceEntry) -> Bool {
+        places(of: piece.root).contains { models[$0.model]?.takesSpace(piece: $0.index) == true }
+            || downloadedByteCount + piece.byteCount <= diskByteLimit ?? .max
     }
 
     func piece(withRoot root: Digest) -> PieceEntry? {

@@ -31,6 +31,22 @@ struct ModelAliases: Hashable, Sendable {
         }
     }
 
+    /// Adds the models that a neighbor announces to a list of manifests. The neighbor's own aliases
+    /// are left out, or two nodes would keep a name alive forever.
+    static func addModels(
+        of holdings: [Holding], to models: inout [ModelManifest],
+        manifest: (Digest) -> ModelManifest?
+    ) {
+        for (position, holding) in holdings.enumerated()
+        where !models.contains(where: { $0.digest == holding.model }) {
+            guard let model = manifest(holding.model) else { continue }
+            let isAlias = holdings[..<position].contains {
+                manifest($0.model)?.hasSameLayers(as: model) == true
+            }
+            if !isAlias { models.append(model) }
+        }
+    }
+
     static func isTwin(_ model: ModelManifest, of entries: [ModelEntry]) -> Bool {
         entries.contains { $0.manifest.manifest.hasSameLayers(as: model) }
     }
