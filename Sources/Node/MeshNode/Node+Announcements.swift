@@ -24,7 +24,7 @@ extension Node {
         sharing.aliases.announce(in: &state)
         state.presence = announcedPresence
         state.activeRequestCount = stageCount
-        state.memoryMebibytes = Int(offeredMemoryByteCount >> 20)
+        state.memoryMebibytes = Int(duties.memoryByteCount >> 20)
         let changed = state != gossip.ownState
         pipelines.server.setHoldings(
             state.holdings, acceptsStages: !isLeaving && presence == .idle)

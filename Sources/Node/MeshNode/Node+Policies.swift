@@ -1,15 +1,17 @@
+internal import Accounting
 internal import Circle
-internal import Gossip
 internal import Identity
 internal import Pieces
+internal import Pipelines
 internal import Placement
-internal import Policies
+public import Policies
 public import Primitives
 internal import Sessions
 internal import Tasks
 public import Wire
 
-/// Connects a node to its fleet's policy: spreading it, and obeying its limits and models.
+/// Connects a node to its fleet's policy: spreading it, obeying its limits and models, and
+/// exchanging status reports.
 extension Node {
     // MARK: driver interface
 
@@ -40,13 +42,36 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    // MARK: status reports
+
+    /// What this node reports to `bored fleet status`, or nil for a client and outside a fleet.
+    public var memberStatus: MemberStatus? {
+        guard !isTransient, settings.sessions.door != nil else { return nil }
+        var status = duties.status(of: catalog, aliases: sharing.aliases)
+        (status.name, status.presence) = (settings.circle.name, presence)
+        let work = accounting.journal.counters
+        (status.milliunits, status.tokenCount) = (work.milliunits, work.tokens)
+        let counters = pipelines.counters
+        status.requestCount = counters.stagesOpened
+        status.failureCount =
+            counters.stagesRefused + counters.stepsRefused + counters.stagesExpired
+        return status
+    }
+
+    /// Makes a client ask each fleet node that it connects to from now on for its status.
+    public mutating func beginStatusPoll() { statusPoll = StatusPoll() }
+
+    /// The fleet nodes that a client has connected to since `beginStatusPoll`, ordered by ID.
+    public var memberReports: [MemberReport] { statusPoll?.reports ?? [] }
+
     // MARK: events
 
     mutating func greetPolicyPeer(_ record: NodeRecord) {
         if record.flags.contains(.followsPolicies) {
             policies.peerEstablished(record.id, into: &outgoing)
         }
-        pollStatus(of: record)
+        let certificate = certificate(of: record.id)
+        statusPoll?.peerEstablished(record, presenting: certificate, into: &outgoing)
     }
 
     mutating func handle(_ event: PolicyEvent, at now: Instant) {
@@ -59,38 +84,27 @@ extension Node {
             if let memberStatus {
                 outgoing.send(PolicyMessage.status(memberStatus).encoded, to: peer)
             }
-        case .statusArrived(let status, let peer): statusPoll?.update(peer) { $0.status = status }
+        case .statusArrived(let status, let peer): statusPoll?.receive(status, from: peer)
         }
     }
 
     // MARK: obeying
 
-    /// The memory that a node offers for weights: the lower of its owner's and its fleet's limits.
-    var offeredMemoryByteCount: UInt64 {
-        min(settings.memoryByteCount, duties.rules.memoryByteLimit ?? .max)
-    }
-
     /// The part of a node's offered memory that other models leave for one model and its tasks.
     public func spareMemoryByteCount(for model: Digest) -> UInt64 {
-        let offered = offeredMemoryByteCount
+        let offered = duties.memoryByteCount
         return offered - min(offered, placement.byteCountTaken(besides: model))
     }
 
     private mutating func obey(_ policy: SignedPolicy, at now: Instant) {
-        guard let rollout = try? Rollout(decoding: policy.rules) else {
+        guard duties.obey(policy, in: catalog, at: now) else {
             return note(.policyUnreadable(sequence: policy.sequence))
         }
-        let served = duties.servedModels.filter { catalog[$0]?.isServed == true }
-        (duties.rules, duties.sequence) = (rollout.rules(for: id), policy.sequence)
-        duties.followsPreviousRules = !rollout.includes(id)
-        duties.models = settings.circle.takesModels ? duties.rules.models : []
-        duties.retirement.change(from: served, to: duties.models.map(\.digest), at: now)
-        duties.nextSearch = now
         note(.policy(sequence: policy.sequence, isPreviousRules: duties.followsPreviousRules))
         tasks.limitSlots(to: duties.rules.threadLimit)
         emit(.policy(.limit(duties.rules)))
         placement.setBudget(
-            memoryByteCount: offeredMemoryByteCount, layerLimit: settings.layerLimit)
+            memoryByteCount: duties.memoryByteCount, layerLimit: settings.layerLimit)
         stateChanged = true
         dropUnwantedModels(at: now)
         tendPolicyModels(at: now)
@@ -99,42 +113,17 @@ extension Node {
     /// Starts serving the models that a fleet's policy lists, and stops serving those that have
     /// left it once they are no longer needed.
     mutating func tendPolicyModels(at now: Instant) {
-        if duties.nextSearch <= now {
-            duties.nextSearch = now + FleetDuties.searchInterval
-            for model in duties.models.map(\.digest)
-            where catalog[sharing.aliases.resolve(model)]?.isServed != true {
-                if pieceCore.manifest(model) == nil { emit(.policy(.findManifest(model))) }
-                adopt(model, from: nil, at: now)
-            }
+        for model in duties.takeMissingModels(in: catalog, aliases: sharing.aliases, at: now) {
+            if pieceCore.manifest(model) == nil { emit(.policy(.findManifest(model))) }
+            adopt(model, from: nil, at: now)
         }
-        guard !duties.retirement.models.isEmpty else { return }
-        let wanted = duties.models.map { sharing.aliases.resolve($0.digest) }
-        let states = workingStates.map(\.state).filter { $0.presence == .idle }
-        // A former model may hold the weights of a current one that only has a new name.
-        let used = duties.retirement.models.filter { model in
-            wanted.contains(model) || stageCount(of: model) > 0
-                || states.contains { $0.demand(for: model) > 0 }
-        }
-        let mayGiveWay =
-            wanted.allSatisfy { isHeldCompletely($0, by: states) }
-            || wanted.contains { placement.isCrowdedOut($0, at: now) }
-        let retired = duties.retirement.takeRetired(used: used, mayGiveWay: mayGiveWay, at: now)
+        guard !duties.formerModels.isEmpty else { return }
+        let retired = duties.takeRetiredModels(
+            running: duties.formerModels.filter { stageCount(of: $0) > 0 },
+            states: workingStates.map(\.state), aliases: sharing.aliases,
+            layerCount: { pieceCore.manifest($0)?.manifest.layerCount },
+            isCrowdedOut: { placement.isCrowdedOut($0, at: now) }, at: now)
         for model in retired { circle.stopServing(model) }
         if !retired.isEmpty { dropUnwantedModels(at: now) }
-    }
-
-    private func isHeldCompletely(_ model: Digest, by states: [NodeState]) -> Bool {
-        let holdings = states.compactMap { $0.holding(of: model) }
-        guard let layerCount = pieceCore.manifest(model)?.manifest.layerCount else { return false }
-        return (0..<layerCount).allSatisfy { layer in
-            holdings.contains { $0.layers.contains(layer) }
-        }
-    }
-}
-
-extension NodeState {
-    /// The recent number of concurrent requests on a node's layers of a model, in tenths.
-    fileprivate func demand(for model: Digest) -> Int {
-        zip(holdings, demands).first { $0.0.model == model }?.1 ?? 0
     }
 }

@@ -37,9 +37,9 @@ public struct Node: ~Copyable, Core {
     var circle: CircleCore
     var membership = MembershipCore()
     var policies: PolicyCore
-    var duties = FleetDuties()
-    /// The status reports that a client has collected from its fleet, or nil if it asks for none.
-    var statusPoll: OrderedTable<NodeID, MemberReport>?
+    var duties: FleetDuties
+    /// Nil unless this is a client that asks its fleet for status reports.
+    var statusPoll: StatusPoll?
     var sharing: ModelSharing
     var deposits = PieceDeposits() {
         didSet { catalog.depositedByteCount = deposits.byteCount }
@@ -110,6 +110,7 @@ public struct Node: ~Copyable, Core {
         circle = CircleCore(
             own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
+        duties = FleetDuties(own: keys.id, settings: settings)
         sharing = ModelSharing(takesModels: settings.circle.takesModels)
         directory = PeerDirectory(
             random: random.split(), isClient: settings.flags.contains(.transient))
