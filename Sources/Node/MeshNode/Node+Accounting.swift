@@ -24,10 +24,7 @@ extension Node {
 
     /// Whether claims or vouchers for a node's ended requests are still on their way. A driver
     /// should wait briefly for them before the node leaves.
-    public var hasUnsettledWork: Bool {
-        accounting.stage.awaitsVouchers || accounting.client.awaitsClaims
-            || !accounting.draining.isEmpty
-    }
+    public var hasUnsettledWork: Bool { accounting.hasUnsettledWork }
 
     // MARK: both sides
 
@@ -39,12 +36,11 @@ extension Node {
     }
 
     private mutating func layerWork(of model: Digest) -> [LayerWork] {
-        if let known = accounting.models[model] { return known }
-        let signed = pieceCore.manifest(model) ?? pieceCore.manifest(sharing.aliases.resolve(model))
-        guard let layers = signed.flatMap({ settings.layerWork($0.manifest) }) else { return [] }
-        if accounting.models.count == Limits.modelsPerNode { accounting.models = OrderedTable() }
-        accounting.models[model] = layers
-        return layers
+        accounting.layerWork(of: model) {
+            let signed =
+                pieceCore.manifest(model) ?? pieceCore.manifest(sharing.aliases.resolve(model))
+            return signed.flatMap { settings.layerWork($0.manifest) }
+        }
     }
 
     mutating func receiveAccounting(
@@ -63,11 +59,8 @@ extension Node {
     }
 
     mutating func fireAccounting(at now: Instant) {
-        accounting.stage.fire(&accounting.journal, at: now, into: &outgoing)
-        accounting.client.fire(at: now)
-        for id in accounting.draining.keys {
-            guard let request = accounting.draining[id], request.deadline <= now else { continue }
-            endChain(of: id, isCanceled: request.isCanceled, at: now)
+        for (id, isCanceled) in accounting.fire(at: now, into: &outgoing) {
+            endChain(of: id, isCanceled: isCanceled, at: now)
         }
     }
 
@@ -136,28 +129,25 @@ extension Node {
             positions, stepIndex: stepIndex, of: id.number, provenSeats: proven,
             &accounting.journal,
             at: now, into: &outgoing)
-        if let request = accounting.draining[id],
+        if let isCanceled = accounting.isCanceled(draining: id),
             pipelines.client.lastStepIndex(of: id) == stepIndex
         {
-            endChain(of: id, isCanceled: request.isCanceled, at: now)
+            endChain(of: id, isCanceled: isCanceled, at: now)
         }
     }
 
     /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps
     /// in flight come back, so that it can pay for them.
     mutating func endRequest(_ id: RequestID, isCanceled: Bool, at now: Instant) {
-        let isPaid = !noteChain(of: id).isEmpty && accounting.journal.isPaying
+        let hasPeers = !noteChain(of: id).isEmpty
         router.remove(id)
-        let hasRoom = accounting.draining.count < NodeAccounts.drainingCountLimit
-        guard isPaid, hasRoom, pipelines.client.hasStepsInFlight(id) else {
-            return endChain(of: id, isCanceled: isCanceled, at: now)
-        }
-        accounting.draining[id] =
-            accounting.draining[id] ?? (isCanceled, now + NodeAccounts.drainTime)
+        guard hasPeers, pipelines.client.hasStepsInFlight(id),
+            accounting.beginDraining(id, isCanceled: isCanceled, at: now)
+        else { return endChain(of: id, isCanceled: isCanceled, at: now) }
     }
 
     private mutating func endChain(of id: RequestID, isCanceled: Bool, at now: Instant) {
-        accounting.draining[id] = nil
+        accounting.endDraining(id)
         if isCanceled {
             pipelines.client.cancel(id, into: &outgoing)
         } else {

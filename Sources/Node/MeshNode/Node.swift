@@ -118,7 +118,7 @@ public struct Node: ~Copyable, Core {
         accounting = NodeAccounts(
             journal: Journal(
                 keys: keys, member: settings.sessions.door?.member, swarm: settings.swarm),
-            stage: StageAccounts(settings.accounting), client: ClientAccounts(seed: random.next()))
+            settings: settings.accounting, seed: random.next())
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
         verifier = Verifier(own: keys.id, settings: settings.trust, entropy: entropy)

@@ -11,19 +11,35 @@ struct NodeAccounts: Sendable {
     var client: ClientAccounts
     /// A gateway's ended requests that still have steps in flight. Their stages could not be paid
     /// for those steps if the results never came back, and would hold that against the gateway.
-    var draining = OrderedTable<RequestID, (isCanceled: Bool, deadline: Instant)>()
+    private var draining = OrderedTable<RequestID, (isCanceled: Bool, deadline: Instant)>()
     /// The work of each layer of the models that a node has recently used.
-    var models = OrderedTable<Digest, [LayerWork]>()
+    private var models = OrderedTable<Digest, [LayerWork]>()
 
     /// How long a gateway keeps an ended request open for its steps in flight to come back.
-    static let drainTime = Interval.seconds(30)
-    /// The most ended requests that wait for their steps. Further ones end at once.
-    static let drainingCountLimit = 32
+    private static let drainTime = Interval.seconds(30)
+
+    init(journal: Journal, settings: AccountingSettings, seed: UInt64) {
+        (self.journal, stage, client) = (
+            journal, StageAccounts(settings), ClientAccounts(seed: seed)
+        )
+    }
 
     var nextDeadline: Instant {
         draining.values.reduce(min(stage.nextDeadline, client.nextDeadline)) {
             min($0, $1.deadline)
         }
+    }
+
+    /// Whether claims or vouchers for ended requests are still on their way.
+    var hasUnsettledWork: Bool { stage.awaitsVouchers || client.awaitsClaims || !draining.isEmpty }
+
+    /// The work of each layer of a model, or nothing if `derive` can't tell.
+    mutating func layerWork(of model: Digest, derive: () -> [LayerWork]?) -> [LayerWork] {
+        if let known = models[model] { return known }
+        guard let layers = derive() else { return [] }
+        if models.count == Limits.modelsPerNode { models = OrderedTable() }
+        models[model] = layers
+        return layers
     }
 
     /// Where a fleet member stands under the fleet's payment terms.
@@ -35,5 +51,30 @@ struct NodeAccounts: Sendable {
         case .unpaid: signs ? .unpaid : .unpaidWithoutVouchers
         case .overdrawn: .overdrawn
         }
+    }
+
+    // MARK: draining
+
+    /// Keeps an ended request open for its steps in flight, if this node pays for them and has
+    /// room. Returns whether it does.
+    mutating func beginDraining(_ id: RequestID, isCanceled: Bool, at now: Instant) -> Bool {
+        guard journal.isPaying, draining.count < Limits.drainingRequestCount else { return false }
+        draining[id] = draining[id] ?? (isCanceled, now + Self.drainTime)
+        return true
+    }
+
+    /// Whether a draining request was canceled rather than closed. Nil if it is not draining.
+    func isCanceled(draining id: RequestID) -> Bool? { draining[id]?.isCanceled }
+
+    mutating func endDraining(_ id: RequestID) { draining[id] = nil }
+
+    /// Runs the timers of both accounts, and returns the requests that have drained for too long.
+    mutating func fire(at now: Instant, into outgoing: inout MessageQueue)
+        -> [(id: RequestID, isCanceled: Bool)]
+    {
+        stage.fire(&journal, at: now, into: &outgoing)
+        client.fire(at: now)
+        return zip(draining.keys, draining.values).filter { $1.deadline <= now }
+            .map { ($0, $1.isCanceled) }
     }
 }
