@@ -1,10 +1,5 @@
-internal import Circle
-internal import Gossip
-internal import Identity
 internal import Kademlia
-internal import Pieces
 internal import Pipelines
-internal import Policies
 public import Primitives
 internal import Sessions
 internal import Tasks
@@ -28,7 +23,9 @@ extension Node {
         _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
         if directory.heard(from: peer) { neighborsChanged = true }
-        guard let first = bytes.first, let kind = MessageKind(rawValue: first) else {
+        guard let first = bytes.first, let kind = MessageKind(rawValue: first),
+            let receiver = CoreWiring.receiver(of: kind)
+        else {
             counters.unknownKinds += 1
             return
         }
@@ -43,27 +40,7 @@ extension Node {
         defer {
             accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
         }
-        switch kind.module {
-        case .policies:
-            policies.revokedIDs = revocations.members
-            policies.receive(bytes, from: peer, at: now, into: &outgoing)
-        case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
-        case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
-        case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break
-        case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
-        case .circle: receiveCircleMessage(bytes, from: peer, at: now)
-        case .collection: receiveCollectionMessage(kind, bytes, from: peer)
-        case .pipelines: receivePipelineMessage(kind, bytes, from: party, at: now)
-        case .tasks: receiveTaskMessage(bytes, from: peer, at: now)
-        case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
-        // The sender only needs the transport's acknowledgments.
-        case .reachability where kind == .uplinkProbe: break
-        case .reachability where kind == .revocations || kind == .certificates:
-            let events = membership.receive(
-                bytes, from: peer, presenting: certificate(of: peer), &sessions.admission)
-            apply(events, at: now, into: &outbox)
-        case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
-        }
+        receiver.receive(&self, .init(kind: kind, bytes: bytes, sender: party), now, &outbox)
     }
 
     mutating func deliver(_ message: OutgoingMessage, at now: Instant, into outbox: inout Outbox) {

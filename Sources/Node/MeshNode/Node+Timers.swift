@@ -30,6 +30,8 @@ struct NodeDeadlines: Sendable {
 
 /// The node's own timers: measurements, announcements and searches.
 extension Node {
+    var ownDeadline: Instant { min(directory.nextDeadline, searchDeadline, deadlines.earliest) }
+
     mutating func fireOwn(at now: Instant, into outbox: inout Outbox) {
         for address in directory.takeDueBootstrapPeers(at: now) {
             sessions.inquire(address, at: now, into: &outbox)
@@ -69,7 +71,7 @@ extension Node {
 
     /// When the node next has to retry a search for a manifest or for stages, or stop waiting for
     /// the attestations of a chain that returned a wrong result.
-    var searchDeadline: Instant {
+    private var searchDeadline: Instant {
         min(catalog.searches.nextDeadline, min(verifier.nextDeadline, router.nextDeadline))
     }
 }

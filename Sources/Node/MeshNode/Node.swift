@@ -18,9 +18,10 @@ public import Wire
 /// the only place where the protocol cores meet. The driver is an epoll loop in production and
 /// virtual time in the simulator.
 ///
-/// Inputs end in `settle`, which turns messages into datagrams and passes each core's events to the
-/// others until all are quiet. Work for the driver is queued in `effects`. `ModelCatalog`,
-/// `PeerDirectory`, `RequestRouter` and `Verifier` own the state that belongs to no protocol.
+/// `CoreWiring` lists the cores with their messages, timers and events. Inputs end in `settle`,
+/// which turns messages into datagrams and passes each core's events to the others until all are
+/// quiet. Work for the driver is queued in `effects`. The types in this module's directories, such
+/// as `ModelCatalog` and `Verifier`, own the state and the rules that belong to no one protocol.
 public struct Node: ~Copyable, Core {
     public let keys: NodeKeys
     public internal(set) var record: NodeRecord
@@ -150,40 +151,16 @@ public struct Node: ~Copyable, Core {
     }
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
-        if sessions.nextDeadline <= now {
-            sessions.fire(at: now, into: &outbox) {
-                pipelines.dependsOn($0) || tasks.dependsOn($0)
-            }
+        for timers in CoreWiring.allTimers where timers.nextDeadline(self) <= now {
+            timers.fire(&self, now, &outbox)
         }
-        if kademlia.nextDeadline <= now { kademlia.fire(at: now, into: &outgoing) }
-        if gossip.nextDeadline <= now { gossip.fire(at: now, into: &outgoing) }
-        if policies.nextDeadline <= now { policies.fire(at: now, into: &outgoing) }
-        if placement.nextDeadline <= now {
-            // Flush pending neighborhood changes, so that placement doesn't act on stale data.
-            if deadlines.placement != .never { tellPlacement(at: now) }
-            placement.fire(at: now)
-        }
-        if pieceCore.nextDeadline <= now {
-            pieceCore.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
-        }
-        if pipelines.nextDeadline <= now {
-            pipelines.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
-        }
-        if workerSearch.nextDeadline <= now { searchWorkers(at: now) }
-        if tasks.nextDeadline <= now { tasks.fire(at: now) }
-        if accounting.nextDeadline <= now { fireAccounting(at: now) }
-        fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }
 
     public var nextDeadline: Instant {
-        var earliest = min(sessions.nextDeadline, kademlia.nextDeadline)
-        earliest = min(earliest, min(gossip.nextDeadline, placement.nextDeadline))
-        earliest = min(earliest, policies.nextDeadline)
-        earliest = min(earliest, min(tasks.nextDeadline, workerSearch.nextDeadline))
-        earliest = min(earliest, min(pieceCore.nextDeadline, pipelines.nextDeadline))
-        earliest = min(earliest, min(directory.nextDeadline, accounting.nextDeadline))
-        return min(earliest, min(searchDeadline, deadlines.earliest))
+        var earliest = Instant.never
+        for timers in CoreWiring.allTimers { earliest = min(earliest, timers.nextDeadline(self)) }
+        return earliest
     }
 
     /// Passes messages and events between a node's protocol cores until none has any left.
@@ -216,53 +193,17 @@ public struct Node: ~Copyable, Core {
             hadWork = true
         }
         // Events go first, because they may update the address of a message's recipient.
-        if drainCores(at: now, into: &outbox) { hadWork = true }
+        for events in CoreWiring.allEvents {
+            while events.handle(&self, now, &outbox) {
+                hadWork = true
+                guard events.repeats else { break }
+            }
+        }
         while let message = outgoing.next() {
             deliver(message, at: now, into: &outbox)
             hadWork = true
         }
         return hadWork
-    }
-
-    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines, the circle,
-    /// tasks and verification. Returns whether there were any.
-    private mutating func drainCores(at now: Instant, into outbox: inout Outbox) -> Bool {
-        var hadEvent = false
-        while let event = kademlia.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = gossip.nextEvent() {
-            handle(event, at: now, into: &outbox)
-            hadEvent = true
-        }
-        while let event = placement.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = policies.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = pieceCore.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = pipelines.nextEvent() {
-            handle(event, at: now, into: &outbox)
-            // Hundreds of stages can end at once, each with a failure and a claim to send.
-            while outgoing.room < Limits.messageQueueCount / 4, let message = outgoing.next() {
-                deliver(message, at: now, into: &outbox)
-            }
-            hadEvent = true
-        }
-        while let event = circle.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        if drainTasks(at: now, into: &outbox) { hadEvent = true }
-        while advanceVerifier(at: now) { hadEvent = true }
-        return hadEvent
     }
 
     /// Whether a node's effect queue is so full that the driver must drain it before the next
