@@ -79,7 +79,7 @@ import Trust
         #expect(try #require(reputations.last).isShunned(liar, at: 0))
         // Without any attestation, fault attribution ends at its deadline.
         #expect(check.verifier.isAttributingFaults)
-        _ = check.verifier.fire(at: .origin + TrustSettings.witnessPatience)
+        _ = check.verifier.fire(at: .origin + TrustSettings.witnessTimeout)
         #expect(!check.verifier.isAttributingFaults)
     }
 

@@ -123,7 +123,7 @@ extension CoreWiring {
     private static let placement = CoreWiring(
         timers: Timers(nextDeadline: { $0.placement.nextDeadline }) { node, now, _ in
             // Flush pending neighborhood changes, so that placement doesn't act on stale data.
-            if node.deadlines.placement != .never { node.tellPlacement(at: now) }
+            if node.deadlines.placement != .never { node.updatePlacement(at: now) }
             node.placement.fire(at: now)
         },
         events: Events { node, now, _ in

@@ -17,7 +17,7 @@ extension Node {
             return pipelines.server.setHoldings(
                 catalog.entries.map(\.holding), acceptsStages: !isLeaving, servesOthers: false)
         }
-        tellDiskRooms(at: now)
+        updateDiskRooms(at: now)
         var state = gossip.ownState
         let plans = placement.holdings.filter { !$0.isReady }
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
@@ -56,7 +56,7 @@ extension Node {
 
     /// Samples the number of running requests for each model, and reports it to layer placement.
     mutating func measureDemand(at now: Instant) {
-        tellStageCounts(at: now)
+        updateStageCounts(at: now)
         for model in catalog.digests {
             let active = stageCount(of: model)
             apply(catalog.measureDemand(of: model, activeRequestCount: active), at: now)

@@ -132,7 +132,7 @@ extension Node {
         }
         let count = isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount
         reachability.chooseAnchors(among: candidates, count: count)
-        tellAddresses(at: now)
+        publishAddresses(at: now)
         guard record.isHidden || record.reach?.anchors.isEmpty == false else { return }
         for anchor in reachability.anchorIDs {
             let heardAt = sessions.heardAt(from: anchor) ?? now

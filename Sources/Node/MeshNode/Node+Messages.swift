@@ -32,13 +32,15 @@ extension Node {
         let party = sessions.party(of: peer)
         // A client serves no one and receives what it requested, so it needs no rate limit.
         let isFree = peer == id || isTransient
-        guard isFree || accounts.admits(kind, byteCount: bytes.count, from: party, at: now) else {
+        guard isFree || rateLimiter.admits(kind, byteCount: bytes.count, from: party, at: now)
+        else {
             counters.overdrawn += 1
             return
         }
         let before = outgoing.sentByteCount
         defer {
-            accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
+            rateLimiter.answered(
+                kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
         }
         receiver.receive(&self, .init(kind: kind, bytes: bytes, sender: party), now, &outbox)
     }

@@ -18,7 +18,7 @@ extension Node {
         reachability.networkChanged(to: addresses)
         sessions.forgetUplink()
         uplink = UplinkMonitor()
-        tellAddresses(at: now)
+        publishAddresses(at: now)
         sessions.showPath(at: now, into: &outbox)
         gossip.networkChanged(at: now)
         directory.networkChanged(
@@ -32,7 +32,7 @@ extension Node {
         to address: PeerAddress?, at now: Instant, into outbox: inout Outbox
     ) {
         reachability.map(to: address)
-        tellAddresses(at: now)
+        publishAddresses(at: now)
         settle(at: now, into: &outbox)
     }
 
@@ -53,7 +53,7 @@ extension Node {
         guard !isTransient, let origin = sessions.directAddress(of: voter) else { return }
         reachability.observed(address, by: voter, from: origin, at: now)
         adoptAgreedAddress(at: now)
-        tellAddresses(at: now)
+        publishAddresses(at: now)
     }
 
     mutating func adoptAgreedAddress(at now: Instant) {
@@ -61,18 +61,18 @@ extension Node {
             return
         }
         note(.addressLearned(address))
-        tellAddresses(at: now)
+        publishAddresses(at: now)
     }
 
     /// Signs a new record if the node's addresses or reachability have changed. A different order
     /// of addresses is not a change.
-    mutating func tellAddresses(at now: Instant) {
-        let told = reachability.addresses
+    mutating func publishAddresses(at now: Instant) {
+        let addresses = reachability.addresses
         reachability.judge(isVolunteer: settings.isRelay && !isLineSpared, at: now)
-        guard Set(told) != Set(record.addresses) || reachability.reach != record.reach else {
+        guard Set(addresses) != Set(record.addresses) || reachability.reach != record.reach else {
             return
         }
-        changeRecord(addresses: told, at: now)
+        changeRecord(addresses: addresses, at: now)
     }
 
     /// Uploads a probe to measure the node's uplink if that is due, and publishes the measured rate

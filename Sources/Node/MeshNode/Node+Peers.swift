@@ -173,7 +173,7 @@ extension Node {
 
     /// Polls one peer for the node states that it knows, if this node is a client with open
     /// requests and its next poll is due.
-    mutating func refreshVisitor(at now: Instant) {
+    mutating func refreshClientStates(at now: Instant) {
         let peer = directory.takeRefreshPeer(
             among: sessions.establishedPeers, hasRequests: !router.isEmpty, at: now)
         if let peer { gossip.askStates(of: peer, at: now, into: &outgoing) }

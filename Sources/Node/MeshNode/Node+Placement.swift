@@ -18,7 +18,7 @@ extension Node {
         advanceRequests(at: now)
     }
 
-    mutating func tellPlacement(at now: Instant) {
+    mutating func updatePlacement(at now: Instant) {
         deadlines.placement = .never
         // Iterate by index to avoid copying each state's dozen fields.
         let known = gossip.known.values
@@ -33,12 +33,12 @@ extension Node {
         updateAliases()
         adoptMissingModels(at: now)
         // Which pieces may be evicted depends on the neighbors that hold them.
-        tellDiskRooms(at: now)
+        updateDiskRooms(at: now)
         placement.neighborsChanged(neighbors, at: now)
     }
 
     /// Tells layer placement how much of the disk quota is available for each model.
-    mutating func tellDiskRooms(at now: Instant) {
+    mutating func updateDiskRooms(at now: Instant) {
         guard settings.diskByteLimit != nil else { return }
         for (model, room) in catalog.diskRooms(holderCount: pieceSources(at: now).count) {
             placement.setDiskRoom(model, room)
@@ -84,7 +84,7 @@ extension Node {
     }
 
     /// Tells layer placement how many requests are running on this node's layers of each model.
-    mutating func tellStageCounts(at now: Instant) {
+    mutating func updateStageCounts(at now: Instant) {
         for model in catalog.digests {
             placement.setStageCount(stageCount(of: model), of: model, at: now)
         }
@@ -92,7 +92,7 @@ extension Node {
 
     mutating func lookAtWantedLayers(at now: Instant) {
         guard let model = directory.takeProbedModel(at: now) else { return }
-        tellPlacement(at: now)
+        updatePlacement(at: now)
         placement.urge(model, at: now)
     }
 

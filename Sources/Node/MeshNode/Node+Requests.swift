@@ -224,9 +224,9 @@ extension Node {
             {
                 circle.request(offer.model, isServed: true)
             }
-            tellStageCounts(at: now)
+            updateStageCounts(at: now)
         case .closeCache:
-            tellStageCounts(at: now)
+            updateStageCounts(at: now)
             note(ofPeer: .stageClosed, at: now)
             // With the last stage gone, a pending release of layers can happen now.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }

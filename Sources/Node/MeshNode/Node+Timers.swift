@@ -51,9 +51,9 @@ extension Node {
             // Load changes too often to gossip every change, so it is sampled here.
             if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
         }
-        if deadlines.placement <= now { tellPlacement(at: now) }
+        if deadlines.placement <= now { updatePlacement(at: now) }
         lookAtWantedLayers(at: now)
-        refreshVisitor(at: now)
+        refreshClientStates(at: now)
         if deadlines.publish <= now { publishAds(at: now) }
         if deadlines.far <= now { askFar(at: now) }
         releaseLayers(at: now)

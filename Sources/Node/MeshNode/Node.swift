@@ -51,7 +51,7 @@ public struct Node: ~Copyable, Core {
     var reachability: ReachabilityCore
     var uplink = UplinkMonitor()
     var catalog: ModelCatalog
-    var accounts = PeerRateLimiter()
+    var rateLimiter = PeerRateLimiter()
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
     var router: RequestRouter

@@ -5,7 +5,7 @@ extension NodeSettings {
     /// The maximum backoff for a bootstrap peer that doesn't respond.
     static let bootstrapIntervalMaximum = Interval.seconds(30)
     /// The maximum backoff of a client for a bootstrap peer that doesn't respond.
-    static let visitorContactInterval = Interval.seconds(2)
+    static let clientBootstrapIntervalMaximum = Interval.seconds(2)
     /// How often a node that already has peers contacts each bootstrap peer.
     static let bootstrapRestInterval = Interval.minutes(30)
     /// How often peer records are persisted for the next start.
@@ -76,7 +76,7 @@ extension NodeSettings {
     /// How many peers a client asks for node states, and how often it polls during a request so
     /// that the states don't expire.
     public static let stateAskCount = 3
-    static let visitorRefreshInterval = Interval.milliseconds(2_500)
+    static let clientRefreshInterval = Interval.milliseconds(2_500)
     /// How long a request excludes a node that was lost, or that refused it.
     static let lostNodeRest = Interval.seconds(5)
     static let refusedNodeRest = Interval.milliseconds(500)
@@ -115,7 +115,7 @@ extension NodeSettings {
     static let setupStepCount = 4
     /// With this many known node states or more, gossip keeps only those of nodes within two hops
     /// current, refreshing them within `freshStateAge`.
-    static let largeNeighbourhoodCount = 64
+    static let largeNeighborhoodCount = 64
     static let freshStateAge = Interval.seconds(30)
     /// For choosing a chain: the cap on the assumed response length, and the number of prompt
     /// tokens that a node processes in the time of one generated token.
@@ -136,7 +136,7 @@ extension NodeSettings {
     /// stage that is at capacity.
     static let lineKeepTime = Interval.seconds(2)
     /// How long a request waits for stages before the driver is told that it is waiting.
-    static let lineTellTime = Interval.seconds(2)
+    static let waitReportTime = Interval.seconds(2)
     /// How long a leaving node waits for the acknowledgments of its last messages.
     public static let leaveTime = Interval.milliseconds(150)
     /// Once a node stops being idle, it starts no step after `reclaimServeTime` and keeps no KV

@@ -114,7 +114,7 @@ extension SessionCore {
             if sessions.entries[slot].current?.isExpired(at: now, settings: context.settings)
                 ?? true
             {
-                end(slot, .timeout, tellsPeer: false, at: now, into: &outbox)
+                end(slot, .timeout, notifiesPeer: false, at: now, into: &outbox)
                 return false
             }
             sessions.entries[slot].renewalBlockedUntil = now + .seconds(5)
@@ -409,7 +409,7 @@ extension SessionCore {
         guard count >= Limits.unconfirmedHandshakeCount else { return true }
         guard
             now.since(sessions.entries[oldest].lastActivity)
-                >= ProtocolConstants.confirmationPatience
+                >= ProtocolConstants.confirmationTimeout
         else {
             return false
         }

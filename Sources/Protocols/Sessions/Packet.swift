@@ -28,7 +28,7 @@ enum ProtocolConstants {
 
     /// How long a handshake that this node answered is safe from eviction while it awaits the
     /// initiator's confirmation. This allows many round trips.
-    static let confirmationPatience = Interval.seconds(1)
+    static let confirmationTimeout = Interval.seconds(1)
 
     static let packetThreshold: UInt64 = 3
     static let granularity = Interval.milliseconds(1)

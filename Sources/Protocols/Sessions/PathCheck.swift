@@ -139,13 +139,13 @@ extension Session {
     func needsPath(at now: Instant) -> Bool {
         isStalled || address.isRelayed
             || now.since(heardAt) > SessionSettings.mappingLifetime
-            || (stallToldAt > heardAt && !transport.isQuiet)
+            || (stallReportedAt > heardAt && !transport.isQuiet)
     }
 
     /// Whether a peer address that has just answered a path challenge is better than the session's
     /// current one. A private address is preferred, and a relay is the last resort.
     private func isBetter(_ source: PeerAddress, _ paths: RelayedPaths) -> Bool {
-        guard !isStalled, stallToldAt <= heardAt else { return true }
+        guard !isStalled, stallReportedAt <= heardAt else { return true }
         if source.isRelayed { return paths.isBrief(address) && !paths.isBrief(source) }
         return address.isRelayed || (source.isPrivate && !address.isPrivate)
     }

@@ -81,7 +81,7 @@ struct Session {
     var longestSilence = Interval.zero
     /// When the transport last told its node that a peer has gone silent and may have a new
     /// address.
-    var stallToldAt = Instant.origin
+    var stallReportedAt = Instant.origin
     /// The token and source address of a peer's path challenge that this node has yet to answer.
     var pathReply: (token: UInt64, address: PeerAddress)?
     var transport = Transport()

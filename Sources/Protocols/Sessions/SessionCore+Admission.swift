@@ -51,7 +51,7 @@ extension SessionCore {
             guard let certificate = sessions.entries[slot].certificate,
                 !admission.holds(certificate, for: sessions.entries[slot].id)
             else { continue }
-            end(slot, .protocolViolation, tellsPeer: true, at: now, into: &outbox)
+            end(slot, .protocolViolation, notifiesPeer: true, at: now, into: &outbox)
         }
     }
 }

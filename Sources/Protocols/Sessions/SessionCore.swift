@@ -191,7 +191,7 @@ public struct SessionCore: ~Copyable, Core {
             sessions.entries[slot].record?.reach?.anchors.contains(where: { $0.isOf(keys.id) })
                 != true
         {
-            tellStall(slot)
+            reportStall(slot)
         }
         service(slot, at: now, into: &outbox)
         return .accepted
@@ -222,7 +222,7 @@ public struct SessionCore: ~Copyable, Core {
         guard
             let victim = greedier(than: party, wanting: byteCount, { $0.transport.queuedByteCount })
         else { return false }
-        end(victim, .evicted, tellsPeer: true, at: now, into: &outbox)
+        end(victim, .evicted, notifiesPeer: true, at: now, into: &outbox)
         return true
     }
 
@@ -256,10 +256,10 @@ public struct SessionCore: ~Copyable, Core {
 
     /// Ends the session with a peer, and emits a `closed` event if its handshake had completed.
     mutating func end(
-        _ slot: Int, _ reason: CloseReason, tellsPeer: Bool, at now: Instant,
+        _ slot: Int, _ reason: CloseReason, notifiesPeer: Bool, at now: Instant,
         into outbox: inout Outbox
     ) {
-        if tellsPeer {
+        if notifiesPeer {
             sessions.entries[slot].sendClose(reason, at: now, context: &context, into: &outbox)
         }
         if sessions.entries[slot].phase == .established {
@@ -291,7 +291,7 @@ public struct SessionCore: ~Copyable, Core {
                 context.counters.droppedTableFull += 1
                 return nil
             }
-            end(victim, .evicted, tellsPeer: true, at: now, into: &outbox)
+            end(victim, .evicted, notifiesPeer: true, at: now, into: &outbox)
         }
         return sessions.insert(Session(id: peer, address: address, at: now))
     }
@@ -322,11 +322,11 @@ public struct SessionCore: ~Copyable, Core {
 
     /// Tells the node that a connected peer has stopped responding (a `stalled` event), at most
     /// once per period of silence.
-    private mutating func tellStall(_ slot: Int) {
+    private mutating func reportStall(_ slot: Int) {
         guard sessions.entries[slot].phase == .established,
-            sessions.entries[slot].stallToldAt <= sessions.entries[slot].heardAt
+            sessions.entries[slot].stallReportedAt <= sessions.entries[slot].heardAt
         else { return }
-        sessions.entries[slot].stallToldAt =
+        sessions.entries[slot].stallReportedAt =
             sessions.entries[slot].heardAt + Interval(nanoseconds: 1)
         context.events.append(.stalled(sessions.entries[slot].id))
     }
@@ -397,9 +397,9 @@ public struct SessionCore: ~Copyable, Core {
         }
         switch outcome {
         case .closed(let reason):
-            return end(slot, reason, tellsPeer: false, at: now, into: &outbox)
+            return end(slot, reason, notifiesPeer: false, at: now, into: &outbox)
         case .violation:
-            return end(slot, .protocolViolation, tellsPeer: true, at: now, into: &outbox)
+            return end(slot, .protocolViolation, notifiesPeer: true, at: now, into: &outbox)
         case .fine: break
         }
         // The two ends of a session need not use the same relay.
@@ -423,7 +423,7 @@ public struct SessionCore: ~Copyable, Core {
         let party = party(of: sessions.entries[slot].id)
         guard let victim = greedier(than: party, wanting: wanted, { $0.transport.partialByteCount })
         else { return false }
-        end(victim, .evicted, tellsPeer: true, at: now, into: &outbox)
+        end(victim, .evicted, notifiesPeer: true, at: now, into: &outbox)
         return true
     }
 
@@ -499,12 +499,12 @@ public struct SessionCore: ~Copyable, Core {
             return sessions.setDeadline(slot, sessions.entries[slot].nextDeadline(context.settings))
         }
         if sessions.entries[slot].transport.lostPeerAt(context.settings.lossTimeout) <= now {
-            return end(slot, .timeout, tellsPeer: false, at: now, into: &outbox)
+            return end(slot, .timeout, notifiesPeer: false, at: now, into: &outbox)
         }
         if sessions.entries[slot].transport.isQuiet,
             sessions.entries[slot].lastActivity + context.settings.idleTimeout <= now
         {
-            return end(slot, .idle, tellsPeer: true, at: now, into: &outbox)
+            return end(slot, .idle, notifiesPeer: true, at: now, into: &outbox)
         }
         if sessions.entries[slot].oldKeysEnd <= now,
             let old = sessions.entries[slot].previous.take()
@@ -522,13 +522,13 @@ public struct SessionCore: ~Copyable, Core {
             if sessions.entries[slot].transport.probeCount >= 2,
                 now.since(progressAt) >= SessionSettings.stallTime
             {
-                tellStall(slot)
+                reportStall(slot)
             }
         }
         sessions.entries[slot].trySearch(at: now, context: &context, into: &outbox)
         sessions.entries[slot].tryPath(at: now, context: &context, into: &outbox)
         guard sessions.entries[slot].isAddressProven || sessions.entries[slot].path != nil else {
-            return end(slot, .timeout, tellsPeer: false, at: now, into: &outbox)
+            return end(slot, .timeout, notifiesPeer: false, at: now, into: &outbox)
         }
         service(slot, at: now, into: &outbox)
     }

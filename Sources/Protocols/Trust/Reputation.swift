@@ -22,7 +22,7 @@ public struct Reputation: Sendable {
         /// The number of consecutive verified requests in which a peer's results were correct.
         var streak = 0
         var faultCount = 0
-        var shunnedUntil: UInt64 = 0
+        var bannedUntil: UInt64 = 0
         var notedAt: UInt64 = 0
     }
 
@@ -51,7 +51,7 @@ public struct Reputation: Sendable {
         case .late: standing.faultCount += 1
         case .doubted: (standing.streak, standing.faultCount) = (0, standing.faultCount + 4)
         case .lied:
-            (standing.streak, standing.shunnedUntil) = (0, seconds + TrustSettings.shunSeconds)
+            (standing.streak, standing.bannedUntil) = (0, seconds + TrustSettings.banSeconds)
         }
         standing.faultCount = min(standing.faultCount, Self.countMaximum)
         standing.notedAt = seconds
@@ -61,14 +61,14 @@ public struct Reputation: Sendable {
     private mutating func keep(_ standing: Standing, of peer: NodeID) {
         standings[peer] = standing
         guard standings.count > Limits.reputationCount else { return }
-        let times = standings.values.map { max($0.notedAt, $0.shunnedUntil) }
+        let times = standings.values.map { max($0.notedAt, $0.bannedUntil) }
         if let oldest = times.indices.min(by: { times[$0] < times[$1] }) {
             standings.remove(standings.keys[oldest])
         }
     }
 
     public func isShunned(_ peer: NodeID, at seconds: UInt64) -> Bool {
-        standings[peer]?.shunnedUntil ?? 0 > seconds
+        standings[peer]?.bannedUntil ?? 0 > seconds
     }
 
     public func isNew(_ peer: NodeID, at seconds: UInt64) -> Bool {
@@ -94,7 +94,7 @@ public struct Reputation: Sendable {
         for (peer, theirs) in zip(other.standings.keys, other.standings.values) {
             let ours = standings[peer] ?? theirs
             var later = theirs.notedAt > ours.notedAt ? theirs : ours
-            later.shunnedUntil = max(ours.shunnedUntil, theirs.shunnedUntil)
+            later.bannedUntil = max(ours.bannedUntil, theirs.bannedUntil)
             keep(later, of: peer)
         }
     }
@@ -108,7 +108,7 @@ public struct Reputation: Sendable {
     public mutating func liftBans(in acquittals: Reputation) {
         for (peer, lifted) in zip(acquittals.standings.keys, acquittals.standings.values) {
             standings.update(peer) {
-                if $0.shunnedUntil <= lifted.shunnedUntil { $0.shunnedUntil = 0 }
+                if $0.bannedUntil <= lifted.bannedUntil { $0.bannedUntil = 0 }
             }
         }
     }
@@ -121,7 +121,7 @@ public struct Reputation: Sendable {
             writer.write(peer)
             writer.writeVarint(standing.streak)
             writer.writeVarint(standing.faultCount)
-            writer.writeVarint(standing.shunnedUntil)
+            writer.writeVarint(standing.bannedUntil)
             writer.writeVarint(standing.notedAt)
         }
         return writer.bytes
@@ -135,7 +135,7 @@ public struct Reputation: Sendable {
             standings[peer] = Standing(
                 streak: try reader.readCount(limit: Self.countMaximum),
                 faultCount: try reader.readCount(limit: Self.countMaximum),
-                shunnedUntil: try reader.readVarint(), notedAt: try reader.readVarint())
+                bannedUntil: try reader.readVarint(), notedAt: try reader.readVarint())
         }
         try reader.finish()
     }

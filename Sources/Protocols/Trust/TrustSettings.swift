@@ -38,12 +38,12 @@ public struct TrustSettings: Sendable {
     /// adaptive replication).
     static let probationCount = 10
     /// How long a node that was proven dishonest is banned.
-    static let shunSeconds: UInt64 = 7 * 86_400
+    static let banSeconds: UInt64 = 7 * 86_400
     /// The half-lives of the two parts of a peer's reputation, its streak of correct results and
     /// its fault count, measured from the last update.
     static let streakHalfLifeSeconds: UInt64 = 7 * 86_400
     static let faultHalfLifeSeconds: UInt64 = 3_600
     /// How long a client waits for the nodes of a spot check's second chain, and for the stages of
     /// a wrong chain to send signed statements of their inputs and outputs.
-    public static let witnessPatience = Interval.seconds(2)
+    public static let witnessTimeout = Interval.seconds(2)
 }

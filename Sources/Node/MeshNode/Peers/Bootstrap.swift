@@ -25,13 +25,12 @@ struct Bootstrap: Sendable {
 
     /// Creates an empty retry schedule for bootstrap peers.
     ///
-    /// - Parameter isImpatient: Whether to retry sooner. True for a client, where a user is
-    ///   waiting.
-    init(random: SeededRandom, isImpatient: Bool) {
+    /// - Parameter isClient: A client retries sooner, because a user is waiting.
+    init(random: SeededRandom, isClient: Bool) {
         self.random = random
         longestWait =
-            isImpatient
-            ? NodeSettings.visitorContactInterval : NodeSettings.bootstrapIntervalMaximum
+            isClient
+            ? NodeSettings.clientBootstrapIntervalMaximum : NodeSettings.bootstrapIntervalMaximum
     }
 
     var nextDeadline: Instant {

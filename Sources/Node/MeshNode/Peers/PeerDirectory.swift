@@ -25,7 +25,7 @@ package struct PeerDirectory: Sendable {
     ///
     /// - Parameter isClient: A client retries bootstrap peers sooner, because a user is waiting.
     package init(random: SeededRandom, isClient: Bool) {
-        bootstrap = Bootstrap(random: random, isImpatient: isClient)
+        bootstrap = Bootstrap(random: random, isClient: isClient)
     }
 
     package var nextDeadline: Instant {
@@ -169,7 +169,7 @@ package struct PeerDirectory: Sendable {
 
     /// Starts polling peers for node states. A client has no neighbors that push changes to it.
     mutating func startRefreshing(at now: Instant) {
-        nextRefresh = min(nextRefresh, now + NodeSettings.visitorRefreshInterval)
+        nextRefresh = min(nextRefresh, now + NodeSettings.clientRefreshInterval)
     }
 
     /// Returns the peer that a client should poll for node states now, in round-robin order.
@@ -178,7 +178,7 @@ package struct PeerDirectory: Sendable {
         among peers: @autoclosure () -> [NodeID], hasRequests: Bool, at now: Instant
     ) -> NodeID? {
         guard nextRefresh <= now else { return nil }
-        nextRefresh = hasRequests ? now + NodeSettings.visitorRefreshInterval : .never
+        nextRefresh = hasRequests ? now + NodeSettings.clientRefreshInterval : .never
         let peers = peers()
         guard hasRequests, !peers.isEmpty else { return nil }
         refreshCount += 1

@@ -115,7 +115,7 @@ package struct LinkTable: Sendable {
             peer.sessionHeardAt.map { now.since($0) < SessionSettings.mappingLifetime } ?? false
         let needsTraversal = peer.record?.isHidden == true && !isConnected
         let isStale =
-            origin.knownStateCount >= NodeSettings.largeNeighbourhoodCount
+            origin.knownStateCount >= NodeSettings.largeNeighborhoodCount
             && now.since(peer.gossipHeardAt ?? .origin) > NodeSettings.freshStateAge
         return (needsTraversal ? NodeSettings.traversalTime : .zero)
             + (isStale ? NodeSettings.staleStateTime : .zero)

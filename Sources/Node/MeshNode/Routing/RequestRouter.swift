@@ -172,9 +172,9 @@ package struct RequestRouter: Sendable {
         }
         var events: [RouterEvent] = []
         // A new request often finds holders within moments, so its wait is reported late.
-        let hasWaited = request.beganAt + NodeSettings.lineTellTime <= now
-        if hasWaited || stall.hasOpened, !request.hasToldMissing {
-            request.hasToldMissing = true
+        let hasWaited = request.beganAt + NodeSettings.waitReportTime <= now
+        if hasWaited || stall.hasOpened, !request.hasReportedMissing {
+            request.hasReportedMissing = true
             events.append(.reportWaiting)
         }
         if !request.isLocal { events.append(.recruitHolders) }
@@ -194,8 +194,8 @@ package struct RequestRouter: Sendable {
         if !stall.hasOpened || since + NodeSettings.lineKeepTime <= now {
             events.append(.releaseSeats)
         }
-        if since + NodeSettings.lineTellTime <= now, !request.hasToldMissing {
-            request.hasToldMissing = true
+        if since + NodeSettings.waitReportTime <= now, !request.hasReportedMissing {
+            request.hasReportedMissing = true
             events.append(.reportWaiting)
         }
         if request.nextSearch <= now {

@@ -68,7 +68,7 @@ package struct RoutedRequest: Sendable {
     var nextSpares = Instant.origin
     /// Whether the opener of a request has been told that it is waiting for stages, since its last
     /// completed step.
-    var hasToldMissing = false
+    var hasReportedMissing = false
 
     package init(
         _ id: RequestID, model: Digest, layerCount: Int, hiddenSize: Int, positionLimit: Int,
@@ -173,7 +173,7 @@ package struct RoutedRequest: Sendable {
         isDisturbed = false
         lineSince = nil
         turnCount = 0
-        hasToldMissing = false
+        hasReportedMissing = false
         circleAskedAt = nil
         wantedFrom = []
     }

@@ -37,7 +37,7 @@ struct FaultAttribution: Sendable {
         self.lane = lane.id
         self.chain = chain
         (pattern, proofs) = (check.pattern, check.proofs)
-        deadline = now + TrustSettings.witnessPatience
+        deadline = now + TrustSettings.witnessTimeout
         inputs = Array(check.steps.prefix(lane.sentCount))
         resultCounts = inputs.map(\.resultCount)
         askForOutputs()

@@ -102,7 +102,7 @@ package struct Verifier: Sendable {
         check.lanes = [.init(id: request.id, strangers: strangers), .init(id: replica)]
         checks[request.id] = check
         let second = RoutedRequest(replica, beside: request, at: now)
-        return check.isRequired ? second : second.waiting(TrustSettings.witnessPatience, at: now)
+        return check.isRequired ? second : second.waiting(TrustSettings.witnessTimeout, at: now)
     }
 
     /// Cancels a request's verification right after it began, because no second chain is available.
