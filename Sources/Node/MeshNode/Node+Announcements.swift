@@ -17,15 +17,14 @@ extension Node {
             return pipelines.server.setHoldings(
                 catalog.entries.map(\.holding), acceptsStages: !isLeaving, servesOthers: false)
         }
-        tellDiskRooms(at: now)
+        updateDiskRooms(at: now)
         var state = gossip.ownState
         let plans = placement.holdings.filter { !$0.isReady }
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
-        aliases.announce(in: &state)
-        state.presence =
-            isLeaving ? .leaving : presence == .idle ? reasonToRefuseOutsiders ?? .idle : presence
+        sharing.aliases.announce(in: &state)
+        state.presence = announcedPresence
         state.activeRequestCount = stageCount
-        state.memoryMebibytes = Int(offeredMemoryByteCount >> 20)
+        state.memoryMebibytes = Int(duties.memoryByteCount >> 20)
         let changed = state != gossip.ownState
         pipelines.server.setHoldings(
             state.holdings, acceptsStages: !isLeaving && presence == .idle)
@@ -57,7 +56,7 @@ extension Node {
 
     /// Samples the number of running requests for each model, and reports it to layer placement.
     mutating func measureDemand(at now: Instant) {
-        tellStageCounts(at: now)
+        updateStageCounts(at: now)
         for model in catalog.digests {
             let active = stageCount(of: model)
             apply(catalog.measureDemand(of: model, activeRequestCount: active), at: now)

@@ -138,6 +138,18 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Replaces the time per layer and token that was measured when a model's layers were loaded.
+    /// The node gossips every change, so the driver should report only large ones.
+    public mutating func setLayerTime(
+        microseconds: Int, of model: Digest, at now: Instant, into outbox: inout Outbox
+    ) {
+        guard catalog[model]?.loaded != nil else { return }
+        catalog.setLayerTime(microseconds: microseconds, of: model)
+        placement.setLayerTime(microseconds: microseconds, of: model)
+        stateChanged = true
+        settle(at: now, into: &outbox)
+    }
+
     /// Reports that loaded layers have become unreadable. The node releases them and chooses again.
     public mutating func layersLost(model: Digest, at now: Instant, into outbox: inout Outbox) {
         guard let entry = catalog[model] else { return }
@@ -147,7 +159,7 @@ extension Node {
             placement.unwant(model)
             placement.want(WantedModel(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: model), at: now)
-            tellPins()
+            updatePins()
         }
         stateChanged = true
         settle(at: now, into: &outbox)
@@ -213,7 +225,7 @@ extension Node {
             if !active.isEmpty { emit(.storeManifest(manifest)) }
         case .serve(let manifest):
             if presence == .idle { placement.want(WantedModel(manifest), at: now) }
-            tellPins()
+            updatePins()
         case .layersOnDisk(let model, let layers): placement.setOnDisk(model, layers: layers)
         case .layersUnavailable(let model): placement.loadFailed(model: model, at: now)
         case .loadFinished(let model, let layers, let layerMicroseconds):
@@ -273,12 +285,12 @@ extension Node {
             emit(.storeChunk(piece, index: index, bytes: bytes))
         case .pieceComplete(let root):
             guard let piece = piece(withRoot: root) else { return }
-            if deposits.finishDownload(of: root) { emit(.checkDeposit(piece)) }
+            apply(deposits.finishDownload(of: piece), at: now)
             for (model, index) in catalog.places(of: root) {
                 emit(.completePiece(model: model, pieceIndex: index, piece))
             }
         case .fetchFailed(let root, let failure):
-            refuseDeposit(root)
+            apply(deposits.refuse(root), at: now)
             let isDiskFull = failure == .notStored
             apply(
                 isDiskFull ? catalog.diskRefused(root: root) : catalog.fetchFailed(root: root),
@@ -287,7 +299,7 @@ extension Node {
     }
 
     private func piece(withRoot root: Digest) -> PieceEntry? {
-        catalog.piece(withRoot: root) ?? deposits[root]?.piece
+        catalog.piece(withRoot: root) ?? deposits.piece(withRoot: root)
     }
 
     // MARK: manifests

@@ -1,9 +1,11 @@
 internal import Gossip
 internal import Identity
+internal import Kademlia
+internal import Pipelines
 public import Primitives
 internal import Reachability
 internal import Sessions
-import Wire
+internal import Wire
 
 /// Tracks the node's addresses, from local network changes and from what peers observe, and
 /// measures its uplink.
@@ -16,7 +18,7 @@ extension Node {
         reachability.networkChanged(to: addresses)
         sessions.forgetUplink()
         uplink = UplinkMonitor()
-        tellAddresses(at: now)
+        publishAddresses(at: now)
         sessions.showPath(at: now, into: &outbox)
         gossip.networkChanged(at: now)
         directory.networkChanged(
@@ -30,7 +32,7 @@ extension Node {
         to address: PeerAddress?, at now: Instant, into outbox: inout Outbox
     ) {
         reachability.map(to: address)
-        tellAddresses(at: now)
+        publishAddresses(at: now)
         settle(at: now, into: &outbox)
     }
 
@@ -51,7 +53,7 @@ extension Node {
         guard !isTransient, let origin = sessions.directAddress(of: voter) else { return }
         reachability.observed(address, by: voter, from: origin, at: now)
         adoptAgreedAddress(at: now)
-        tellAddresses(at: now)
+        publishAddresses(at: now)
     }
 
     mutating func adoptAgreedAddress(at now: Instant) {
@@ -59,18 +61,18 @@ extension Node {
             return
         }
         note(.addressLearned(address))
-        tellAddresses(at: now)
+        publishAddresses(at: now)
     }
 
     /// Signs a new record if the node's addresses or reachability have changed. A different order
     /// of addresses is not a change.
-    mutating func tellAddresses(at now: Instant) {
-        let told = reachability.addresses
+    mutating func publishAddresses(at now: Instant) {
+        let addresses = reachability.addresses
         reachability.judge(isVolunteer: settings.isRelay && !isLineSpared, at: now)
-        guard Set(told) != Set(record.addresses) || reachability.reach != record.reach else {
+        guard Set(addresses) != Set(record.addresses) || reachability.reach != record.reach else {
             return
         }
-        changeRecord(addresses: told, at: now)
+        changeRecord(addresses: addresses, at: now)
     }
 
     /// Uploads a probe to measure the node's uplink if that is due, and publishes the measured rate
@@ -90,5 +92,31 @@ extension Node {
         if uplink.update(rate: rate, lossPerMillion: loss, at: now) {
             changeRecord(addresses: record.addresses, at: now)
         }
+    }
+
+    /// Sets whether the connection is metered and should be spared, regardless of presence. Peers
+    /// are notified, or they would keep probing at the usual rate.
+    public mutating func setLine(
+        isSpared: Bool, at now: Instant, into outbox: inout Outbox
+    ) {
+        if isSpared != isLineSpared {
+            isLineSpared = isSpared
+            changeRecord(addresses: record.addresses, at: now)
+        }
+        settle(at: now, into: &outbox)
+    }
+
+    mutating func changeRecord(addresses: [PeerAddress], at now: Instant) {
+        var flags = settings.recordFlags
+        if isLineSpared { flags.insert(.metered) }
+        record = NodeRecord(
+            keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,
+            region: settings.region, reach: reachability.reach, uplink: uplink.claim,
+            software: settings.software)
+        sessions.update(record: record)
+        kademlia.update(record: record)
+        gossip.update(record: record, at: now, into: &outgoing)
+        pipelines.client.update(record: record)
+        stateChanged = true
     }
 }

@@ -8,6 +8,7 @@ public import Pipelines
 internal import Placement
 public import Primitives
 internal import Sessions
+internal import Trust
 internal import Wire
 
 /// The driver's interface to this node's own requests and to its work as a stage, and the handling
@@ -152,25 +153,30 @@ extension Node {
         return isHere
     }
 
-    /// Starts a graceful shutdown: stages migrate while they keep serving, and new work is refused.
-    /// Call `leave` when `stageCount` is 0, or at `deadline`.
-    public mutating func beginLeaving(
-        until deadline: Instant, at now: Instant, into outbox: inout Outbox
-    ) {
-        if presence == .idle {
-            pipelines.server.migrateAll(
-                computeUntil: deadline, until: deadline, at: now, into: &outgoing)
-        }
-        presence = .leaving
-        dismissTasks()
-        stateChanged = true
-        settle(at: now, into: &outbox)
-    }
-
     /// The number of stages running on this node, including those of its own requests.
     public var stageCount: Int { pipelines.server.stageCount }
 
-    // MARK: events
+    // MARK: messages and events
+
+    mutating func receivePipelineMessage(
+        _ kind: MessageKind, _ bytes: [UInt8], from party: Party, at now: Instant
+    ) {
+        let refusal = kind == .openStage ? stageRefusal(of: party.peer) : nil
+        pipelines.receive(
+            bytes, from: party, offerRefusal: refusal, paths: { sessions.path(to: $0) }, at: now,
+            into: &outgoing)
+    }
+
+    /// The reason that an entry is given if it may not open a stage here.
+    private mutating func stageRefusal(of entry: NodeID) -> RefusalReason? {
+        let action = PeerAction.runStage(payment(of: entry))
+        return switch permissions.refusal(of: action, by: relation(to: entry)) {
+        case nil: nil
+        case .busy, .forbidden: .leaving
+        case .unpaid: .unpaid
+        case .overdrawn: .busy
+        }
+    }
 
     mutating func handle(
         _ event: PipelineEvent, at now: Instant, into outbox: inout Outbox
@@ -196,7 +202,7 @@ extension Node {
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let asked):
             account(for: asked, at: now)
-            let work = aliases.resolve(asked)
+            let work = sharing.aliases.resolve(asked)
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):
@@ -218,9 +224,9 @@ extension Node {
             {
                 circle.request(offer.model, isServed: true)
             }
-            tellStageCounts(at: now)
+            updateStageCounts(at: now)
         case .closeCache:
-            tellStageCounts(at: now)
+            updateStageCounts(at: now)
             note(ofPeer: .stageClosed, at: now)
             // With the last stage gone, a pending release of layers can happen now.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }

@@ -18,9 +18,10 @@ public import Wire
 /// the only place where the protocol cores meet. The driver is an epoll loop in production and
 /// virtual time in the simulator.
 ///
-/// Inputs end in `settle`, which turns messages into datagrams and passes each core's events to the
-/// others until all are quiet. Work for the driver is queued in `effects`. `ModelCatalog`,
-/// `PeerDirectory`, `RequestRouter` and `Verifier` own the state that belongs to no protocol.
+/// `CoreWiring` lists the cores with their messages, timers and events. Inputs end in `settle`,
+/// which turns messages into datagrams and passes each core's events to the others until all are
+/// quiet. Work for the driver is queued in `effects`. The types in this module's directories, such
+/// as `ModelCatalog` and `Verifier`, own the state and the rules that belong to no one protocol.
 public struct Node: ~Copyable, Core {
     public let keys: NodeKeys
     public internal(set) var record: NodeRecord
@@ -35,25 +36,22 @@ public struct Node: ~Copyable, Core {
     var workerSearch = WorkerSearch()
     var accounting: NodeAccounts
     var circle: CircleCore
+    var membership = MembershipCore()
     var policies: PolicyCore
-    var duties = FleetDuties()
-    /// The status reports that a client has collected from its fleet, or nil if it asks for none.
-    var statusPoll: OrderedTable<NodeID, MemberReport>?
-    /// For each shared model, the member of the circle that last asked for it and may have it.
-    var sponsors = OrderedTable<Digest, NodeID>()
+    var duties: FleetDuties
+    /// Nil unless this is a client that asks its fleet for status reports.
+    var statusPoll: StatusPoll?
+    var sharing: ModelSharing
     var deposits = PieceDeposits() {
         didSet { catalog.depositedByteCount = deposits.byteCount }
     }
-    var aliases = ModelAliases()
-    /// The renewed certificates that this node holds for other fleet members.
-    var heldRenewals = OrderedTable<NodeID, Certificate>()
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
     var directory: PeerDirectory
     var reachability: ReachabilityCore
     var uplink = UplinkMonitor()
     var catalog: ModelCatalog
-    var accounts = PeerRateLimiter()
+    var rateLimiter = PeerRateLimiter()
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
     var router: RequestRouter
@@ -61,11 +59,8 @@ public struct Node: ~Copyable, Core {
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
-    /// Whether the node's computer is idle, and if not, why. The node serves others only while it
-    /// is idle. A node that keeps serving its circle counts as idle.
-    public internal(set) var presence = Presence.idle
-    /// Why the node currently serves only its circle, or nil if it makes no difference.
-    var reasonToRefuseOutsiders: Presence?
+    /// The latest verdict of the idle sensors, or `.leaving` once a shutdown has begun.
+    var sensedPresence = Presence.idle
     var isLineSpared = false
     var random: SeededRandom
     var deadlines: NodeDeadlines
@@ -116,13 +111,15 @@ public struct Node: ~Copyable, Core {
         circle = CircleCore(
             own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
+        duties = FleetDuties(own: keys.id, settings: settings)
+        sharing = ModelSharing(takesModels: settings.circle.takesModels)
         directory = PeerDirectory(
             random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()
         accounting = NodeAccounts(
             journal: Journal(
                 keys: keys, member: settings.sessions.door?.member, swarm: settings.swarm),
-            stage: StageAccounts(settings.accounting), client: ClientAccounts(seed: random.next()))
+            settings: settings.accounting, seed: random.next())
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
         verifier = Verifier(own: keys.id, settings: settings.trust, entropy: entropy)
@@ -135,6 +132,15 @@ public struct Node: ~Copyable, Core {
     public var findings: NetworkFindings { directory.findings }
     public var isTransient: Bool { settings.flags.contains(.transient) }
 
+    /// Whether the node's computer is idle, and if not, why. The node serves others only while it
+    /// is idle. A node that keeps serving its circle counts as idle.
+    public var presence: Presence {
+        settings.circle.servesDuring.contains(sensedPresence) ? .idle : sensedPresence
+    }
+
+    /// The presence that the node gossips. Its circle knows whether it is served regardless.
+    var announcedPresence: Presence { isLeaving ? .leaving : sensedPresence }
+
     public mutating func nextEffect() -> NodeEffect? { effects.popFirst() }
 
     public mutating func receive(
@@ -145,40 +151,16 @@ public struct Node: ~Copyable, Core {
     }
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
-        if sessions.nextDeadline <= now {
-            sessions.fire(at: now, into: &outbox) {
-                pipelines.dependsOn($0) || tasks.dependsOn($0)
-            }
+        for timers in CoreWiring.allTimers where timers.nextDeadline(self) <= now {
+            timers.fire(&self, now, &outbox)
         }
-        if kademlia.nextDeadline <= now { kademlia.fire(at: now, into: &outgoing) }
-        if gossip.nextDeadline <= now { gossip.fire(at: now, into: &outgoing) }
-        if policies.nextDeadline <= now { policies.fire(at: now, into: &outgoing) }
-        if placement.nextDeadline <= now {
-            // Flush pending neighborhood changes, so that placement doesn't act on stale data.
-            if deadlines.placement != .never { tellPlacement(at: now) }
-            placement.fire(at: now)
-        }
-        if pieceCore.nextDeadline <= now {
-            pieceCore.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
-        }
-        if pipelines.nextDeadline <= now {
-            pipelines.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
-        }
-        if workerSearch.nextDeadline <= now { searchWorkers(at: now) }
-        if tasks.nextDeadline <= now { tasks.fire(at: now) }
-        if accounting.nextDeadline <= now { fireAccounting(at: now) }
-        fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }
 
     public var nextDeadline: Instant {
-        var earliest = min(sessions.nextDeadline, kademlia.nextDeadline)
-        earliest = min(earliest, min(gossip.nextDeadline, placement.nextDeadline))
-        earliest = min(earliest, policies.nextDeadline)
-        earliest = min(earliest, min(tasks.nextDeadline, workerSearch.nextDeadline))
-        earliest = min(earliest, min(pieceCore.nextDeadline, pipelines.nextDeadline))
-        earliest = min(earliest, min(directory.nextDeadline, accounting.nextDeadline))
-        return min(earliest, min(searchDeadline, deadlines.earliest))
+        var earliest = Instant.never
+        for timers in CoreWiring.allTimers { earliest = min(earliest, timers.nextDeadline(self)) }
+        return earliest
     }
 
     /// Passes messages and events between a node's protocol cores until none has any left.
@@ -211,53 +193,17 @@ public struct Node: ~Copyable, Core {
             hadWork = true
         }
         // Events go first, because they may update the address of a message's recipient.
-        if drainCores(at: now, into: &outbox) { hadWork = true }
+        for events in CoreWiring.allEvents {
+            while events.handle(&self, now, &outbox) {
+                hadWork = true
+                guard events.repeats else { break }
+            }
+        }
         while let message = outgoing.next() {
             deliver(message, at: now, into: &outbox)
             hadWork = true
         }
         return hadWork
-    }
-
-    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines, the circle,
-    /// tasks and verification. Returns whether there were any.
-    private mutating func drainCores(at now: Instant, into outbox: inout Outbox) -> Bool {
-        var hadEvent = false
-        while let event = kademlia.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = gossip.nextEvent() {
-            handle(event, at: now, into: &outbox)
-            hadEvent = true
-        }
-        while let event = placement.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = policies.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = pieceCore.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        while let event = pipelines.nextEvent() {
-            handle(event, at: now, into: &outbox)
-            // Hundreds of stages can end at once, each with a failure and a claim to send.
-            while outgoing.room < Limits.messageQueueCount / 4, let message = outgoing.next() {
-                deliver(message, at: now, into: &outbox)
-            }
-            hadEvent = true
-        }
-        while let event = circle.nextEvent() {
-            handle(event, at: now)
-            hadEvent = true
-        }
-        if drainTasks(at: now, into: &outbox) { hadEvent = true }
-        while advanceVerifier(at: now) { hadEvent = true }
-        return hadEvent
     }
 
     /// Whether a node's effect queue is so full that the driver must drain it before the next
@@ -281,100 +227,5 @@ public struct Node: ~Copyable, Core {
     /// disk.
     mutating func note(ofPeer news: NodeLogEntry, at now: Instant) {
         if peerNotes.take(at: now) { note(news) } else { counters.notesLeftOut += 1 }
-    }
-}
-
-/// The node's own counters of traffic and dropped work. Each core has separate counters.
-public struct NodeCounters: NamedCounters, Hashable {
-    public var unknownKinds: UInt64 = 0
-    public var messagesWithoutRecord: UInt64 = 0
-    public var messagesRefused: UInt64 = 0
-    public var malformedChannelMessages: UInt64 = 0
-    /// Messages dropped by the per-peer rate limiter.
-    public var overdrawn: UInt64 = 0
-    public var notesLeftOut: UInt64 = 0
-    /// The message bytes that each protocol has handed to the transport for sending.
-    public var sent = ModuleTraffic()
-
-    public init() {}
-
-    public var named: KeyValuePairs<String, UInt64> {
-        [
-            "unknownKinds": unknownKinds,
-            "lettersWithoutRecord": messagesWithoutRecord,
-            "lettersRefused": messagesRefused,
-            "malformedChannelMessages": malformedChannelMessages,
-            "overdrawn": overdrawn,
-            "notesLeftOut": notesLeftOut,
-        ]
-    }
-}
-
-/// The timers that belong to the node itself rather than to a core.
-struct NodeDeadlines: Sendable {
-    var measure: Instant
-    var publish: Instant
-    var seeds: Instant
-    /// When layer placement next receives the batched changes in the states of nearby nodes.
-    var placement = Instant.never
-    var far: Instant
-    /// When the node releases its layers after it stops being idle.
-    var release = Instant.never
-
-    init(start: Instant) {
-        measure = start + NodeSettings.roundTripSampleInterval
-        publish = start + NodeSettings.adPublishInterval
-        seeds = start + NodeSettings.seedWait
-        far = start + NodeSettings.farQuestionInterval
-    }
-
-    var earliest: Instant {
-        min(min(min(measure, placement), min(far, release)), min(publish, seeds))
-    }
-}
-
-/// The node's own timers: measurements, announcements and searches.
-extension Node {
-    mutating func fireOwn(at now: Instant, into outbox: inout Outbox) {
-        for address in directory.takeDueBootstrapPeers(at: now) {
-            sessions.inquire(address, at: now, into: &outbox)
-        }
-        if deadlines.measure <= now {
-            deadlines.measure = now + NodeSettings.roundTripSampleInterval
-            for peer in sessions.establishedPeers {
-                guard let roundTrip = sessions.roundTrip(to: peer) else { continue }
-                gossip.measured(roundTrip: roundTrip, to: peer, at: now)
-            }
-            measureDemand(at: now)
-            expireDeposits(at: now)
-            tendPolicyModels(at: now)
-            adoptAgreedAddress(at: now)
-            tendAnchors(at: now, into: &outbox)
-            tendUplink(at: now)
-            // Load changes too often to gossip every change, so it is sampled here.
-            if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
-        }
-        if deadlines.placement <= now { tellPlacement(at: now) }
-        lookAtWantedLayers(at: now)
-        refreshVisitor(at: now)
-        if deadlines.publish <= now { publishAds(at: now) }
-        if deadlines.far <= now { askFar(at: now) }
-        releaseLayers(at: now)
-        if deadlines.seeds <= now {
-            deadlines.seeds = now + NodeSettings.seedInterval
-            let seeds = kademlia.seeds(count: Limits.seedCount)
-            if !seeds.isEmpty { emit(event: .keepSeeds(seeds)) }
-        }
-        if searchDeadline <= now {
-            searchManifests(at: now)
-            advanceRequests(at: now)
-            apply(verifier.fire(at: now), at: now)
-        }
-    }
-
-    /// When the node next has to retry a search for a manifest or for stages, or stop waiting for
-    /// the attestations of a chain that returned a wrong result.
-    var searchDeadline: Instant {
-        min(catalog.searches.nextDeadline, min(verifier.nextDeadline, router.nextDeadline))
     }
 }
