@@ -99,10 +99,6 @@ public struct ByteReader: Sendable {
         return Array(bytes[index..<end])
     }
 
-    /// Returns the bytes of a message that were decoded since offset `start`, such as those that a
-    /// signature covers.
-    public func bytesRead(from start: Int) -> [UInt8] { Array(bytes[start..<index]) }
-
     public mutating func read32<Value: Bytes32Value>(_ type: Value.Type) throws(WireError) -> Value
     {
         guard remaining >= 32 else { throw .truncated }

@@ -13,10 +13,8 @@ extension Limits {
     /// fit in one Ethernet frame.
     public static let localCachedRecordCount = 128
     public static let localFollowUpCount = 16
-    /// The maximum number of local networks on which mDNS runs, and of this machine's addresses in
-    /// each. Further ones are not used.
+    /// The maximum number of local networks on which mDNS runs. Further ones are not used.
     public static let localLinkCount = 16
-    public static let localLinkAddressCount = 4
     /// The maximum number of pending unicast mDNS replies. More are not sent.
     public static let localReplyCount = 32
 

@@ -77,9 +77,6 @@ public struct RepositoryAddress: Hashable, Sendable {
     public var revision = "main"
     public var choice = Choice.any
 
-    /// The Hugging Face repository's name without its owner.
-    public var shortName: String { String(name.split(separator: "/").last ?? "") }
-
     /// Parses a Hugging Face repository, revision and model selector from the slash-separated
     /// components of a model's name or URL.
     init(_ words: [Substring], of text: Substring, at endpoint: String?) throws(DownloadError) {

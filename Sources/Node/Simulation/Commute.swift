@@ -115,9 +115,6 @@ public struct Commute: ~Copyable {
     /// How often a simulated day of commuting checks that every layer has a holder, and applies
     /// departures and returns.
     private static let slice = Interval.milliseconds(250)
-    /// A simulated request is allowed to fail if a layer had no holder this recently, because news
-    /// of a new holder takes time to spread.
-    private static let excuse = Interval.seconds(10)
     /// A request that is still running this long after a simulated day of commuting ends counts as
     /// hung.
     private static let endLimit = Interval.minutes(3)
@@ -234,6 +231,10 @@ public struct Commute: ~Copyable {
 /// The request failures, traffic and times without a holder of some layer, accumulated during a
 /// simulated day of commuting.
 final class CommuteStatistics {
+    /// A simulated request is allowed to fail if a layer had no holder this recently, because news
+    /// of a new holder takes time to spread.
+    private static let excuse = Interval.seconds(10)
+
     private(set) var failedCovered = 0
     private(set) var uncovered = 0
     private(set) var firstFailure: String?
@@ -256,7 +257,7 @@ final class CommuteStatistics {
     /// had no holder.
     func failed(_ end: RequestEnd, at now: Instant) {
         let isExcused = lastUncovered.contains { last in
-            last.map { now.since($0) < .seconds(10) } ?? false
+            last.map { now.since($0) < Self.excuse } ?? false
         }
         if isExcused {
             uncovered += 1
