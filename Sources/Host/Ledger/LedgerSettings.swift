@@ -1,4 +1,4 @@
-public import Primitives
+import Primitives
 
 /// When a process writes its ledger, and how long it waits for another process's lock on the file.
 enum LedgerSettings {
@@ -16,15 +16,4 @@ enum LedgerSettings {
     static let lastLockWait = Interval.seconds(2)
     /// How long other processes may keep the ledger locked before that is reported as a problem.
     static let lockPatience = Interval.seconds(10)
-}
-
-extension Limits {
-    /// How many vouchers wait in memory while the ledger can't be written. Those of further tabs
-    /// are dropped.
-    public static let backlogVoucherCount = 65_536
-    /// How many days' sums wait in memory while the ledger can't be written. Later days are
-    /// dropped.
-    public static let backlogDayCount = 400
-    /// For how many days a ledger keeps a voucher.
-    public static let voucherKeepDayCount = 400
 }

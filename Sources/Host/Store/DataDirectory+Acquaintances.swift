@@ -36,9 +36,3 @@ extension DataDirectory {
 
     private var announcedPath: String { file("known-nodes") }
 }
-
-extension Limits {
-    /// The maximum number of nodes that a client remembers having named to its user. The oldest is
-    /// forgotten first, and named again at its next prompt.
-    public static let announcedNodeCount = 1_024
-}

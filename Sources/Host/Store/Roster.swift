@@ -134,9 +134,3 @@ public struct Roster: Sendable {
         return Revocations(sequence: sequence, members: ids.sorted(), fleet: signer)
     }
 }
-
-extension Limits {
-    /// The maximum number of nodes that a fleet's roster remembers for one invite code. The oldest
-    /// are dropped.
-    static let nodesPerMember = 64
-}
