@@ -91,28 +91,3 @@ public struct PaymentTerms: Hashable, Sendable {
         }
     }
 }
-
-/// An exact amount of money for work, in units of 10^-15 of a currency. Sums are rounded only once,
-/// when they are shown or paid.
-public struct Money: Hashable, Sendable, CustomStringConvertible {
-    private var femtos: UInt128 = 0
-
-    public init() {}
-
-    /// The amount for work in thousandths of a unit, at a price or payout of a fleet's rate.
-    public init(milliunits: UInt64, rate: UInt64) { femtos = UInt128(milliunits) * UInt128(rate) }
-
-    public init(micros: UInt64) { femtos = UInt128(micros) * 1_000_000_000 }
-
-    /// An amount of money in millionths of its currency, rounded down.
-    public var micros: UInt64 { UInt64(clamping: femtos / 1_000_000_000) }
-
-    /// An amount of money as a decimal number with six places, rounded down.
-    public var description: String {
-        "\(micros / 1_000_000)." + String(1_000_000 + micros % 1_000_000).dropFirst()
-    }
-
-    public static func += (sum: inout Money, other: Money) {
-        sum.femtos = min(sum.femtos, .max - other.femtos) + other.femtos
-    }
-}
