@@ -1,0 +1,89 @@
+import Glibc
+import JSON
+import Networking
+public import Platform
+public import Primitives
+
+/// How to reach the running node of a data directory: the contents of `node.json`.
+public struct RunningNode: Hashable, Sendable {
+    public var address: PeerAddress
+    public var processID: Int
+    public var swarm: String
+    public var id: NodeID
+    /// The names of the models that the node serves, in the configured order.
+    public var models: [String]
+    /// Whether the node's owner chose its mesh by naming a peer, a swarm or an invite code, rather
+    /// than leaving it to meet whoever is on the local network.
+    public var hasChosenMesh = false
+
+    public init(
+        address: PeerAddress, processID: Int, swarm: String, id: NodeID, models: [String] = []
+    ) {
+        self.address = address
+        self.processID = processID
+        self.swarm = swarm
+        self.id = id
+        self.models = models
+    }
+
+    /// The running node's address, process ID, swarm and models as one line of JSON, for
+    /// `node.json`. Other containers on this machine cannot reach the node over loopback, so the
+    /// line also names its network namespace and an external address.
+    public var json: String {
+        let outside = reachableAddresses(of: address).filter { !$0.isLoopback }
+        return "{\"address\":\(JSONText.quoted(address.description)),\"pid\":\(processID),"
+            + "\"swarm\":\(JSONText.quoted(swarm)),\"id\":\(JSONText.quoted(id.description)),"
+            + "\"models\":[\(models.map(JSONText.quoted).joined(separator: ","))],"
+            + "\"chosenMesh\":\(hasChosenMesh),"
+            + "\"network\":\(JSONText.quoted(Files.linkTarget(Self.networkLink) ?? "")),"
+            + "\"outside\":\(JSONText.quoted(outside.first?.description ?? ""))}\n"
+    }
+
+    package init?(json bytes: [UInt8]) {
+        guard let value = try? JSONValue(parsing: bytes),
+            let bound = value["address"]?.string.flatMap({ PeerAddress($0) }),
+            let processID = value["pid"]?.integer, let swarm = value["swarm"]?.string,
+            let id = value["id"]?.string.flatMap({ Bytes32(hexadecimal: $0) })
+        else { return nil }
+        let network = value["network"]?.string ?? ""
+        let isNear = network.isEmpty || network == Files.linkTarget(Self.networkLink)
+        let outside = value["outside"]?.string.flatMap { PeerAddress($0) }
+        self.init(
+            address: isNear ? bound : outside ?? bound, processID: processID, swarm: swarm,
+            id: NodeID(id), models: value["models"]?.array?.compactMap(\.string) ?? [])
+        hasChosenMesh = value["chosenMesh"] == .bool(true)
+    }
+
+    /// The symbolic link whose target identifies this process's network namespace (namespaces(7)).
+    private static let networkLink = "/proc/self/ns/net"
+}
+
+extension DataDirectory {
+    /// Writes `node.json`, which tells other commands how to reach the running node. Only the
+    /// holder of the data directory's lock may call this. If the disk is full, the node runs
+    /// without the file, and other commands must be given its address.
+    public func announce(_ node: RunningNode, holding lock: borrowing DataLock) throws(DataError) {
+        do {
+            try Files.write(Array(node.json.utf8), to: file("node.json"), isDurable: false)
+        } catch {
+            if !error.isOfFullDisk { throw DataError(error) }
+        }
+    }
+
+    /// Removes `node.json` from the data directory, so that other commands no longer find a running
+    /// node there.
+    public func withdraw(holding lock: borrowing DataLock) {
+        // A leftover file is recognized as stale, because no process holds the lock.
+        try? Files.remove(file("node.json"))
+    }
+
+    /// How to reach the node that is running on this data directory, even in another container; nil
+    /// if there is none.
+    public func runningNode() -> RunningNode? {
+        guard let bytes = try? Files.read(file("node.json"), limit: 4_096),
+            let node = RunningNode(json: bytes), let lock = try? File(file("lock"), O_RDWR),
+            lock.isLocked
+        else { return nil }
+        return node
+    }
+}
