@@ -1,0 +1,90 @@
+import JSON
+import Mailboxes
+import MeshNode
+import Networking
+import Platform
+import Presence
+import Primitives
+import Sensors
+import Store
+import Wire
+
+/// The idle detection thread's state: the sensors, the owner's policy, the daily traffic counter
+/// and the control socket.
+struct PresenceMonitor: ~Copyable {
+    private var sensors: PresenceSensors
+    var core: PresenceCore
+    var traffic: TrafficCounter
+    private var socket: ControlSocket
+    private let board: CounterBoard
+    private let directory: DataDirectory?
+    private var energy: EnergySensor
+
+    init(
+        settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard, bell: Doorbell
+    ) throws(SystemError) {
+        self.board = board
+        sensors = PresenceSensors(settings: settings, directory: directory)
+        energy = EnergySensor(
+            watts: settings.watts, threadCount: settings.threadCount, root: settings.root)
+        core = PresenceCore(policy: settings.policy, at: SystemClock.now())
+        traffic = TrafficCounter(directory: directory, at: .now())
+        self.directory = directory
+        socket = try ControlSocket(in: directory, group: settings.group, bell: bell)
+    }
+
+    /// Reads the idle sensors, and returns any change in the node's presence or in whether it
+    /// should conserve bandwidth.
+    mutating func update(trafficByteCount: UInt64) -> [PresenceChange] {
+        let (now, wall) = (SystemClock.now(), WallTime.now())
+        traffic.count(trafficByteCount, at: wall)
+        energy.read(positions: board.positions, at: now)
+        board.energyUse = energy.use
+        let signals = sensors.read(
+            at: now, wall: wall, trafficByteCount: traffic.todayByteCount)
+        let wasSpared = core.isLineSpared
+        let isVerdictNew = core.observe(signals, at: now)
+        var changes: [PresenceChange] = isVerdictNew ? [.verdict(core.presence)] : []
+        if core.isLineSpared != wasSpared { changes.append(.line(isSpared: core.isLineSpared)) }
+        return changes
+    }
+
+    /// Serves the node's control socket until the idle sensors are next due to be read, or a line
+    /// arrives.
+    mutating func wait(isWorking: Bool) {
+        let now = SystemClock.now()
+        let pace =
+            isWorking
+            ? RuntimeSettings.presenceLookInterval : RuntimeSettings.presenceLookIntervalAtRest
+        let deadline = min(now + pace, core.nextDeadline)
+        socket.wait(until: deadline) { line in
+            switch ControlRequest(String(decoding: line, as: UTF8.self)) {
+            case .presence:
+                var report = PresenceReport(core, sensors, at: SystemClock.now())
+                report.add(board.reach)
+                report.add(ledgerProblem: board.ledgerProblem)
+                if board.isCutOff { report.signals.append(PresenceReport.cutOffSignal) }
+                return report.json
+            case .counters:
+                let modules = board.modules
+                return CounterText.json(
+                    modules.isEmpty
+                        ? [] : modules + [ModuleCounters(EnergyCounters.module, energy.counters)]
+                )
+            case .look: return "{}"
+            case .pause(let end): return Self.answer { try directory?.pause(until: end) }
+            case .resume: return Self.answer { try directory?.resume() }
+            case nil:
+                SignalLine.read(line, into: &sensors.vehicle)
+                return nil
+            }
+        }
+    }
+
+    /// Runs a command from the control socket, and returns the reply: `{}`, or a JSON object with
+    /// the error.
+    private static func answer(_ body: () throws -> Void) -> String {
+        do { try body() } catch { return "{\"error\":\(JSONText.quoted("\(error)"))}" }
+        return "{}"
+    }
+}
