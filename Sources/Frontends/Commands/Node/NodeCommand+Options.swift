@@ -1,0 +1,146 @@
+import Devices
+import Identity
+import MeshNode
+import Platform
+import Presence
+import Primitives
+import Runtime
+import Sensors
+import Store
+import Tensors
+import Wire
+
+/// The options of `bored node`, and the settings that they stand for.
+extension NodeCommand {
+    static let specification = CommandSpecification(
+        "node", "run a node that shares this computer with the mesh",
+        options: [
+            .init(
+                "listen", .value("ADDR:PORT"),
+                "address to listen on; [::] covers IPv6 and IPv4, and port 0 picks a free port",
+                standard: "[::]:7777"),
+            .init(
+                "advertise", .list("ADDR:PORT"),
+                "public address, if the node cannot detect it: a published or forwarded port",
+                variable: "advertise"),
+            .init("no-port-mapping", .flag, "don't ask the router for a port mapping"),
+            .init("no-relay", .flag, "don't relay traffic between other peers"),
+            .peers, .swarm, .data,
+            .init(
+                "name", .value("NAME"),
+                "name that this node's circle sees (default: the fleet member's, or the host name)",
+                variable: "node-name"),
+            .init(
+                "no-shared-models", .flag,
+                "serve only --model, whatever the circle or the fleet's policy asks for"),
+            .init(
+                "model", .list("NAME"),
+                "model to serve, by name or digest (default: the built-in model)"),
+            .init(
+                "memory", .value("SIZE"),
+                "memory for weights (default: half of RAM)"),
+            .init(
+                "disk", .value("SIZE"),
+                "disk space for models fetched from peers (default: unlimited)"
+            ),
+            .init("layers", .value("N"), "maximum layers to run per model"),
+            .init(
+                "cache", .value("SIZE"),
+                "memory for KV caches (default: 1G or a quarter of RAM, whichever is less)"
+            ),
+            .init(
+                "keep", .value("SECONDS"),
+                "how long to keep a request's KV cache for the same client's next request",
+                standard: "600"),
+            .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
+            .jobs, .threads, .kernel,
+        ] + OptionSpecification.policy + OptionSpecification.watching + [.config, .json],
+        notes: [
+            "example: bored node --peer 192.0.2.7:7777 --model boredling",
+            "SIGTERM and SIGINT shut the node down gracefully.",
+        ])
+
+    static func loopSettings(
+        _ settings: Settings, _ directory: DataDirectory, firstSequence: UInt64
+    ) throws -> NodeLoopSettings {
+        var node = NodeSettings(
+            swarm: SwarmKey(name: try settings.swarmName()), firstSequence: firstSequence)
+        node.software = settings.software
+        let memory = try settings.byteCount("memory").map { UInt64($0) }
+        let whole = MachineMemory.byteCount
+        node.memoryByteCount = memory ?? whole / 2
+        node.diskByteLimit = try settings.byteCount("disk").map { UInt64($0) }
+        node.layerLimit = try settings.integer("layers", in: 0...Limits.layerCount)
+        node.region = settings.string("region") ?? ""
+        guard node.region.utf8.count <= 8, node.region.utf8.allSatisfy({ (32..<127).contains($0) })
+        else {
+            throw UsageError("--region takes at most eight printable ASCII characters.")
+        }
+        guard let listen = try settings.address("listen") else {
+            throw UsageError("--listen takes an address such as [::]:7777.")
+        }
+        node.advertisedAddresses = try settings.advertisedAddresses()
+        node.isRelay = !settings.flag("no-relay")
+        var loop = NodeLoopSettings(node: node, listen: listen)
+        loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
+        loop.threadCount = try settings.threadCount()
+        loop.kernels = try settings.kernels()
+        loop.jobs = try settings.jobPermission()
+        loop.cacheByteLimit =
+            try settings.byteCount("cache")
+            ?? min(Limits.cacheByteCountDefault, Int(clamping: whole / 4))
+        loop.node.bufferByteLimit = Limits.bufferByteCount(beside: loop.cacheByteLimit)
+        if let seconds = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum) {
+            loop.cacheKeepTime = .seconds(seconds)
+        }
+        var presence = try settings.presence()
+        presence.watts = try settings.watts()
+        presence.threadCount = loop.threadCount
+        presence.group = try settings.group()
+        let watchesGPU =
+            [.auto, .circle].contains(presence.policy.mode)
+            || !presence.policy.explicitLimits.isDisjoint(with: [.foreignLoad, .tooWarm])
+        if let device = loop.kernels.device as? Device, watchesGPU {
+            presence.card = GPUMonitor(device, presence: presence)
+        }
+        loop.presence = presence
+        loop.price = try settings.price()
+        loop.directory = directory
+        // A dedicated machine does not need to run at low priority.
+        loop.isBackground = ![.always, .circle].contains(presence.policy.mode)
+        return loop
+    }
+}
+
+extension OptionSpecification {
+    /// Options for monitoring a node: access by other users, metrics and energy cost.
+    static let watching: [OptionSpecification] = [
+        .init(
+            "group", .value("NAME"),
+            "let members of this group pause the node and read its counters"),
+        .init(
+            "metrics", .value("ADDR:PORT"),
+            "serve Prometheus metrics at /metrics on this address; a bare port binds to 127.0.0.1"),
+        .watts, .price,
+    ]
+}
+
+extension Settings {
+    func group() throws -> UserGroup? {
+        guard let name = string("group") else { return nil }
+        guard let group = UserGroup(named: name) else {
+            throw UsageError(
+                "--group takes a group on this machine, but '\(name)' does not exist.")
+        }
+        return group
+    }
+
+    /// The address from `--metrics`. A bare port binds to loopback, as metrics are rarely public.
+    func metricsAddress() throws -> PeerAddress? {
+        guard let text = string("metrics") else { return nil }
+        guard let address = PeerAddress(UInt16(text) == nil ? text : "127.0.0.1:" + text) else {
+            throw UsageError("--metrics takes an address such as 127.0.0.1:9777, not '\(text)'.")
+        }
+        return address
+    }
+}
