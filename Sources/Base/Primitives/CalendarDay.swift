@@ -13,11 +13,9 @@ public struct CalendarDay: Hashable, Comparable, Sendable {
 
     /// Creates a date from its parts, or returns nil if there is no such date.
     public init?(year: Int, month: Int, day: Int) {
-        guard (1970...9999).contains(year), (1...12).contains(month),
-            (1...Self.length(ofMonth: month, in: year)).contains(day)
+        guard (1970...9999).contains(year), let start = UTCTime(year: year, month: month, day: day)
         else { return nil }
-        let before = (1..<month).reduce(0) { $0 + Self.length(ofMonth: $1, in: year) }
-        number = Self.start(ofYear: year) + before + day - 1
+        number = start.dayNumber
     }
 
     /// Parses a date such as `2027-01-31`.
@@ -28,21 +26,18 @@ public struct CalendarDay: Hashable, Comparable, Sendable {
         self.init(year: numbers[0], month: numbers[1], day: numbers[2])
     }
 
+    private var start: UTCTime { UTCTime(unixSeconds: 86_400 * number) }
+
     public var parts: (year: Int, month: Int, day: Int) {
-        var year = 1970 + number / 366
-        while Self.start(ofYear: year + 1) <= number { year += 1 }
-        var (month, rest) = (1, number - Self.start(ofYear: year))
-        while rest >= Self.length(ofMonth: month, in: year) {
-            rest -= Self.length(ofMonth: month, in: year)
-            month += 1
-        }
-        return (year, month, rest + 1)
+        let start = start
+        return (start.year, start.month, start.day)
     }
 
     /// The first and last day of the calendar month that contains this date.
     public var month: ClosedRange<CalendarDay> {
         let (year, month, day) = parts
-        return self + (1 - day)...self + (Self.length(ofMonth: month, in: year) - day)
+        let last = CalendarDay(number: UTCTime.start(ofMonth: month + 1, in: year) - 1)
+        return self + (1 - day)...last
     }
 
     public static func + (day: CalendarDay, count: Int) -> CalendarDay {
@@ -52,26 +47,11 @@ public struct CalendarDay: Hashable, Comparable, Sendable {
     public static func < (one: CalendarDay, other: CalendarDay) -> Bool {
         one.number < other.number
     }
-
-    private static func start(ofYear year: Int) -> Int {
-        func leapYears(before year: Int) -> Int {
-            (year - 1) / 4 - (year - 1) / 100 + (year - 1) / 400
-        }
-        return 365 * (year - 1970) + leapYears(before: year) - leapYears(before: 1970)
-    }
-
-    private static func length(ofMonth month: Int, in year: Int) -> Int {
-        guard month != 2 else { return start(ofYear: year + 1) - start(ofYear: year) - 337 }
-        return [4, 6, 9, 11].contains(month) ? 30 : 31
-    }
 }
 
 extension CalendarDay: CustomStringConvertible {
     /// The date in ISO 8601 form, such as `2027-01-31`.
-    public var description: String {
-        let (year, month, day) = parts
-        return "\(year)-\(month < 10 ? "0" : "")\(month)-\(day < 10 ? "0" : "")\(day)"
-    }
+    public var description: String { start.date }
 }
 
 extension ByteReader {

@@ -1,3 +1,5 @@
+import Primitives
+
 import var Glibc.LC_ALL
 import func Glibc.newlocale
 import func Glibc.strftime_l
@@ -356,42 +358,11 @@ private nonisolated(unsafe) let cLocale = unsafe newlocale(1 << LC_ALL, "C", nil
 /// Formats a UTC time the way Python's `datetime.strftime` formats a naive datetime.
 struct DateText {
     private let secondsSince1970: Int
-    private let year: Int32
-    /// A date's calendar fields, as in C's `struct tm`: the month and the day of the year count
-    /// from 0, and Sunday is weekday 0.
-    private let month: Int32
-    private let day: Int32
-    private let dayOfYear: Int32
-    private let weekday: Int32
-    private let second: Int32
+    private let time: UTCTime
 
-    /// Converts a Unix time to UTC calendar fields. It avoids `gmtime_r`, which is not pure: that
-    /// reads the environment and the time zone's file, which may count leap seconds.
     init(secondsSince1970: Int) {
         self.secondsSince1970 = secondsSince1970
-        // Clamp to about a billion years either way, which is as much as C's fields can hold.
-        let seconds = min(max(secondsSince1970, -1 << 55), 1 << 55)
-        let second = (seconds % 86_400 + 86_400) % 86_400
-        let days = (seconds - second) / 86_400
-        // Howard Hinnant's civil_from_days: years begin in March, in eras of 400 years.
-        let shifted = days + 719_468
-        let era = (shifted >= 0 ? shifted : shifted - 146_096) / 146_097
-        let dayOfEra = shifted - era * 146_097
-        let yearOfEra =
-            (dayOfEra - dayOfEra / 1_460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-        let dayOfMarchYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-        let shiftedMonth = (5 * dayOfMarchYear + 2) / 153
-        let month = shiftedMonth < 10 ? shiftedMonth + 2 : shiftedMonth - 10
-        let year = yearOfEra + era * 400 + (month < 2 ? 1 : 0)
-        let isLeap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-        // March 1 is day 59 of the year, counted from 0, or 60 in a leap year.
-        let dayOfYear = month < 2 ? dayOfMarchYear - 306 : dayOfMarchYear + (isLeap ? 60 : 59)
-        self.year = Int32(year)
-        self.month = Int32(month)
-        day = Int32(dayOfMarchYear - (153 * shiftedMonth + 2) / 5 + 1)
-        self.dayOfYear = Int32(dayOfYear)
-        weekday = Int32(((days + 4) % 7 + 7) % 7)
-        self.second = Int32(second)
+        time = UTCTime(unixSeconds: secondsSince1970)
     }
 
     func formatted(_ format: String) throws(TemplateError) -> String {
@@ -431,11 +402,13 @@ struct DateText {
         case "s": return String(secondsSince1970)
         default: break
         }
+        let second = Int32(time.secondOfDay)
         // The zone is left empty, because no remaining directive reads it.
         var fields = unsafe tm(
-            tm_sec: second % 60, tm_min: second / 60 % 60, tm_hour: second / 3_600, tm_mday: day,
-            tm_mon: month, tm_year: year - 1_900, tm_wday: weekday, tm_yday: dayOfYear, tm_isdst: 0,
-            tm_gmtoff: 0, tm_zone: nil)
+            tm_sec: second % 60, tm_min: second / 60 % 60, tm_hour: second / 3_600,
+            tm_mday: Int32(time.day), tm_mon: Int32(time.month - 1),
+            tm_year: Int32(time.year - 1_900), tm_wday: Int32(time.weekday),
+            tm_yday: Int32(time.dayOfYear), tm_isdst: 0, tm_gmtoff: 0, tm_zone: nil)
         var buffer = [CChar](repeating: 0, count: 1_024)
         let capacity = buffer.count
         // The write is bounded by the buffer's size. A result of 0 means that it did not fit.

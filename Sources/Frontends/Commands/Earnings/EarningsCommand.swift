@@ -56,7 +56,7 @@ enum EarningsCommand: Command {
 
     private static func days(_ settings: Settings) throws(UsageError) -> ClosedRange<CalendarDay> {
         func day(_ text: Substring) -> CalendarDay? {
-            Day.seconds(text).map { CalendarDay(unixSeconds: $0) }
+            UTCTime.seconds(ofDate: text).map { CalendarDay(unixSeconds: $0) }
         }
         var days = CalendarDay.first...CalendarDay.last
         if let text = settings.string("month") {

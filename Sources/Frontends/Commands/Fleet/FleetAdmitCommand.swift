@@ -116,13 +116,13 @@ enum Admission {
     /// term if that is earlier.
     static func until(_ settings: Settings, in roster: Roster, years: UInt64 = 1) throws -> UInt64 {
         let now = WallTime.now().seconds
-        let day = settings.string("until") ?? Day.text(now + years * 365 * 86_400)
-        guard let until = Day.seconds(day.trimmingSpaces), until > now else {
+        let day = settings.string("until") ?? dateText(now + years * 365 * 86_400)
+        guard let until = UTCTime.seconds(ofDate: day.trimmingSpaces), until > now else {
             throw UsageError(
-                "--until takes a date after \(Day.text(now)), in that format, not '\(day)'.")
+                "--until takes a date after \(dateText(now)), in that format, not '\(day)'.")
         }
         guard let end = roster.delegation?.until, end < until else { return until }
-        Console.note("(Your term as administrator ends on \(Day.text(end)), and so does this.)")
+        Console.note("(Your term as administrator ends on \(dateText(end)), and so does this.)")
         return end
     }
 

@@ -116,7 +116,7 @@ enum FleetAcceptCommand: Command {
             }
             try directory.keep(roster, holding: lock)
         }
-        let until = Day.text(delegation.until)
+        let until = dateText(delegation.until)
         var line = JSONLine()
         line.add("fleet", fleet.key.description)
         line.add("until", until)

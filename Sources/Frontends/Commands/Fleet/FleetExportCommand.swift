@@ -20,7 +20,7 @@ enum FleetExportCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let typed = settings.string("since")
-        guard let since = typed.map({ Day.seconds($0.trimmingSpaces) }) ?? 0 else {
+        guard let since = typed.map({ UTCTime.seconds(ofDate: $0.trimmingSpaces) }) ?? 0 else {
             throw UsageError("--since takes a date such as 2027-01-01, not '\(typed ?? "")'.")
         }
         let (ledger, path) = (try FleetLedger(settings), settings.operands[0])

@@ -29,8 +29,8 @@ enum FleetJoinCommand: Command {
         var sentence = "Joined swarm '\(TerminalText.shown(invitation.swarm))'."
         if let fleet = Fleet(swarm: invitation.swarm), let until = invitation.certificate?.until {
             line.add("fleet", fleet.key.description)
-            line.add("until", Day.text(until))
-            sentence = "Member of fleet \(fleet.key.short) until \(Day.text(until))."
+            line.add("until", dateText(until))
+            sentence = "Member of fleet \(fleet.key.short) until \(dateText(until))."
         }
         line.add("swarm", invitation.swarm)
         Console.line(settings.wantsJSON ? line.text : sentence)

@@ -1,5 +1,6 @@
 import Identity
 import Platform
+import Primitives
 import Store
 
 /// The data directory that holds a fleet's key, and the user as whom commands open it.
@@ -40,7 +41,7 @@ extension DataDirectory {
         if let own = roster.delegation {
             let isRevoked = roster.members.contains { $0.id == own.id && $0.isRevoked }
             guard !isRevoked, own.until > WallTime.now().seconds else {
-                let how = isRevoked ? "was revoked" : "ended on \(Day.text(own.until))"
+                let how = isRevoked ? "was revoked" : "ended on \(dateText(own.until))"
                 throw CommandError(
                     "Your term as administrator \(how). Ask the holder of the fleet key for a new "
                         + "code, and pass it to bored fleet accept.")

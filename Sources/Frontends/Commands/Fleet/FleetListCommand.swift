@@ -64,7 +64,7 @@ enum FleetListCommand: Command {
         var texts = JSONLine()
         texts.add("name", member.name)
         texts.add("region", member.region)
-        let until = member.until == .max ? "" : Day.text(member.until)
+        let until = member.until == .max ? "" : dateText(member.until)
         let nodes = member.nodes.map { "\"\($0.description)\"" }.joined(separator: ",")
         return "{\"id\":\"\(member.id.description)\",\(texts.text.dropFirst().dropLast()),"
             + "\"until\":\"\(until)\",\"revoked\":\(member.isRevoked),\"nodes\":[\(nodes)]}"

@@ -48,7 +48,7 @@ struct FleetMembership {
             switch status(of: bearer) {
             case _ where member.id != certificate.member:
                 "is for node \(certificate.member.short), but this is node \(member.id.short)"
-            case .expired: "expired on \(Day.text(certificate.until))"
+            case .expired: "expired on \(dateText(certificate.until))"
             case .revoked where !door.trusts(certificate.signature):
                 "is from an administrator or an enrollment token that was revoked"
             case .revoked where !door.revocations.members.contains(certificate.member):

@@ -43,9 +43,9 @@ enum MembershipStatus: Hashable {
     /// The state of a fleet membership as a cell of `bored fleet list`.
     var listed: String {
         switch self {
-        case .valid(let until): "until \(Day.text(until))"
-        case .expiring(let until, let days): "until \(Day.text(until)) (\(counted(days, "day")))"
-        case .expired(let day): "expired \(Day.text(day))"
+        case .valid(let until): "until \(dateText(until))"
+        case .expiring(let until, let days): "until \(dateText(until)) (\(counted(days, "day")))"
+        case .expired(let day): "expired \(dateText(day))"
         case .revoked: "revoked"
         }
     }
@@ -53,11 +53,11 @@ enum MembershipStatus: Hashable {
     /// The state of this computer's fleet membership, for the node's log and `bored doctor`.
     var sentence: String {
         switch self {
-        case .valid(let until): "The membership is valid until \(Day.text(until))."
+        case .valid(let until): "The membership is valid until \(dateText(until))."
         case .expiring(let until, let days):
-            "The membership expires on \(Day.text(until)), within \(counted(days, "day"))."
+            "The membership expires on \(dateText(until)), within \(counted(days, "day"))."
         case .expired(let day):
-            "The membership expired on \(Day.text(day)), so other members refuse this computer."
+            "The membership expired on \(dateText(day)), so other members refuse this computer."
         case .revoked: "The membership was revoked, so other members refuse this computer."
         }
     }

@@ -77,7 +77,7 @@ enum APIKeyAddCommand: Command {
         }
         terms.isDaily = period == "day"
         if let text = settings.string("until") {
-            guard let seconds = Day.seconds(text.trimmingSpaces) else {
+            guard let seconds = UTCTime.seconds(ofDate: text.trimmingSpaces) else {
                 throw UsageError("--until takes a date such as 2027-01-31, not '\(text)'.")
             }
             terms.lastDay = CalendarDay(unixSeconds: seconds)

@@ -73,7 +73,7 @@ enum Ollama {
     ) throws(GatewayError) -> GatewayAction {
         let name = try OllamaRequest.modelName(fields)
         let reason = OllamaRequest.isNoTime(fields["keep_alive"]) ? "unload" : "load"
-        let time = date(call.secondsSince1970)
+        let time = UTCTime(unixSeconds: call.secondsSince1970).timestamp
         return .models { models throws(GatewayError) in
             let model = try ModelTraits.named(name, in: models)
             var line = OllamaWriter.line(kind, model: model.name, createdAt: time, text: "")
@@ -138,23 +138,5 @@ enum Ollama {
             "[" + vector.map { JSONText.number($0) }.joined(separator: ",") + "]"
         }
         return "[" + texts.joined(separator: ",") + "]"
-    }
-
-    /// Formats a Unix time as an RFC 3339 timestamp in UTC, such as `2026-01-31T23:59:59Z`.
-    static func date(_ secondsSince1970: Int) -> String {
-        let (days, seconds) = secondsSince1970.quotientAndRemainder(dividingBy: 86_400)
-        // Howard Hinnant's civil_from_days: years begin in March, in eras of 400 years.
-        let shifted = days + 719_468
-        let (era, dayOfEra) = shifted.quotientAndRemainder(dividingBy: 146_097)
-        let yearOfEra =
-            (dayOfEra - dayOfEra / 1_460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-        let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-        let monthFromMarch = (5 * dayOfYear + 2) / 153
-        let day = dayOfYear - (153 * monthFromMarch + 2) / 5 + 1
-        let month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9
-        let year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
-        func two(_ number: Int) -> String { (number < 10 ? "0" : "") + "\(number)" }
-        return "\(year)-\(two(month))-\(two(day))T\(two(seconds / 3_600))"
-            + ":\(two(seconds / 60 % 60)):\(two(seconds % 60))Z"
     }
 }

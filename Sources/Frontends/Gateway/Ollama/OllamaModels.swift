@@ -1,4 +1,5 @@
 import JSON
+import Primitives
 
 /// The Ollama-compatible endpoints that report the API version and list and describe models.
 extension Ollama {
@@ -12,7 +13,7 @@ extension Ollama {
     }
 
     static func tags(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let time = date(call.secondsSince1970)
+        let time = UTCTime(unixSeconds: call.secondsSince1970).timestamp
         return .models { models throws(GatewayError) in
             list(models) { $0.add("modified_at", time) }
         }
@@ -21,7 +22,7 @@ extension Ollama {
     /// Handles Ollama's `/api/ps`, which lists loaded models. Every model that the mesh serves
     /// counts as loaded.
     static func running(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let time = date(call.secondsSince1970 + 86_400)
+        let time = UTCTime(unixSeconds: call.secondsSince1970 + 86_400).timestamp
         return .models { models throws(GatewayError) in
             list(models) { line in
                 line.add("expires_at", time)
@@ -32,7 +33,7 @@ extension Ollama {
 
     static func show(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let name = try OllamaRequest.modelName(try RequestFields(call.body))
-        let time = date(call.secondsSince1970)
+        let time = UTCTime(unixSeconds: call.secondsSince1970).timestamp
         return .models(describing: name) { models throws(GatewayError) in
             let model = try ModelTraits.named(name, in: models)
             var information = JSONLine()

@@ -1,4 +1,5 @@
 import JSON
+import Primitives
 
 /// Serializes a response in Ollama's format: one JSON object, or a stream of newline-delimited
 /// objects.
@@ -47,7 +48,7 @@ struct OllamaWriter: AnswerWriter {
         self.kind = kind
         self.chat = chat
         identifier = call.identifier
-        createdAt = Ollama.date(call.secondsSince1970)
+        createdAt = UTCTime(unixSeconds: call.secondsSince1970).timestamp
     }
 
     var contentType: String { isStream ? "application/x-ndjson" : "application/json" }

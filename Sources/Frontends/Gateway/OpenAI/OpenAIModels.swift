@@ -1,4 +1,5 @@
 import JSON
+import Primitives
 
 /// The OpenAI-compatible `/v1/models` endpoints, which list models and retrieve one.
 extension OpenAI {
@@ -36,7 +37,7 @@ extension OpenAI {
         // Anthropic's equivalents of the fields above.
         line.add("type", "model")
         line.add("display_name", model.name)
-        line.add("created_at", Ollama.date(created))
+        line.add("created_at", UTCTime(unixSeconds: created).timestamp)
         line.add("max_model_len", model.contextLength)
         line.add("context_length", model.contextLength)
         line.add("meta", meta)
