@@ -121,7 +121,7 @@ let package = Package(
         module("Inference/Templates", ["Primitives", "JSON"]),
         module(
             "Inference/Tokenizers",
-            ["Primitives", "JSON", "Checkpoints", "Templates", "CSodium", "CPCRE2", "CUTF8Proc"]),
+            ["Primitives", "JSON", "Checkpoints", "Templates", "CPCRE2", "CUTF8Proc"]),
         module("Inference/Grammars", ["Primitives", "JSON"]),
         module("Inference/Images", ["Primitives", "CResample"]),
         module(

@@ -69,7 +69,8 @@ struct TekkenFile {
         tokens.reserveCapacity(count)
         for (rank, token) in list.prefix(count).enumerated() {
             guard token["rank"]?.integer == rank,
-                let bytes = token["token_bytes"]?.string.flatMap(bytes(ofBase64:)), !bytes.isEmpty
+                let bytes = token["token_bytes"]?.string.flatMap(Base64.bytes(ofCanonical:)),
+                !bytes.isEmpty
             else {
                 throw Self.wrong(
                     "vocab", "the rank \(rank) and its token_bytes in base64", token)

@@ -70,7 +70,7 @@ struct TiktokenFile {
     private static func entry(_ line: some Collection<UInt8>) -> (token: [UInt8], rank: Int)? {
         let fields = line.split(maxSplits: 2, whereSeparator: isSpace)
             .map { String(decoding: $0, as: UTF8.self) }
-        guard fields.count == 2, let token = bytes(ofBase64: fields[0]), !token.isEmpty,
+        guard fields.count == 2, let token = Base64.bytes(ofCanonical: fields[0]), !token.isEmpty,
             let rank = Int(fields[1])
         else { return nil }
         return (token, rank)

@@ -282,7 +282,7 @@ extension TokenizerFile {
                 }
             case "Precompiled":
                 let text = step["precompiled_charsmap"]?.string
-                guard let table = bytes(ofBase64: text ?? "") else {
+                guard let table = Base64.bytes(ofCanonical: text ?? "") else {
                     throw Self.wrong(
                         "normalizer.precompiled_charsmap", "base64", "'\((text ?? "").prefix(80))'")
                 }

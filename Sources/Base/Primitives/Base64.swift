@@ -1,5 +1,5 @@
 /// Converts between bytes and base64 text (RFC 4648).
-enum Base64 {
+public enum Base64 {
     private static let alphabet = Array(
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
     private static let (ignored, invalid): (UInt8, UInt8) = (64, 65)
@@ -13,7 +13,12 @@ enum Base64 {
         return digits
     }()
 
-    static func text(of bytes: [UInt8]) -> String {
+    /// Encodes bytes in the standard alphabet, with padding.
+    public static func text(of bytes: [UInt8]) -> String {
+        String(decoding: encoded(bytes), as: UTF8.self)
+    }
+
+    private static func encoded(_ bytes: [UInt8]) -> [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(bytes.count / 3 * 4 + 4)
         for start in stride(from: 0, to: bytes.count, by: 3) {
@@ -23,12 +28,19 @@ enum Base64 {
                 text.append(place <= part.count ? alphabet[word >> (18 - 6 * place) & 63] : 0x3D)
             }
         }
-        return String(decoding: text, as: UTF8.self)
+        return text
+    }
+
+    /// Decodes base64 only in the form that `text(of:)` writes. Returns nil for anything else.
+    public static func bytes(ofCanonical text: String) -> [UInt8]? {
+        let text = Array(text.utf8)
+        guard let bytes = bytes(of: text[...]), encoded(bytes) == text else { return nil }
+        return bytes
     }
 
     /// Decodes base64 as clients send it: in either alphabet, with or without padding, line breaks
     /// and percent-encoding. Returns nil if it contains any other character.
-    static func bytes(of text: ArraySlice<UInt8>) -> [UInt8]? {
+    public static func bytes(of text: ArraySlice<UInt8>) -> [UInt8]? {
         let digits = digits
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count / 4 * 3 + 2)
