@@ -30,23 +30,16 @@ extension JSONValue {
     private static func utf8(_ bytes: [UInt8]) throws(JSONError)
         -> (text: [UInt8], markByteCount: Int)
     {
-        let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
-        if bytes.starts(with: mark) { return (Array(bytes.dropFirst(mark.count)), mark.count) }
-        // A document starts with an ASCII character, which has one zero byte in UTF-16.
-        let isHighFirst = bytes.starts(with: [0xFE, 0xFF]) || bytes.first == 0
-        let isLowFirst = bytes.starts(with: [0xFF, 0xFE]) || bytes.dropFirst().first == 0
-        guard isHighFirst || isLowFirst else { return (bytes, 0) }
-        let units = stride(from: 0, to: bytes.count - 1, by: 2).map { index in
-            let (first, second) = (UInt16(bytes[index]), UInt16(bytes[index + 1]))
-            return isHighFirst ? first << 8 | second : second << 8 | first
-        }
-        let text = units.first == 0xFEFF ? units.dropFirst() : units[...]
-        guard bytes.count % 2 == 0, let string = String(validating: text, as: UTF16.self) else {
+        // A document starts with an ASCII character, and has no zero byte in UTF-8.
+        let (encoding, markByteCount) = TextEncoding.detect(in: bytes, sampleByteCount: 2)
+        let text = encoding.convertToUTF8(bytes[markByteCount...])
+        if encoding == .utf8 { return (text, markByteCount) }
+        guard String(validating: text, as: UTF8.self) != nil else {
             throw JSONError(
                 offset: 0, expected: "a JSON text in UTF-8 or UTF-16",
                 found: "another encoding")
         }
-        return (Array(string.utf8), 0)
+        return (text, 0)
     }
 }
 

@@ -18,7 +18,9 @@ struct FileText {
             throw DatasetError("\(name) is \(kind.name). \(kind.remedy)")
         }
         self.name = name
-        bytes = Self.withLineFeeds(Self.utf8(file))
+        // The first two characters decide, because an example's own text may follow right away.
+        let (encoding, markByteCount) = TextEncoding.detect(in: file, sampleByteCount: 4)
+        bytes = Self.withLineFeeds(encoding.convertToUTF8(file[markByteCount...]))
         guard !bytes.allSatisfy(isSpace) else {
             throw DatasetError("\(name) is empty. Add examples to it.")
         }
@@ -50,33 +52,6 @@ struct FileText {
             "Download the data with git lfs pull."
         ),
     ]
-
-    private static func utf8(_ file: [UInt8]) -> [UInt8] {
-        if file.starts(with: byteOrderMark) { return Array(file.dropFirst(byteOrderMark.count)) }
-        if file.starts(with: [0xFF, 0xFE]) { return utf8(utf16: file[2...], isHighFirst: false) }
-        if file.starts(with: [0xFE, 0xFF]) { return utf8(utf16: file[2...], isHighFirst: true) }
-        // Without a mark, UTF-16 shows in the zero halves of its first two characters.
-        guard file.count >= 4, (file[0] == 0) != (file[1] == 0), (file[0] == 0) == (file[2] == 0),
-            (file[1] == 0) == (file[3] == 0)
-        else { return file }
-        return utf8(utf16: file[...], isHighFirst: file[0] == 0)
-    }
-
-    private static func utf8(utf16 file: ArraySlice<UInt8>, isHighFirst: Bool) -> [UInt8] {
-        let invalid: UInt8 = 0xFF
-        var units = stride(from: file.startIndex, to: file.endIndex - 1, by: 2).lazy.map { index in
-            let (first, second) = (UInt16(file[index]), UInt16(file[index + 1]))
-            return isHighFirst ? first << 8 | second : second << 8 | first
-        }.makeIterator()
-        var (decoder, text) = (UTF16(), [UInt8]())
-        while true {
-            switch decoder.decode(&units) {
-            case .scalarValue(let scalar): UTF8.encode(scalar) { text.append($0) }
-            case .error: text.append(invalid)
-            case .emptyInput: return file.count % 2 == 0 ? text : text + [invalid]
-            }
-        }
-    }
 
     /// Replaces CRLF and CR with LF. No JSON string changes, because those escape their line ends.
     private static func withLineFeeds(_ text: [UInt8]) -> [UInt8] {
@@ -128,5 +103,3 @@ struct FileText {
         return cells.count(where: known.contains) >= 2
     }
 }
-
-let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]

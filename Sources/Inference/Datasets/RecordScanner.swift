@@ -63,9 +63,9 @@ struct RecordScanner {
                 (isInArray, mayOpenArray) = (true, false)
             } else if byte == UInt8(ascii: "]"), isInArray {
                 (isInArray, mayOpenArray) = (false, true)
-            } else if text[index...].starts(with: byteOrderMark) {
+            } else if text[index...].starts(with: TextEncoding.utf8.mark) {
                 // Concatenated files keep their marks.
-                index += byteOrderMark.count - 1
+                index += TextEncoding.utf8.mark.count - 1
             } else if !isSpace(byte), byte != UInt8(ascii: ",") {
                 return
             }

@@ -63,7 +63,8 @@ struct TerminalLines {
         var line = line
         // Strip the byte order marks and carriage returns that Windows editors add. Concatenated
         // files can have a mark on any line.
-        if line.starts(with: [0xEF, 0xBB, 0xBF]) { line = line.dropFirst(3) }
+        let mark = TextEncoding.utf8.mark
+        if line.starts(with: mark) { line = line.dropFirst(mark.count) }
         if line.last == UInt8(ascii: "\r") { line = line.dropLast() }
         if let text = String(validating: line, as: UTF8.self) { return text }
         guard isTyped else {
