@@ -141,9 +141,7 @@ let package = Package(
 
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
-        module(
-            "Host/Platform",
-            ["CLinux", "Checkpoints", "Identity", "Mailboxes", "Primitives", "Tensors"]),
+        module("Host/Platform", ["CLinux", "Identity", "Mailboxes", "Primitives"]),
         module(
             "Host/Networking",
             [
@@ -385,7 +383,7 @@ let package = Package(
                 "TestVectors",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
-        tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
+        tests("Platform", ["Primitives", "Platform", "TestHost"]),
         tests("Mailboxes", ["Primitives", "Mailboxes", "Platform", "Networking"]),
         tests("Networking", ["Primitives", "Mailboxes", "Platform", "Networking"]),
         tests(

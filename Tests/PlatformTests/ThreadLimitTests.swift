@@ -2,7 +2,6 @@ import Glibc
 import Platform
 import Primitives
 import Synchronization
-import Tensors
 import Testing
 
 /// Tests the limit on compute threads that a fleet's policy sets while a node runs.

@@ -1,7 +1,6 @@
 import Platform
 import Primitives
 import Synchronization
-import Tensors
 import Testing
 
 /// Counts how often each index was run.

@@ -1,4 +1,5 @@
 import Checkpoints
+import Primitives
 import Synchronization
 import Tensors
 import TestModels

@@ -1,5 +1,6 @@
 import Identity
 import Images
+import Primitives
 import Tensors
 import TestModels
 import Testing

@@ -1,6 +1,7 @@
 import Checkpoints
 import Foundation
 import Images
+import Primitives
 import Tensors
 import TestModels
 import Testing

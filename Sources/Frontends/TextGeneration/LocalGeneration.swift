@@ -1,5 +1,5 @@
 public import Platform
-import Primitives
+public import Primitives
 public import Store
 public import Tensors
 public import Transformers

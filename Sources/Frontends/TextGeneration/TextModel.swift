@@ -1,5 +1,6 @@
 public import JSON
 public import Platform
+public import Primitives
 public import Store
 public import Templates
 public import Tensors

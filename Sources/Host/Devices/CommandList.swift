@@ -1,4 +1,5 @@
 import CDevice
+import Primitives
 import Tensors
 
 /// Batches commands for a GPU. Each round trip to the child process that drives the GPU costs as

@@ -1,8 +1,6 @@
 import CLinux
-public import Checkpoints
 import Glibc
 import Primitives
-package import Tensors
 
 /// A read-only memory mapping of a whole file.
 ///
@@ -18,7 +16,7 @@ public final class MappedFile: Sendable {
     package var isLost: Bool { bored_mapping_is_lost(guardPlace) != 0 }
 
     /// Maps a file; nil if it is empty. The mapping outlives the file descriptor.
-    private init?(_ file: borrowing File, isGuarded: Bool = false) throws(SystemError) {
+    package init?(_ file: borrowing File, isGuarded: Bool = false) throws(SystemError) {
         byteCount = try file.byteCount
         guard byteCount > 0 else { return nil }
         let mapping = unsafe mmap(nil, byteCount, PROT_READ, MAP_SHARED, file.number, 0)
@@ -36,30 +34,16 @@ public final class MappedFile: Sendable {
         _ = unsafe munmap(UnsafeMutableRawPointer(bitPattern: address), byteCount)
     }
 
-    private var bytes: UnsafeRawBufferPointer {
+    /// The file's contents, which are valid as long as this object lives.
+    package var bytes: UnsafeRawBufferPointer {
         // The mapping has this size.
         unsafe UnsafeRawBufferPointer(
             start: UnsafeRawPointer(bitPattern: address), count: byteCount)
     }
 
-    /// Memory-maps a whole model file read-only, and returns its bytes.
-    public static func open(_ path: String) throws(SystemError) -> Region {
-        guard let mapping = try MappedFile(try File(path, O_RDONLY)) else { return Region([]) }
-        // The region retains the mapping, and the file is not modified.
-        return unsafe Region(owner: mapping, bytes: mapping.bytes)
-    }
-
-    /// Maps the weights of a piece, whose file may be replaced or removed but is never modified.
-    /// The whole file is prefetched; reading a page that has not arrived yet blocks.
-    package static func weights(_ file: borrowing File, isGuarded: Bool) throws(SystemError)
-        -> WeightBytes
-    {
-        guard let mapping = try MappedFile(file, isGuarded: isGuarded),
-            let base = unsafe mapping.bytes.baseAddress
-        else { return WeightBytes(copying: []) }
-        _ = unsafe madvise(
-            UnsafeMutableRawPointer(mutating: base), mapping.byteCount, MADV_WILLNEED)
-        // The mapping covers whole pages, which the owner retains until the last view is gone.
-        return unsafe WeightBytes(owner: mapping, base: base, byteCount: mapping.byteCount)
+    /// Starts reading the whole file. Reading a page that has not arrived yet blocks.
+    package func prefetch() {
+        // The mapping has this size.
+        _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: address), byteCount, MADV_WILLNEED)
     }
 }

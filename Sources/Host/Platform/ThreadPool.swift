@@ -1,6 +1,5 @@
 public import Primitives
 import Synchronization
-public import Tensors
 
 /// A pool of persistent threads that run the parts of a parallel loop together with the caller. The
 /// threads and the caller are the pool's members.

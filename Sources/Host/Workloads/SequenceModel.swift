@@ -1,3 +1,4 @@
+public import Primitives
 public import Store
 public import Tasks
 public import Tensors

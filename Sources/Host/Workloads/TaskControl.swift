@@ -1,7 +1,6 @@
 import Platform
-import Primitives
+public import Primitives
 public import Synchronization
-public import Tensors
 
 /// Lets another thread pause or stop a running task.
 ///

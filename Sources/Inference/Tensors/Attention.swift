@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// A layer's attention mask and score scaling.
 public struct AttentionRule: Sendable, Hashable {

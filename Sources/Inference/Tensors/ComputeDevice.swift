@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// An accelerator, such as a GPU, whose results are bit-identical to the CPU's. It runs whole
 /// blocks of a layer if it supports all their operations, and individual matmuls otherwise. A

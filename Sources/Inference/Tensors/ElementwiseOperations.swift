@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// An activation function, as applied between the matmuls of a feed-forward network.
 public enum Activation: Sendable, CaseIterable {

@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// One request's paged KV cache for a range of layers, with the page table that the kernels read.
 public struct KeyValueCache: ~Copyable {

@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 extension Kernels {
     /// Computes the matmul y = x W, from `rowCount` rows of `inputCount` elements to rows of

@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// Operations that only vision encoders use.
 extension Kernels {

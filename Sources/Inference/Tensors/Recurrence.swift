@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// The compute kernels for recurrent layers, whose arithmetic Protocol.md specifies as `exact-1`.
 extension Kernels {

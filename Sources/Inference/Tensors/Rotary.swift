@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// The way in which RoPE pairs up the dimensions of a head (Su et al. 2021).
 public enum RotaryStyle: Sendable {

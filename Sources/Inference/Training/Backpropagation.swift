@@ -1,5 +1,6 @@
 import Adapters
 import Checkpoints
+import Primitives
 import Tensors
 import Transformers
 

@@ -1,4 +1,5 @@
 public import Adapters
+public import Primitives
 public import Tensors
 import Transformers
 

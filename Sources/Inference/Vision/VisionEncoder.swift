@@ -1,4 +1,5 @@
 public import Images
+public import Primitives
 public import Tensors
 public import Transformers
 

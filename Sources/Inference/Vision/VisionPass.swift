@@ -1,4 +1,5 @@
 import Images
+import Primitives
 import Tensors
 
 /// A buffer of a vision encoder's activations. It is a class, so that arrays can hold it.

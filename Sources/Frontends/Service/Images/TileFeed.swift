@@ -1,5 +1,5 @@
 package import Images
-import Primitives
+package import Primitives
 import Synchronization
 package import Tasks
 package import Tensors

@@ -1,4 +1,5 @@
 import CKernels
+package import Primitives
 
 /// Weight matrices that share an input and are not trained. Their outputs follow each other, and so
 /// do their biases.

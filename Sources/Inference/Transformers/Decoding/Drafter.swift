@@ -1,3 +1,4 @@
+public import Primitives
 public import Tensors
 
 /// A source of draft tokens for speculative decoding. A wrong draft costs time but never changes

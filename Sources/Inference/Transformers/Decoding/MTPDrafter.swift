@@ -1,3 +1,4 @@
+public import Primitives
 public import Tensors
 
 /// A drafter that uses the model's own multi-token prediction (MTP) layer.

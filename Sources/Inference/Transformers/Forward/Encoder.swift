@@ -1,3 +1,4 @@
+public import Primitives
 public import Tensors
 
 /// A complete embedding model, which maps a token sequence to a unit-length vector. It is either an

@@ -1,3 +1,4 @@
+import Primitives
 import Tensors
 
 /// The feed-forward block of a layer: either a dense network or a mixture of experts.

@@ -1,4 +1,4 @@
-import Primitives
+public import Primitives
 public import Tensors
 
 /// The forward pass through a range of layers. Its operations and their order define the bits of

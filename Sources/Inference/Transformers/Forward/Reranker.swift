@@ -1,3 +1,4 @@
+public import Primitives
 public import Tensors
 
 /// A complete reranker, which scores how relevant a document is to a query. It is either a

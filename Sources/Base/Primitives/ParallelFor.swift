@@ -21,36 +21,10 @@ public protocol ParallelFor: Sendable {
 }
 
 extension ParallelFor {
-    public var isAbandoned: Bool { false }
+    @inlinable public var isAbandoned: Bool { false }
 
+    @inlinable
     public func run(partCount: Int, isLocal: Bool = false, _ part: @Sendable (Int) -> Void) {
         run(partCount: partCount, work: 0, isLocal: isLocal, part)
-    }
-
-    /// Runs `body` in parallel on ranges that cover `0..<rowCount`, or once on the whole range if
-    /// the work is too small to parallelize.
-    ///
-    /// - Parameter rowWork: the number of elements written per row.
-    func share(rowCount: Int, rowWork: Int, _ body: @Sendable (Range<Int>) -> Void) {
-        // 16,384 elements take a few microseconds.
-        let perPart = max(1, (1 << 14) / max(1, rowWork))
-        guard rowCount > perPart else { return body(0..<rowCount) }
-        let partCount = (rowCount + perPart - 1) / perPart
-        run(partCount: partCount, work: rowCount * rowWork, isLocal: true) { index in
-            body(index * perPart..<min(rowCount, (index + 1) * perPart))
-        }
-    }
-}
-
-/// A single-threaded executor for parallel loops, which runs all parts in order on the calling
-/// thread.
-public struct SerialFor: ParallelFor {
-    public init() {}
-    public var threadCount: Int { 1 }
-
-    public func run(
-        partCount: Int, work: Int, isLocal: Bool, _ part: @Sendable (Int) -> Void
-    ) {
-        for index in 0..<partCount { part(index) }
     }
 }

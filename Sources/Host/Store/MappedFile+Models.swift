@@ -1,0 +1,25 @@
+public import Checkpoints
+import Glibc
+public import Platform
+import Tensors
+
+extension MappedFile {
+    /// Memory-maps a whole model file read-only, and returns its bytes.
+    public static func open(_ path: String) throws(SystemError) -> Region {
+        guard let mapping = try MappedFile(try File(path, O_RDONLY)) else { return Region([]) }
+        // The region retains the mapping, and the file is not modified.
+        return unsafe Region(owner: mapping, bytes: mapping.bytes)
+    }
+
+    /// Maps and prefetches the weights of a piece, whose file may be replaced or removed but is
+    /// never modified.
+    static func weights(_ file: borrowing File, isGuarded: Bool) throws(SystemError) -> WeightBytes
+    {
+        guard let mapping = try MappedFile(file, isGuarded: isGuarded),
+            let base = unsafe mapping.bytes.baseAddress
+        else { return WeightBytes(copying: []) }
+        mapping.prefetch()
+        // The mapping covers whole pages, which the owner retains until the last view is gone.
+        return unsafe WeightBytes(owner: mapping, base: base, byteCount: mapping.bytes.count)
+    }
+}
