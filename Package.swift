@@ -161,7 +161,7 @@ let package = Package(
             "Host/Statements",
             ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
         module("Host/Customers", ["Primitives", "Identity", "Platform", "Database"]),
-        module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
+        module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform"]),
         module(
             "Host/Engine",
             [

@@ -49,7 +49,7 @@ package struct FakeMachine {
     package func sensors(_ change: (inout PresenceSettings) -> Void = { _ in }) -> PresenceSensors {
         var settings = PresenceSettings(root: root)
         change(&settings)
-        return PresenceSensors(settings: settings, directory: nil)
+        return PresenceSensors(settings: settings)
     }
 
     package func look(_ change: (inout PresenceSettings) -> Void = { _ in }) -> Signals {

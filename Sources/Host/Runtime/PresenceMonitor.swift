@@ -41,7 +41,8 @@ struct PresenceMonitor: ~Copyable {
         energy.read(positions: board.positions, at: now)
         board.energyUse = energy.use
         let signals = sensors.read(
-            at: now, wall: wall, trafficByteCount: traffic.todayByteCount)
+            at: now, wall: wall, trafficByteCount: traffic.todayByteCount,
+            pause: directory?.pause(at: wall.seconds))
         let wasSpared = core.isLineSpared
         let isVerdictNew = core.observe(signals, at: now)
         var changes: [PresenceChange] = isVerdictNew ? [.verdict(core.presence)] : []
@@ -86,5 +87,14 @@ struct PresenceMonitor: ~Copyable {
     private static func answer(_ body: () throws -> Void) -> String {
         do { try body() } catch { return "{\"error\":\(JSONText.quoted("\(error)"))}" }
         return "{}"
+    }
+}
+
+extension PresenceSensors {
+    /// Creates the sensors of a node that keeps its pause and traffic count in `directory`.
+    init(settings: PresenceSettings, directory: DataDirectory?) {
+        self = PresenceSensors(
+            settings: settings, pauseFile: directory?.file("pause"),
+            trafficFile: directory?.file("traffic"))
     }
 }

@@ -69,7 +69,8 @@ public struct PresenceReport: Hashable, Sendable {
         while true {
             let (now, wall) = (SystemClock.now(), WallTime.now())
             let signals = sensors.read(
-                at: now, wall: wall, trafficByteCount: directory.traffic(onDay: wall.day))
+                at: now, wall: wall, trafficByteCount: directory.traffic(onDay: wall.day),
+                pause: directory.pause(at: wall.seconds))
             _ = core.observe(signals, at: now)
             if now >= end { return PresenceReport(core, sensors, at: now) }
             usleep(100_000)

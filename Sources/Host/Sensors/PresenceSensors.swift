@@ -2,7 +2,6 @@ import Glibc
 public import Platform
 public import Presence
 public import Primitives
-public import Store
 
 /// The policy for when a node may work for others, and the configuration of its sensors.
 public struct PresenceSettings: Sendable {
@@ -44,7 +43,8 @@ public struct PresenceSettings: Sendable {
 /// Reads all of this machine's sensors and combines them into `Signals` for idle detection.
 public struct PresenceSensors: ~Copyable {
     let settings: PresenceSettings
-    private let directory: DataDirectory?
+    private let pauseFile: String?
+    private let trafficFile: String?
     private let machine: MachineSensors
     private var load: LoadSensor
     private var signalFileStamp: Files.Stamp?
@@ -66,9 +66,12 @@ public struct PresenceSensors: ~Copyable {
         var userIdle: MachineSensors.Reading<Int>?
     }
 
-    public init(settings: PresenceSettings, directory: DataDirectory?) {
+    /// Creates the sensors. The two paths are only displayed, as the sources of the pause and the
+    /// traffic count that the caller passes to `read`.
+    public init(settings: PresenceSettings, pauseFile: String? = nil, trafficFile: String? = nil) {
         self.settings = settings
-        self.directory = directory
+        self.pauseFile = pauseFile
+        self.trafficFile = trafficFile
         machine = MachineSensors(
             root: settings.root, meteredInterfaces: settings.meteredInterfaces)
         load = LoadSensor(root: settings.root)
@@ -77,9 +80,12 @@ public struct PresenceSensors: ~Copyable {
     /// Reads the machine's load, power, temperature, network and user activity sensors for idle
     /// detection.
     ///
-    /// - Parameter trafficByteCount: the bytes that the node has sent and received today.
-    public mutating func read(at now: Instant, wall: WallTime, trafficByteCount: UInt64) -> Signals
-    {
+    /// - Parameters:
+    ///   - trafficByteCount: the bytes that the node has sent and received today.
+    ///   - pause: the owner's pause that is in effect.
+    public mutating func read(
+        at now: Instant, wall: WallTime, trafficByteCount: UInt64, pause: Pause? = nil
+    ) -> Signals {
         if nextSlowLook <= now {
             nextSlowLook = now + SensorSettings.slowSensorInterval
             slow = SlowReadings(
@@ -98,7 +104,7 @@ public struct PresenceSensors: ~Copyable {
         signals.isMetered = slow.metered?.value
         signals.trafficByteCount = trafficByteCount
         signals.minuteOfDay = wall.minuteOfDay
-        signals.pause = directory?.pause(at: wall.seconds)
+        signals.pause = pause
         vehicle.write(into: &signals)
         return signals
     }
@@ -164,10 +170,10 @@ public struct PresenceSensors: ~Copyable {
             reading("metered line", yes(signals.isMetered), slow.metered?.source),
             reading(
                 "traffic today", signals.trafficByteCount.map { "\($0) bytes" },
-                directory?.file("traffic")),
+                trafficFile),
             reading("time of day", signals.minuteOfDay.map { Hours.clock($0) }, "local time"),
             reading("moving", yes(signals.isMoving), fromVehicle),
-            reading("paused", pause, directory?.file("pause")),
+            reading("paused", pause, pauseFile),
             reading(
                 "vehicle lines",
                 "\(vehicle.takenCount) taken, \(vehicle.unknownCount) unknown, "
