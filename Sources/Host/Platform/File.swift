@@ -1,0 +1,103 @@
+package import Glibc
+
+/// An open file, read and written at offsets.
+package struct File: ~Copyable, Sendable {
+    private let descriptor: Descriptor
+    package let path: String
+
+    package init(_ path: String, _ flags: CInt, mode: mode_t = 0o644) throws(SystemError) {
+        let call = "open \(path)"
+        // The C string is valid for the duration of the call.
+        let number = unsafe open(path, flags | O_CLOEXEC, mode)
+        descriptor = try Descriptor(number >= 0 ? number : -errno, call)
+        self.path = path
+    }
+
+    package var number: CInt { descriptor.number }
+
+    package var byteCount: Int {
+        get throws(SystemError) {
+            var status = stat()
+            // The structure is valid for the duration of the call.
+            guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
+            return Int(status.st_size)
+        }
+    }
+
+    /// Reads up to `count` bytes at `offset`; fewer at the end of the file.
+    package func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        var filled = 0
+        while filled < count {
+            let got = unsafe bytes.withUnsafeMutableBytes { buffer in
+                // Within the buffer: `filled` is below `count`.
+                unsafe pread(
+                    number, buffer.baseAddress?.advanced(by: filled), count - filled,
+                    off_t(offset + filled))
+            }
+            if got == 0 { break }
+            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
+            filled += max(0, got)
+        }
+        if filled < count { bytes.removeLast(count - filled) }
+        return bytes
+    }
+
+    /// Reads a pipe or a terminal to its end, but at most one byte more than `limit`.
+    func readStream(limit: Int) throws(SystemError) -> [UInt8] {
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 65_536)
+        while bytes.count <= limit {
+            let wanted = min(chunk.count, limit + 1 - bytes.count)
+            let got = unsafe chunk.withUnsafeMutableBytes { buffer in
+                // Within the buffer.
+                unsafe Glibc.read(number, buffer.baseAddress, wanted)
+            }
+            if got == 0 { break }
+            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
+            bytes += chunk[..<max(0, got)]
+        }
+        return bytes
+    }
+
+    package func write(_ bytes: [UInt8], at offset: Int) throws(SystemError) {
+        var written = 0
+        while written < bytes.count {
+            let put = unsafe bytes.withUnsafeBytes { buffer in
+                // Within the buffer: `written` is below its count.
+                unsafe pwrite(
+                    number, buffer.baseAddress?.advanced(by: written), bytes.count - written,
+                    off_t(offset + written))
+            }
+            guard put >= 0 || errno == EINTR else { throw .last("write \(path)") }
+            written += max(0, put)
+        }
+    }
+
+    /// Sets the file's length; new bytes are zeros.
+    package func resize(_ byteCount: Int) throws(SystemError) {
+        guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
+    }
+
+    /// Flushes all data written to the file to disk (fsync).
+    package func synchronize() throws(SystemError) {
+        // EINVAL means that the file system has no backing disk.
+        guard fsync(number) == 0 || errno == EINVAL else { throw .last("fsync \(path)") }
+    }
+
+    /// Whether another process has locked the file. The check briefly takes the lock.
+    package var isLocked: Bool {
+        guard flock(number, LOCK_EX | LOCK_NB) != 0 else {
+            flock(number, LOCK_UN)
+            return false
+        }
+        return errno == EWOULDBLOCK || LocalName.isTaken(path)
+    }
+
+    /// The disk space that the file occupies, which is less than its length if it is sparse.
+    package var allocatedByteCount: Int {
+        var status = stat()
+        // The structure is valid for the duration of the call.
+        return unsafe fstat(number, &status) == 0 ? Int(status.st_blocks) * 512 : 0
+    }
+}
