@@ -1,6 +1,6 @@
 package import Glibc
 
-/// An open file, read and written at offsets.
+/// An open file, which is closed with this value.
 package struct File: ~Copyable, Sendable {
     private let descriptor: Descriptor
     package let path: String
@@ -16,30 +16,27 @@ package struct File: ~Copyable, Sendable {
     package var number: CInt { descriptor.number }
 
     package var byteCount: Int {
-        get throws(SystemError) {
-            var status = stat()
-            // The structure is valid for the duration of the call.
-            guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
-            return Int(status.st_size)
-        }
+        get throws(SystemError) { Int(try status().st_size) }
     }
+
+    /// Whether this is a regular file, rather than a directory, a pipe or a device.
+    package var isRegular: Bool { (try? status()).map { $0.st_mode & S_IFMT == S_IFREG } ?? false }
 
     /// Reads up to `count` bytes at `offset`; fewer at the end of the file.
     package func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        var filled = 0
-        while filled < count {
-            let got = unsafe bytes.withUnsafeMutableBytes { buffer in
+        var failure: CInt?
+        let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+            while filled < count, failure == nil {
                 // Within the buffer: `filled` is below `count`.
-                unsafe pread(
+                let got = unsafe pread(
                     number, buffer.baseAddress?.advanced(by: filled), count - filled,
                     off_t(offset + filled))
+                if got == 0 { break }
+                if got < 0, errno != EINTR { failure = errno }
+                filled += max(0, got)
             }
-            if got == 0 { break }
-            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
-            filled += max(0, got)
         }
-        if filled < count { bytes.removeLast(count - filled) }
+        if let failure { throw SystemError(code: failure, call: "read \(path)") }
         return bytes
     }
 
@@ -74,6 +71,21 @@ package struct File: ~Copyable, Sendable {
         }
     }
 
+    /// Writes text after what this method wrote last, or at the file's end with `O_APPEND`.
+    package func append(_ text: String) throws(SystemError) {
+        var rest = Array(text.utf8)[...]
+        while !rest.isEmpty {
+            // The pointer and the count belong to the slice.
+            let put = unsafe rest.withUnsafeBytes { buffer in
+                unsafe Glibc.write(number, buffer.baseAddress, buffer.count)
+            }
+            guard put > 0 || errno == EINTR else {
+                throw SystemError(code: put == 0 ? ENOSPC : errno, call: "write \(path)")
+            }
+            rest = rest.dropFirst(max(0, put))
+        }
+    }
+
     /// Sets the file's length; new bytes are zeros.
     package func resize(_ byteCount: Int) throws(SystemError) {
         guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
@@ -95,9 +107,12 @@ package struct File: ~Copyable, Sendable {
     }
 
     /// The disk space that the file occupies, which is less than its length if it is sparse.
-    package var allocatedByteCount: Int {
+    package var allocatedByteCount: Int { Int((try? status())?.st_blocks ?? 0) * 512 }
+
+    private func status() throws(SystemError) -> stat {
         var status = stat()
         // The structure is valid for the duration of the call.
-        return unsafe fstat(number, &status) == 0 ? Int(status.st_blocks) * 512 : 0
+        guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
+        return status
     }
 }

@@ -7,7 +7,7 @@ import Glibc
 ///
 /// On file systems without locks, a `LocalName` excludes the other processes on this machine.
 package struct FileLock: ~Copyable, Sendable {
-    private let file: File
+    package let file: File
     private let name: LocalName?
 
     /// Takes an exclusive lock on an open file without blocking; nil if another process holds it.

@@ -33,12 +33,17 @@ package enum Files {
 
     /// Replaces a file atomically: a crash leaves either the old or the new contents.
     ///
-    /// - Parameter isDurable: syncs the file to disk. Not needed for data that can be regenerated
-    ///   and is validated when read.
+    /// - Parameters:
+    ///   - isDurable: syncs the file to disk. Not needed for data that can be regenerated and is
+    ///     validated when read.
+    ///   - isShared: whether other processes or the user also write to the directory, so that the
+    ///     temporary file needs a name that is unique to this process.
     package static func write(
-        _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = true
+        _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = true,
+        isShared: Bool = false
     ) throws(SystemError) {
-        var file = try NewFile(at: path + ".new", mode: mode, isDurable: isDurable)
+        let temporary = path + (isShared ? ".\(getpid()).new" : ".new")
+        var file = try NewFile(at: temporary, mode: mode, isDurable: isDurable)
         try file.append(bytes)
         try file.name(path)
     }
@@ -79,8 +84,12 @@ package enum Files {
     }
 
     static func synchronizeDirectory(of path: String) throws(SystemError) {
-        let folder = parent(of: path)
-        try File(folder, O_RDONLY | O_DIRECTORY).synchronize()
+        do {
+            try File(parent(of: path), O_RDONLY | O_DIRECTORY).synchronize()
+        } catch {
+            // A directory without read permission takes files, but cannot be opened to sync it.
+            guard error.code == EACCES else { throw error }
+        }
     }
 
     /// Removes a file. A missing file is not an error.
@@ -139,13 +148,13 @@ package enum Files {
         status(path).map { ($0.st_uid, $0.st_gid) }
     }
 
-    /// The names in a directory, sorted; empty if there is no directory.
-    package static func list(_ path: String) -> [String] {
+    /// At most `limit` of the names in a directory, sorted; empty if there is no directory.
+    package static func list(_ path: String, limit: Int = .max) -> [String] {
         guard let directory = unsafe opendir(path) else { return [] }
         // The directory is open until the end of this function, and each entry is read at once.
         defer { unsafe closedir(directory) }
         var names: [String] = []
-        while let entry = unsafe readdir(directory) {
+        while names.count < limit, let entry = unsafe readdir(directory) {
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { tuple in
                 unsafe tuple.withMemoryRebound(to: CChar.self, capacity: 256) { text in
                     unsafe String(cString: text)
@@ -156,14 +165,30 @@ package enum Files {
         return names.sorted()
     }
 
-    /// Removes a file, or a directory with everything in it, as far as possible.
-    static func removeAll(_ path: String) {
-        if isDirectory(path) {
+    /// Removes a file, or a directory with everything in it, as far as possible. Symbolic links
+    /// are not followed.
+    package static func removeAll(_ path: String) {
+        if linkTarget(path) == nil, isDirectory(path) {
             for name in list(path) { removeAll(path + "/" + name) }
             _ = unsafe rmdir(path)
         } else {
             _ = unsafe unlink(path)
         }
+    }
+
+    /// Removes `path` and its parents up to `top`, stopping at the first directory that is not
+    /// empty.
+    package static func removeEmptyDirectories(_ path: String, upTo top: String) {
+        var path = path
+        // The C string is valid for the duration of the call.
+        while path.hasPrefix(top), unsafe rmdir(path) == 0 { path = parent(of: path) }
+    }
+
+    /// Replaces any file at `path` with a symbolic link to `target`.
+    package static func makeLink(at path: String, to target: String) throws(SystemError) {
+        try remove(path)
+        // The C strings are valid for the duration of the call.
+        guard unsafe symlink(target, path) == 0 else { throw .last("symlink \(path)") }
     }
 
     /// Resolves symbolic links, `.` and `..`. Returns the path unchanged if it does not exist.
@@ -197,8 +222,12 @@ package enum Files {
         var status = statvfs()
         // The structure is valid for the duration of the call.
         guard unsafe statvfs(path, &status) == 0, status.f_blocks > 0 else { return nil }
-        let unit = UInt64(status.f_frsize)
-        return (UInt64(status.f_bavail) * unit, UInt64(status.f_blocks) * unit)
+        // Some network file systems report more blocks than 64 bits can count in bytes.
+        let unit = UInt128(status.f_frsize)
+        return (
+            UInt64(clamping: UInt128(status.f_bavail) * unit),
+            UInt64(clamping: UInt128(status.f_blocks) * unit)
+        )
     }
 
     package static func parent(of path: String) -> String {

@@ -5,23 +5,21 @@ public import Platform
 /// has it open, others cannot, so no change overwrites another.
 public final class NodeSettingsFile {
     private static let path = ServiceSwarm.nodeSettingsPath
-    /// A descriptor of the settings file's directory, locked with flock(2). The file itself cannot
-    /// carry the lock, because each change replaces it.
-    private let lock: CInt
+    /// The lock on the settings file's directory. The file itself cannot carry the lock, because
+    /// each change replaces it.
+    private let lock: FileLock
 
     public init() throws(DataError) {
+        let taken: FileLock?
         do throws(SystemError) {
             try Files.makeDirectory(ServedModels.folder)
-            // The C string outlives the call.
-            lock = unsafe open(ServedModels.folder, O_RDONLY | O_CLOEXEC)
-            guard lock >= 0 else { throw .last("open \(ServedModels.folder)") }
+            taken = FileLock(try File(ServedModels.folder, O_RDONLY))
         } catch { throw DataError(error) }
-        guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
+        guard let taken else {
             throw DataError("Another command is changing \(Self.path). Try again when it is done.")
         }
+        lock = taken
     }
-
-    deinit { close(lock) }
 
     /// Reads the installed node's settings, which every user may do; empty if there is no file.
     public static func read() throws(DataError) -> EnvironmentFile {

@@ -41,13 +41,10 @@ struct NumberedFolder: Sendable {
             do throws(SystemError) {
                 try Files.makeDirectory(path, mode: 0o700)
                 let file = try File(path + "/lock", O_RDWR | O_CREAT, mode: 0o600)
-                let descriptor = file.number
                 guard let lock = FileLock(file) else { continue }
-                // The lock keeps the file open. If the disk is full, the next start takes any
-                // directory.
-                let text = Array(host.utf8)
-                _ = ftruncate(descriptor, 0)
-                _ = unsafe pwrite(descriptor, text, text.count, 0)
+                // If the disk is full, the next start takes any directory.
+                try? lock.file.resize(0)
+                try? lock.file.write(Array(host.utf8), at: 0)
                 self.path = path
                 reservation = Reservation(lock)
                 return

@@ -83,8 +83,8 @@ struct BatchLine: Hashable, Sendable {
 }
 
 /// Reads the non-blank lines of a file lazily, because the file may not fit in memory.
-struct BatchLines {
-    private let file: TerminalFile
+struct BatchLines: ~Copyable {
+    private let file: File
     private var reader = TextReader()
     private var offset = 0
     private var rest: [UInt8] = []
@@ -99,7 +99,8 @@ struct BatchLines {
     var isUTF16: Bool { reader.isUTF16 }
 
     init(path: String) throws {
-        do throws(SystemError) { file = try TerminalFile(path, O_RDONLY) } catch {
+        let file: File
+        do throws(SystemError) { file = try File(path, O_RDONLY) } catch {
             throw CommandError("Cannot read \(path): \(error.reason).")
         }
         guard file.isRegular else {
@@ -107,6 +108,7 @@ struct BatchLines {
                 "\(path) is not a regular file. The input is read twice, so save it to a file "
                     + "first.")
         }
+        self.file = file
     }
 
     mutating func next() throws -> BatchLine? {

@@ -48,11 +48,11 @@ struct BatchResult: Sendable {
 
 /// The results file of `bored batch`, which doubles as the journal for resuming: a request is done
 /// once it has a line here. Each line carries the digest of its input line.
-struct BatchOutput {
+final class BatchOutput {
     static let prefix = "batch_req_"
     private static let start = "{\"id\":\"" + prefix
 
-    private let file: TerminalFile
+    private let lock: FileLock
     private var byteCount: Int
     /// The digests of the input lines that earlier runs of a batch completed.
     private(set) var answered: Set<BatchDigest> = []
@@ -66,17 +66,19 @@ struct BatchOutput {
     /// Opens or creates a batch's results file, and drops a partial last line left by a killed run.
     /// Throws if another run is writing to the file or if it contains anything but results.
     init(path: String) throws {
+        let file: File
         do throws(SystemError) {
-            file = try TerminalFile(path, O_RDWR | O_CREAT | O_APPEND)
+            file = try File(path, O_RDWR | O_CREAT | O_APPEND, mode: 0o600)
         } catch {
             throw CommandError("Cannot write to \(path): \(error.reason).")
         }
         guard file.isRegular else {
             throw CommandError("--output must be a regular file, because it also records progress.")
         }
-        guard file.lock() else {
+        guard let lock = FileLock(file) else {
             throw CommandError("Another bored batch is writing to \(path).")
         }
+        self.lock = lock
         byteCount = 0
         var lines = try BatchLines(path: path)
         while let line = try lines.next() {
@@ -95,21 +97,21 @@ struct BatchOutput {
             if !Self.isGood(line.bytes) { failedCount += 1 }
             byteCount = lines.byteCount
         }
-        if byteCount < file.byteCount { try file.cut(to: byteCount) }
+        if try byteCount < self.lock.file.byteCount { try self.lock.file.resize(byteCount) }
     }
 
     /// Appends a result to a batch's output file. A failed write leaves no partial line.
-    mutating func add(_ result: BatchResult) throws(CommandError) {
+    func add(_ result: BatchResult) throws(CommandError) {
         let line = result.json + "\n"
-        do throws(SystemError) { try file.write(line) } catch {
-            try? file.cut(to: byteCount)
-            throw CommandError("Cannot write to \(file.path): \(error.reason).")
+        do throws(SystemError) { try lock.file.append(line) } catch {
+            try? lock.file.resize(byteCount)
+            throw CommandError("Cannot write to \(lock.file.path): \(error.reason).")
         }
         byteCount += line.utf8.count
         if !result.isGood { failedCount += 1 }
     }
 
-    func synchronize() { file.synchronize() }
+    func synchronize() { try? lock.file.synchronize() }
 
     /// Whether a line of a batch's output file could be the start of a result, possibly cut short
     /// by a crash.

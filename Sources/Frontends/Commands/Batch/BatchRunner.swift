@@ -16,7 +16,7 @@ struct BatchChoice {
 }
 
 /// Runs the unfinished requests of a batch concurrently.
-struct BatchRunner {
+struct BatchRunner: ~Copyable {
     private typealias Told = (id: ClientRequestID, event: AnswerEvent)
 
     private let service: AnswerService
@@ -27,7 +27,7 @@ struct BatchRunner {
     private let choice: BatchChoice
     private let isAnswered: [Bool]
     private var lines: BatchLines
-    private var output: BatchOutput
+    private let output: BatchOutput
     private var progress: BatchProgress
     private var bar = ProgressBar()
     private var notices = ServiceSettings.noticeRate
@@ -42,7 +42,7 @@ struct BatchRunner {
     private var rest: BatchBackoff
 
     init(
-        _ plan: BatchPlan, _ lines: BatchLines, _ output: consuming BatchOutput,
+        _ plan: BatchPlan, _ lines: consuming BatchLines, _ output: consuming BatchOutput,
         _ service: AnswerService, _ sequences: BatchSequences, signals: SignalPipe,
         _ choice: BatchChoice
     ) throws {

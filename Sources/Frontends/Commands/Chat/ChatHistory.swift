@@ -1,5 +1,6 @@
 import Glibc
 import JSON
+import Platform
 import Primitives
 import Store
 
@@ -14,22 +15,22 @@ struct ChatHistory {
     /// file to these lines if it has grown too large.
     func lines() -> [String] {
         let limit = Limits.historyByteCount
-        guard let file = try? TerminalFile(path, O_RDONLY), file.isRegular else { return [] }
-        let start = max(0, file.byteCount - limit)
-        guard let bytes = try? file.read(at: start, count: limit) else { return [] }
+        guard let byteCount = Files.byteCount(path) else { return [] }
+        let start = max(0, byteCount - limit)
+        guard let bytes = try? File(path, O_RDONLY).read(at: start, count: limit) else { return [] }
         var all = bytes.split(separator: UInt8(ascii: "\n"))
         if start > 0 { all.removeFirst() }
         let newest = all.suffix(Limits.historyLineCount)
         if start > limit {
             let text = newest.map { String(decoding: $0, as: UTF8.self) + "\n" }.joined()
-            try? TerminalFile.replace(path, with: text)
+            try? Files.write(Array(text.utf8), to: path, mode: 0o600, isShared: true)
         }
         return newest.compactMap { try? JSONValue(parsing: Array($0)).string }
     }
 
     func add(_ line: String) {
         guard line.utf8.count <= Limits.historyLineByteCount else { return }
-        let file = try? TerminalFile(path, O_WRONLY | O_CREAT | O_APPEND)
-        try? file?.write(JSONText.quoted(line) + "\n")
+        try? File(path, O_WRONLY | O_CREAT | O_APPEND, mode: 0o600).append(
+            JSONText.quoted(line) + "\n")
     }
 }

@@ -193,7 +193,7 @@ extension ChatSession {
                 "\(path) already exists and is not a conversation. Choose another name.")
         }
         do throws(SystemError) {
-            try TerminalFile.replace(path, with: json)
+            try Files.write(Array(json.utf8), to: path, mode: 0o600, isShared: true)
         } catch {
             throw CommandError("Cannot save the conversation to \(path): \(error.reason).")
         }

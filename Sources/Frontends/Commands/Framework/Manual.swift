@@ -70,7 +70,7 @@ public enum Manual {
             + commands.map { (name(of: $0), page(of: $0, among: commands)) }
         do throws(SystemError) {
             for (name, text) in pages {
-                try TerminalFile.replace("\(folder)/\(name).1", with: text, mode: 0o644)
+                try Files.write(Array(text.utf8), to: "\(folder)/\(name).1", isShared: true)
             }
         } catch {
             throw CommandError("Cannot write man pages to \(folder): \(error.reason).")

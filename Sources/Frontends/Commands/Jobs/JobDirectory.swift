@@ -9,7 +9,7 @@ import Primitives
 /// The hidden file `.bored-job` records whose results these are, and a running job locks it.
 final class JobDirectory {
     let path: String
-    private let record: TerminalFile
+    private let record: FileLock
 
     /// Opens or creates a job's output directory. Throws if another run is using it, or if it has
     /// numbered files that are not this job's results.
@@ -26,17 +26,19 @@ final class JobDirectory {
             throw .cannotWrite(error, in: path)
         }
         if Files.byteCount(recordPath) == nil, try Self.hasResults(in: path) { throw foreign }
+        let lock: FileLock?
         do throws(SystemError) {
-            record = try TerminalFile(recordPath, O_RDWR | O_CREAT | O_NOFOLLOW, mode: 0o644)
+            lock = FileLock(try File(recordPath, O_RDWR | O_CREAT | O_NOFOLLOW))
         } catch {
             throw .cannotWrite(error, in: path)
         }
-        guard record.lock() else {
+        guard let lock else {
             throw CommandError(
                 "Another bored job run is writing to \(path). Wait for it to finish, or use a "
                     + "different --output.")
         }
-        let saved = try? JSONValue(parsing: record.read(at: 0, count: 4_096))
+        record = lock
+        let saved = try? JSONValue(parsing: record.file.read(at: 0, count: 4_096))
         let identity = job.identity
         let changed = identity.filter { saved?[$0.field]?.string != $0.value }.map(\.field)
         guard !changed.isEmpty else { return }
@@ -51,12 +53,12 @@ final class JobDirectory {
         var line = JSONLine()
         for (field, value) in identity { line.add(field, value) }
         do throws(SystemError) {
-            try record.cut(to: 0)
-            try record.write(line.text + "\n")
+            try record.file.resize(0)
+            try record.file.append(line.text + "\n")
         } catch {
             throw .cannotWrite(error, in: path)
         }
-        record.synchronize()
+        try? record.file.synchronize()
     }
 
     func file(_ index: Int) -> String { "\(path)/\(index)" }

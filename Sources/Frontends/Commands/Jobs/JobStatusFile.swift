@@ -9,7 +9,7 @@ import Store
 /// A job locks `jobs/N.lock` for the first free N, and writes `jobs/N.json`. The lock tells a
 /// running job from one that was killed, and reusing the numbers bounds the directory.
 final class JobStatusFile {
-    private let lock: TerminalFile
+    private let lock: FileLock
     private let path: String
 
     /// Claims a status file for a job. Nil if all are taken or the data directory is not writable,
@@ -18,10 +18,11 @@ final class JobStatusFile {
         try? Files.makeDirectory(directory.file("jobs"), mode: 0o700)
         for slot in 0..<Limits.shownJobCount {
             let stem = directory.file("jobs/\(slot)")
-            guard let file = try? TerminalFile(stem + ".lock", O_RDWR | O_CREAT), file.lock() else {
-                continue
-            }
-            (lock, path) = (file, stem + ".json")
+            guard let file = try? File(stem + ".lock", O_RDWR | O_CREAT, mode: 0o600),
+                let lock = FileLock(file)
+            else { continue }
+            self.lock = lock
+            path = stem + ".json"
             try? Files.remove(path)
             return
         }

@@ -15,8 +15,7 @@ final class EmbeddingJournal {
     private static let checksumByteCount = 16
 
     let path: String
-    private let file: File
-    private let lock: TerminalFile
+    private let lock: FileLock
     private let model: Digest
     private let slotByteCount: Int
 
@@ -28,16 +27,17 @@ final class EmbeddingJournal {
         path = Self.path(for: output)
         self.model = model
         slotByteCount = 4 * dimensionCount + Self.checksumByteCount
+        let taken: FileLock?
         do throws(SystemError) {
-            lock = try TerminalFile(path, O_RDWR | O_CREAT)
-            file = try File(path, O_RDWR)
+            taken = FileLock(try File(path, O_RDWR | O_CREAT, mode: 0o600))
         } catch {
             throw CommandError("Cannot write to \(output): \(error.reason).")
         }
-        guard lock.lock() else {
+        guard let taken else {
             throw CommandError("Another bored embed is writing to \(output).")
         }
-        let start = try lock.read(at: 0, count: Self.header.count)
+        lock = taken
+        let start = try lock.file.read(at: 0, count: Self.header.count)
         // A system crash can leave zero bytes in place of the header.
         guard Self.header.starts(with: start) || start.allSatisfy({ $0 == 0 }) else {
             throw CommandError(
@@ -50,7 +50,7 @@ final class EmbeddingJournal {
     ///
     /// - Parameter text: the hash of the input's text.
     func vector(at index: Int, text: [UInt8]) throws -> [Float]? {
-        let slot = try lock.read(at: offset(of: index), count: slotByteCount)
+        let slot = try lock.file.read(at: offset(of: index), count: slotByteCount)
         let bytes = slot.dropLast(Self.checksumByteCount)
         guard slot.count == slotByteCount, slot[bytes.endIndex...] == checksum(bytes, text) else {
             return nil
@@ -64,7 +64,9 @@ final class EmbeddingJournal {
     }
 
     /// Deletes a progress file that holds no embedding, so that a failed run leaves nothing behind.
-    func removeIfEmpty() { if lock.byteCount <= Self.header.count { try? Files.remove(path) } }
+    func removeIfEmpty() {
+        if Files.byteCount(path) ?? 0 <= Self.header.count { try? Files.remove(path) }
+    }
 
     private func offset(of index: Int) -> Int { Self.header.count + index * slotByteCount }
 
@@ -73,7 +75,7 @@ final class EmbeddingJournal {
     }
 
     private func write(_ bytes: [UInt8], at offset: Int) throws(CommandError) {
-        do throws(SystemError) { try file.write(bytes, at: offset) } catch {
+        do throws(SystemError) { try lock.file.write(bytes, at: offset) } catch {
             throw CommandError(
                 "Cannot write to \(path): \(error.reason). Run the same command to resume.")
         }

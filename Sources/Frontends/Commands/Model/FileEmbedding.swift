@@ -154,7 +154,7 @@ struct FileEmbedding {
         let temporary = journal.path + ".new"
         defer { try? Files.remove(temporary) }
         do {
-            let file = try TerminalFile(temporary, O_WRONLY | O_CREAT | O_TRUNC)
+            let file = try File(temporary, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600)
             var lines = try BatchLines(path: input)
             var count = 0
             while let line = try next(of: &lines, at: count) {
@@ -164,12 +164,12 @@ struct FileEmbedding {
                 var object = JSONLine()
                 object.add("line", line.number)
                 object.add("embedding", vector)
-                try file.write(object.text + "\n")
+                try file.append(object.text + "\n")
                 count += 1
                 if count % 1_024 == 0 { show(Double(count) / Double(lineCount), "writing") }
             }
             guard count == lineCount else { throw Self.changed }
-            file.synchronize()
+            try file.synchronize()
             try Files.rename(temporary, to: output)
             try Files.remove(journal.path)
         } catch let error as SystemError {

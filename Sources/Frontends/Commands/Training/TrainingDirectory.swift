@@ -15,7 +15,7 @@ final class TrainingDirectory {
     let path: String
     private let job: TrainingJob
     private let identity: [(name: String, value: String)]
-    private let lock: TerminalFile
+    private let lock: FileLock
 
     private var checkpoint: String { file("checkpoint") }
 
@@ -24,18 +24,19 @@ final class TrainingDirectory {
         guard Files.byteCount(path) == nil else {
             throw CommandError("\(path) is a file, but --output takes a directory.")
         }
+        let taken: FileLock?
         do throws(SystemError) {
             try Files.makeDirectory(path)
-            lock = try TerminalFile(
-                path + "/.bored-train", O_RDWR | O_CREAT | O_NOFOLLOW, mode: 0o644)
+            taken = FileLock(try File(path + "/.bored-train", O_RDWR | O_CREAT | O_NOFOLLOW))
         } catch {
             throw .cannotWrite(error, in: path)
         }
-        guard lock.lock() else {
+        guard let taken else {
             throw CommandError(
                 "Another bored train is writing to \(path). Wait for it to finish, or use a "
                     + "different --output.")
         }
+        lock = taken
     }
 
     func file(_ name: String) -> String { path + (path.hasSuffix("/") ? "" : "/") + name }

@@ -83,10 +83,5 @@ public enum EmbeddedModel {
 
 extension ModelStore {
     /// Whether another process is importing or removing a model.
-    fileprivate var isChanging: Bool {
-        guard let file = try? File(path + "/lock", O_RDWR) else { return false }
-        guard let lock = FileLock(file) else { return true }
-        _ = consume lock
-        return false
-    }
+    fileprivate var isChanging: Bool { (try? File(path + "/lock", O_RDWR).isLocked) ?? false }
 }
