@@ -186,7 +186,7 @@ let package = Package(
         module(
             "Host/Devices",
             ["Primitives", "Tensors", "Transformers", "Platform", "Sensors", "CDevice"]),
-        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
+        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "Platform", "CCurl"]),
         module("Host/ImageDecoding", ["Images", "CImage"]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
@@ -341,7 +341,7 @@ let package = Package(
                 "Engine", "Runtime", "TextGeneration", "Gateway", "Service", "Policies",
             ]),
         support("TestServer", []),
-        tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
+        tests("Downloads", ["Primitives", "Platform", "Downloads", "TestServer"]),
         tests(
             "ImageDecoding", ["Primitives", "Identity", "Images", "ImageDecoding", "TestVectors"]),
         tests("Checkpoints", ["Primitives", "JSON", "Checkpoints", "ModelFiles", "TestModels"]),

@@ -1,5 +1,6 @@
 import Glibc
 import JSON
+import Platform
 import Primitives
 
 /// Describes a file to download: its source, its expected content and its destination.
@@ -30,7 +31,7 @@ final class FileDownload {
     private let transfers: Transfers
     private let explanation: Explanation
     private let now: () -> Instant
-    private let file: OpenFile
+    private let lock: FileLock
     private var plan: DownloadPlan
     /// For each concurrent HTTP transfer, the index of the file's byte range that it is fetching;
     /// nil if it is idle.
@@ -54,18 +55,14 @@ final class FileDownload {
         self.transfers = transfers
         self.explanation = explanation
         self.now = now
-        file = try OpenFile(order.path + ".part", O_RDWR | O_CREAT)
-        guard file.lock() else {
-            throw DownloadError(
-                "Another process is downloading \(order.path). Wait for it to finish.")
+        let lock = try FileLock.take(order.path + ".part", forDownloading: order.path)
+        do { try lock.file.resize(order.byteCount) } catch {
+            throw .cannot("resize \(order.path).part to \(order.byteCount) bytes", error.code)
         }
+        self.lock = lock
         plan = DownloadPlan(
             byteCount: order.byteCount, hasParts: order.hasParts,
             received: Self.received(at: order.path + ".state", for: order))
-        guard file.resize(order.byteCount) else {
-            throw Disk.error(
-                "Can't resize \(order.path).part to \(order.byteCount) bytes", errno)
-        }
     }
 
     deinit { for slot in parts.indices where parts[slot] != nil { transfers.end(slot) } }
@@ -92,8 +89,8 @@ final class FileDownload {
         } catch {
             // There is nothing for a later run to resume.
             if plan.receivedByteCount == 0 {
-                Disk.remove(partPath)
-                Disk.remove(statePath)
+                try? Files.remove(partPath)
+                try? Files.remove(statePath)
             }
             throw error
         }
@@ -108,11 +105,13 @@ final class FileDownload {
             guard !isFresh else { throw DownloadError.mismatched(order.url) }
             isFresh = true
         }
-        guard file.synchronize() else {
-            throw Disk.error("Can't write \(order.path) to disk", errno)
+        do { try lock.file.synchronize() } catch {
+            throw .cannot("write \(order.path) to disk", error.code)
         }
-        try Disk.rename(partPath, to: order.path)
-        Disk.remove(statePath)
+        do { try Files.rename(partPath, to: order.path, isDurable: false) } catch {
+            throw .cannot("rename \(partPath)", error.code)
+        }
+        try? Files.remove(statePath)
     }
 
     /// Downloads the rest of a file while hashing it. Returns false if the complete file does not
@@ -126,7 +125,7 @@ final class FileDownload {
         }
         while !plan.isComplete || parts.contains(where: { $0 != nil }) {
             try startRequests()
-            let isBehind = hash?.add(from: file, upTo: plan.leadingByteCount) ?? false
+            let isBehind = hash?.add(from: lock.file, upTo: plan.leadingByteCount) ?? false
             let pause = plan.nextDeadline.since(now())
             transfers.wait(atMost: isBehind ? .zero : min(pause, .milliseconds(200)))
             for slot in parts.indices { try look(at: slot) }
@@ -137,7 +136,7 @@ final class FileDownload {
                 throw DownloadError.stopped
             }
         }
-        while hash?.add(from: file, upTo: order.byteCount) == true {
+        while hash?.add(from: lock.file, upTo: order.byteCount) == true {
             guard tell(plan.receivedByteCount) else {
                 save()
                 throw DownloadError.stopped
@@ -154,7 +153,7 @@ final class FileDownload {
         isChecked = true
         guard let reason = refusal(partPath) else { return }
         forget()
-        Disk.remove(partPath)
+        try? Files.remove(partPath)
         throw DownloadError("\(explanation.subject) can't be used here. \(reason)")
     }
 
@@ -164,7 +163,7 @@ final class FileDownload {
                 TransferRequest(
                     url: order.url, token: order.token,
                     range: order.hasParts ? request.range : nil, version: order.version,
-                    body: .file(file.descriptor, byteCount: order.byteCount)), in: slot)
+                    body: .file(lock.file.number, byteCount: order.byteCount)), in: slot)
             guard isStarted else {
                 throw DownloadError("\(order.url) is not a valid URL.")
             }
@@ -229,7 +228,7 @@ final class FileDownload {
             parts[slot] = nil
         }
         plan = DownloadPlan(byteCount: order.byteCount, hasParts: order.hasParts)
-        Disk.remove(statePath)
+        try? Files.remove(statePath)
     }
 
     private func saveOften() {
@@ -244,17 +243,21 @@ final class FileDownload {
         guard order.hasParts, !order.identity.isEmpty, plan.received != savedReceived else {
             return
         }
-        if order.digest == nil, !file.synchronize() { return }
         var line = JSONLine()
         line.add("file", order.identity)
         line.add("bytes", order.byteCount)
         line.add("received", plan.received)
-        // Without a state file, the next run starts from the beginning.
-        if Disk.write(line.text + "\n", to: statePath) { savedReceived = plan.received }
+        do {
+            if order.digest == nil { try lock.file.synchronize() }
+            try Files.write(Array((line.text + "\n").utf8), to: statePath, isDurable: false)
+            savedReceived = plan.received
+        } catch {
+            // The next run starts from the last saved state, or from the beginning.
+        }
     }
 
     private static func received(at path: String, for order: FileOrder) -> [Int] {
-        guard let text = Disk.text(path),
+        guard let text = Files.smallText(path),
             let state = try? JSONValue(parsing: Array(text.utf8)),
             !order.identity.isEmpty, state["file"]?.string == order.identity,
             state["bytes"]?.integer == order.byteCount
@@ -274,9 +277,9 @@ struct LeadingHash: ~Copyable {
 
     /// Feeds the next block of a downloaded file, up to the offset `end`, into its running hash.
     /// Returns whether more remains.
-    mutating func add(from file: borrowing OpenFile, upTo end: Int) -> Bool {
+    mutating func add(from file: borrowing File, upTo end: Int) -> Bool {
         guard byteCount < end else { return false }
-        let bytes = file.read(at: byteCount, count: min(end - byteCount, 8 << 20))
+        let bytes = (try? file.read(at: byteCount, count: min(end - byteCount, 8 << 20))) ?? []
         hash.add(bytes[...])
         byteCount += bytes.count
         return byteCount < end && !bytes.isEmpty

@@ -1,5 +1,6 @@
 import Checkpoints
 import Glibc
+import Platform
 import Primitives
 
 /// Opens a model that has not been downloaded, by fetching only the headers of its weight files
@@ -146,8 +147,10 @@ struct HeaderReader {
                 of: model.repository ?? url, at: url, isRepository: model.repository != nil)
             bytes = try hub.body(of: request, explanation, note)
         } else {
-            bytes = try OpenFile(file.copy ?? "", O_RDONLY)
-                .read(at: range.lowerBound, count: range.count)
+            let copy = try File.open(file.copy ?? "", O_RDONLY)
+            do { bytes = try copy.read(at: range.lowerBound, count: range.count) } catch {
+                throw .cannot("read \(copy.path)", error.code)
+            }
         }
         guard bytes.count == range.count else {
             throw DownloadError("\(file.name) is shorter than its listed size. Try again later.")

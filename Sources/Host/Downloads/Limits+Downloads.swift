@@ -19,6 +19,9 @@ extension Limits {
     public static let streamWindowCount = 9
     /// How often a streaming download saves its progress while it waits for a piece's tensors.
     public static let streamSaveTime = Interval.seconds(2)
+    /// The maximum size of a download's saved progress, and of the small files of other tools that
+    /// a download reads. Larger ones are ignored.
+    static let downloadStateByteCount = 1 << 20
     /// The number of consecutive HTTP requests without progress before a model download gives up,
     /// which takes about two minutes.
     public static let downloadFailureCount = 9

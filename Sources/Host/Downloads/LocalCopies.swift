@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 
 /// Finds model files that other tools have already downloaded. Their directories are never
@@ -22,7 +23,7 @@ struct LocalCopies {
             studioFolders = []
             return
         }
-        let moved = Disk.text(home + "/.lmstudio-home-pointer")?.trimmed
+        let moved = Files.smallText(home + "/.lmstudio-home-pointer")?.trimmed
         studioFolders = [moved, home + "/.lmstudio", home + "/.cache/lm-studio"].compactMap { $0 }
             .map { $0 + "/models" }
     }
@@ -41,7 +42,7 @@ struct LocalCopies {
         }
         paths += studioFolders.map { "\($0)/\(repository)/\(file.path)" }
         return paths.filter { path in
-            Disk.byteCount(path).map { $0 == file.byteCount } ?? false
+            Files.byteCount(path).map { $0 == file.byteCount } ?? false
         }
     }
 
@@ -54,7 +55,8 @@ struct LocalCopies {
     func listing(of address: RepositoryAddress) -> RepositoryListing? {
         guard let hubCache else { return nil }
         let folder = "\(hubCache)/\(Self.folder(of: address.name))"
-        let commit = Disk.text("\(folder)/refs/\(address.revision)")?.trimmed ?? address.revision
+        let commit =
+            Files.smallText("\(folder)/refs/\(address.revision)")?.trimmed ?? address.revision
         guard RepositoryListing.isUsable(commit) else { return nil }
         var files: [RepositoryFile] = []
         add("", depth: 0)
@@ -63,10 +65,11 @@ struct LocalCopies {
 
         func add(_ path: String, depth: Int) {
             let place = "\(folder)/snapshots/\(commit)/\(path)"
-            for name in Disk.names(in: place) where files.count < Limits.repositoryFileCount {
+            let limit = Limits.repositoryFileCount
+            for name in Files.list(place, limit: limit) where files.count < limit {
                 let full = place + name
-                if let byteCount = Disk.byteCount(full) {
-                    let digest = Disk.link(at: full).flatMap { link in
+                if let byteCount = Files.byteCount(full) {
+                    let digest = Files.linkTarget(full).flatMap { link in
                         FileDigest(String(link.split(separator: "/").last ?? ""))
                     }
                     guard digest != nil else { continue }

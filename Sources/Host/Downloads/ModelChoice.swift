@@ -1,4 +1,5 @@
 import Checkpoints
+import Platform
 import Primitives
 
 /// The files to download for one model, selected from a Hugging Face repository's file list.
@@ -88,7 +89,7 @@ public struct ModelChoice: Hashable, Sendable {
     /// model's first file, wherever the repository has it.
     func path(of file: RepositoryFile, in place: String) -> String {
         guard file.path == projector?.path else { return "\(place)/\(file.path)" }
-        return Disk.folder(of: "\(place)/\(files[0].path)") + "/" + file.name
+        return Files.parent(of: "\(place)/\(files[0].path)") + "/" + file.name
     }
 
     init(files: [RepositoryFile], isFolder: Bool) {

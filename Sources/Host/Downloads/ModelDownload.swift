@@ -1,5 +1,6 @@
 public import Checkpoints
 import Glibc
+import Platform
 public import Primitives
 
 /// The progress of a model download.
@@ -43,8 +44,8 @@ public struct DownloadedModel: Sendable {
     /// linked, are left alone.
     public func remove() {
         for path in paths {
-            Disk.remove(path)
-            Disk.removeEmptyFolders(Disk.folder(of: path), upTo: folder)
+            try? Files.remove(path)
+            Files.removeEmptyDirectories(Files.parent(of: path), upTo: folder)
         }
     }
 }
@@ -88,7 +89,7 @@ public final class ModelDownload {
         refusal: @escaping (String) -> String? = { _ in nil },
         tell: @escaping (DownloadEvent) -> Bool
     ) throws(DownloadError) {
-        let settings = try HubSettings(environment: environment) { Disk.text($0) }
+        let settings = try HubSettings(environment: environment) { Files.smallText($0) }
         hub = try Hub(settings, environment: environment, now: now)
         copies = LocalCopies(settings, environment: environment)
         self.folder = folder
@@ -226,7 +227,7 @@ public final class ModelDownload {
         var paths: [String] = []
         for file in files {
             let path = choice.path(of: file, in: place)
-            try Disk.makeFolder(Disk.folder(of: path))
+            try Files.makeParent(of: path)
             if try !isHere(file, at: path, of: listing.name) {
                 try checkRoom(at: path)
                 let order = try order(for: file, in: listing, at: endpoint, to: path)
@@ -323,11 +324,11 @@ public final class ModelDownload {
     /// Removes from a model's download directory the files left by an earlier revision, which the
     /// import would otherwise read.
     private func tidy(_ place: String, for files: [RepositoryFile]) {
-        for name in Disk.names(in: place) {
+        for name in Files.list(place) {
             let isWanted = files.contains { file in
                 file.path.hasPrefix(name + "/") || name.hasPrefix(file.path)
             }
-            if !isWanted { Disk.remove("\(place)/\(name)") }
+            if !isWanted { try? Files.remove("\(place)/\(name)") }
         }
     }
 
@@ -355,7 +356,7 @@ public final class ModelDownload {
     private func fetchFile(at url: String) throws(DownloadError) -> DownloadedModel {
         let orders = try orders(forFileAt: url)
         totalByteCount = orders.reduce(0) { $0 + $1.byteCount }
-        try Disk.makeFolder(folder + "/files")
+        try Files.makeParent(of: orders[0].path)
         for order in orders {
             try checkRoom(at: order.path)
             try fetch(
@@ -375,7 +376,7 @@ public final class ModelDownload {
     func fetch(_ order: FileOrder, _ explanation: Explanation, isAlone: Bool)
         throws(DownloadError)
     {
-        defer { Disk.removeEmptyFolders(Disk.folder(of: order.path), upTo: folder) }
+        defer { Files.removeEmptyDirectories(Files.parent(of: order.path), upTo: folder) }
         let download = try FileDownload(
             order, over: hub.transfers, explanation: explanation, now: now)
         speed = SpeedEstimate()
@@ -390,7 +391,7 @@ public final class ModelDownload {
     private func isHere(_ file: RepositoryFile, at path: String, of repository: String)
         throws(DownloadError) -> Bool
     {
-        if Disk.byteCount(path) == file.byteCount, try isWhole(file, at: path) { return true }
+        if Files.byteCount(path) == file.byteCount, try isWhole(file, at: path) { return true }
         guard let copy = try verifiedCopy(of: file, in: repository) else { return false }
         return link(path, to: copy, of: file)
     }
@@ -409,13 +410,13 @@ public final class ModelDownload {
     /// Links another tool's copy of a file into a download directory, and tells the user. Returns
     /// false if the file system doesn't support links.
     func link(_ path: String, to copy: String, of file: RepositoryFile) -> Bool {
-        guard Disk.makeLink(at: path, to: copy) else { return false }
+        do { try Files.makeLink(at: path, to: copy) } catch { return false }
         note("Found a local copy of \(file.path): \(copy)")
         return true
     }
 
     func isWhole(_ file: RepositoryFile, at path: String) throws(DownloadError) -> Bool {
-        guard let digest = file.digest, let copy = try? OpenFile(path, O_RDONLY) else {
+        guard let digest = file.digest, let copy = try? File(path, O_RDONLY) else {
             return false
         }
         var hash = try LeadingHash(digest, byteCount: file.byteCount)
@@ -429,8 +430,9 @@ public final class ModelDownload {
     /// Throws before a download if the disk has too little room for the model. Importing needs at
     /// least half the download's size on top, since 32-bit weights become 16-bit.
     private func checkRoom(at path: String) throws(DownloadError) {
-        let missing = totalByteCount - doneByteCount - Disk.usedByteCount(path + ".part")
-        try requireRoom(for: missing + totalByteCount / 2, in: Disk.folder(of: path))
+        let written = (try? File(path + ".part", O_RDONLY).allocatedByteCount) ?? 0
+        let missing = totalByteCount - doneByteCount - written
+        try requireRoom(for: missing + totalByteCount / 2, in: Files.parent(of: path))
     }
 
     func note(_ sentence: String) { _ = tell(.note(sentence)) }

@@ -1,4 +1,5 @@
 import Checkpoints
+import Platform
 
 /// Which mmproj file, the vision encoder of a GGUF model, a download takes from the model's
 /// repository.
@@ -32,7 +33,8 @@ public enum ProjectorChoice: Hashable, Sendable {
             // A repository may have several models, each with mmproj files named after it.
             let models = GGUFModel.all(in: listing.files)
             func order(_ file: RepositoryFile, _ name: ProjectorName) -> (Int, Int, Int, String) {
-                let isBeside = Disk.folder(of: "/" + file.path) == Disk.folder(of: "/" + model.path)
+                let isBeside =
+                    Files.parent(of: "/" + file.path) == Files.parent(of: "/" + model.path)
                 let isNamed = name.model.isEmpty || name.names(model.path)
                 return (isNamed ? 0 : 1, isBeside ? 0 : 1, name.rank, file.path)
             }

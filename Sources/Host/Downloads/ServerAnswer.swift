@@ -1,4 +1,3 @@
-import Glibc
 import Primitives
 
 /// The outcome of an HTTP request: its status, transport error and relevant headers.
@@ -101,7 +100,7 @@ struct Explanation {
     var proxies: [(name: String, value: String)]
 
     func error(_ answer: ServerAnswer) -> DownloadError {
-        if let code = answer.fileError { return Disk.error("Can't write the file", code) }
+        if let code = answer.fileError { return .cannot("write the file", code) }
         if answer.status == 407 || answer.proxyStatus == 407 {
             return DownloadError(
                 "The proxy requires a user name and password. Put them in "

@@ -17,7 +17,7 @@ struct SparseFile {
         let flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE
         let base = unsafe mmap(nil, byteCount, PROT_READ | PROT_WRITE, flags, -1, 0)
         guard let base = unsafe base, unsafe base != MAP_FAILED else {
-            throw Disk.error("Can't reserve address space for \(name)", errno)
+            throw .cannot("reserve address space for \(name)", errno)
         }
         let owner = Mapping(address: UInt(bitPattern: base), byteCount: byteCount)
         let memory = unsafe UnsafeMutableRawBufferPointer(start: base, count: byteCount)

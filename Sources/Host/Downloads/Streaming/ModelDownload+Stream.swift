@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 
 /// Starts the download of a model that is converted while it arrives.
@@ -17,10 +18,10 @@ extension ModelDownload {
         case .file(let url):
             let orders = try orders(forFileAt: url)
             guard canStream(orders) else { return nil }
-            let root = root(for: "files--" + Disk.name(of: orders[0].path))
+            let root = root(for: "files--" + Files.name(of: orders[0].path))
             let wanted = orders.map { order -> Wanted in
                 var order = order
-                order.path = root + "/" + Disk.name(of: order.path)
+                order.path = root + "/" + Files.name(of: order.path)
                 return (order, nil)
             }
             return try stream(wanted, at: wanted[0].order.path, in: root, of: nil)
@@ -43,7 +44,7 @@ extension ModelDownload {
             let root = root(
                 for: listing.name.replacing("/", with: "--")
                     + (choice.isFolder ? "" : "--" + files[0].name))
-            let place = root + "/" + Disk.name(of: place(of: listing))
+            let place = root + "/" + Files.name(of: place(of: listing))
             let wanted = zip(try orders(in: place), files).map { Wanted($0, $1) }
             let path = choice.isFolder ? place : wanted[0].order.path
             let stream = try stream(wanted, at: path, in: root, of: listing.name)
@@ -60,9 +61,10 @@ extension ModelDownload {
     private func canStream(_ orders: [FileOrder]) -> Bool {
         let isBegun = orders.contains { order in
             order.byteCount > Limits.headerRequestByteCount
-                && (Disk.byteCount(order.path) ?? Disk.byteCount(order.path + ".part")) != nil
+                && (Files.byteCount(order.path) ?? Files.byteCount(order.path + ".part")) != nil
         }
-        guard !isBegun, orders.allSatisfy(\.hasParts), (try? Disk.makeFolder(folder)) != nil else {
+        guard !isBegun, orders.allSatisfy(\.hasParts), (try? Files.makeDirectory(folder)) != nil
+        else {
             return false
         }
         return StreamFiles.canPunchHoles(in: folder)
@@ -93,13 +95,14 @@ extension ModelDownload {
         }
         let lines = wanted.map { order, _ in
             let isStreamed = streamed.contains { $0.path == order.path }
-            return "\(Disk.name(of: order.path)) \(order.byteCount) \(order.identity) \(isStreamed)"
+            return
+                "\(Files.name(of: order.path)) \(order.byteCount) \(order.identity) \(isStreamed)"
         }
         let isKnown = streamed.allSatisfy { !$0.identity.isEmpty }
         let files = try StreamFiles(
             streamed, in: root, identity: isKnown ? lines.joined(separator: "\n") : nil)
         for ((order, file), copy) in whole {
-            try Disk.makeFolder(Disk.folder(of: order.path))
+            try Files.makeParent(of: order.path)
             if let copy, let file, link(order.path, to: copy, of: file) { continue }
             if try file.map({ file throws(DownloadError) in try isWhole(file, at: order.path) })
                 != true
@@ -114,7 +117,9 @@ extension ModelDownload {
 
     /// Throws unless the disk of a download directory has the given number of bytes free.
     func requireRoom(for needed: Int, in place: String) throws(DownloadError) {
-        guard let free = Disk.freeByteCount(at: place), free < needed else { return }
+        guard let room = Files.diskRoom(at: place) else { return }
+        let free = Int(clamping: room.free)
+        guard free < needed else { return }
         throw DownloadError(
             "\(folder) has \(sizeText(free)) free, but downloading and importing this model "
                 + "needs at least \(sizeText(needed)). Free up space, or set --data to a "

@@ -1,4 +1,5 @@
 public import Checkpoints
+import Platform
 import Primitives
 
 /// A model download that is converted while it arrives, and never on disk as a whole.
@@ -110,9 +111,9 @@ public final class ModelStream {
     public func remove() {
         fetcher = nil
         // Without its saved progress, a half-removed download starts over.
-        Disk.remove(folder + "/.state")
-        Disk.removeTree(folder)
-        Disk.removeEmptyFolders(Disk.folder(of: folder), upTo: download.folder)
+        try? Files.remove(folder + "/.state")
+        Files.removeAll(folder)
+        Files.removeEmptyDirectories(Files.parent(of: folder), upTo: download.folder)
     }
 
     // MARK: downloading
@@ -180,7 +181,7 @@ public final class ModelStream {
     /// Maps a byte range of a model's file to whole disk pages in the streamed files' address
     /// space. The result is empty for a file that is on disk as a whole.
     private func pages(_ range: Range<Int>, ofFile name: String) -> Range<Int> {
-        let own = (Disk.folder(of: path) + "/" + name, path + "/" + name)
+        let own = (Files.parent(of: path) + "/" + name, path + "/" + name)
         let entry = files.entries.first { $0.order.path == own.0 || $0.order.path == own.1 }
         guard let entry, !range.isEmpty else { return 0..<0 }
         let page = StreamFiles.pageByteCount

@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 
 /// Runs the HTTP range requests of a streaming download over several connections, a few requests
@@ -54,7 +55,7 @@ final class StreamFetcher {
         let transfer = TransferRequest(
             url: entry.order.url, token: entry.order.token,
             range: first..<first + request.range.count, version: entry.order.version,
-            body: .file(entry.file.descriptor, byteCount: entry.order.byteCount))
+            body: .file(entry.file.number, byteCount: entry.order.byteCount))
         guard transfers.start(transfer, in: slot) else {
             throw DownloadError("\(entry.order.url) is not a valid URL.")
         }

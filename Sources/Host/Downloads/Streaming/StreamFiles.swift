@@ -1,5 +1,6 @@
 internal import CCurl
 import Glibc
+import Platform
 import Primitives
 
 /// The sparse files of a streaming download, with the record of which bytes they hold and how far
@@ -12,17 +13,17 @@ final class StreamFiles {
     final class Entry {
         let order: FileOrder
         let range: Range<Int>
-        let file: OpenFile
+        let file: File
         /// Whether downloaded bytes have been written to the file since it was last flushed.
         fileprivate var isDirty = false
 
         fileprivate init(_ order: FileOrder, range: Range<Int>) throws(DownloadError) {
             self.order = order
             self.range = range
-            try Disk.makeFolder(Disk.folder(of: order.path))
-            file = try OpenFile(order.path, O_RDWR | O_CREAT | O_NOFOLLOW)
-            guard file.resize(order.byteCount) else {
-                throw Disk.error("Can't resize \(order.path) to \(order.byteCount) bytes", errno)
+            try Files.makeParent(of: order.path)
+            file = try File.open(order.path, O_RDWR | O_CREAT | O_NOFOLLOW)
+            do { try file.resize(order.byteCount) } catch {
+                throw .cannot("resize \(order.path) to \(order.byteCount) bytes", error.code)
             }
         }
     }
@@ -36,30 +37,28 @@ final class StreamFiles {
     let isResumed: Bool
     var record: StreamRecord
     private var saved: StreamRecord?
-    private let lock: OpenFile
+    private let lock: FileLock
 
     /// Opens a streaming download's files in `folder`, which is emptied unless it has saved
     /// progress for `identity`. A nil identity never resumes.
     init(_ orders: [FileOrder], in folder: String, identity: String?) throws(DownloadError) {
-        try Disk.makeFolder(folder)
-        let lock = try OpenFile(folder + "/.lock", O_RDWR | O_CREAT)
-        guard lock.lock() else {
-            throw DownloadError("Another process is downloading \(folder). Wait for it to finish.")
-        }
+        let lockPath = folder + "/.lock"
+        try Files.makeParent(of: lockPath)
+        let lock = try FileLock.take(lockPath, forDownloading: folder)
         var ranges: [Range<Int>] = []
         for order in orders {
             let start = ((ranges.last?.upperBound ?? 0) / Self.pageByteCount + 1)
             ranges.append(start * Self.pageByteCount..<start * Self.pageByteCount + order.byteCount)
         }
         var found: StreamRecord?
-        if let identity, let text = Disk.text(folder + "/.state"),
-            orders.allSatisfy({ Disk.byteCount($0.path) == $0.byteCount })
+        if let identity, let text = Files.smallText(folder + "/.state"),
+            orders.allSatisfy({ Files.byteCount($0.path) == $0.byteCount })
         {
             found = StreamRecord(text: text, identity: identity, files: ranges)
         }
         if found == nil {
-            for name in Disk.names(in: folder) where name != ".lock" {
-                Disk.removeTree("\(folder)/\(name)")
+            for name in Files.list(folder) where name != ".lock" {
+                Files.removeAll("\(folder)/\(name)")
             }
         }
         entries = try zip(orders, ranges).map { order, range throws(DownloadError) in
@@ -74,11 +73,10 @@ final class StreamFiles {
     /// Whether the file system of a directory can free parts of a file.
     static func canPunchHoles(in folder: String) -> Bool {
         let path = folder + "/.probe-\(getpid())"
-        defer { Disk.remove(path) }
-        guard let file = try? OpenFile(path, O_RDWR | O_CREAT), file.resize(pageByteCount) else {
-            return false
-        }
-        return bored_file_punch_hole(file.descriptor, 0, Int64(pageByteCount)) == 0
+        defer { try? Files.remove(path) }
+        guard let file = try? File(path, O_RDWR | O_CREAT) else { return false }
+        do { try file.resize(pageByteCount) } catch { return false }
+        return bored_file_punch_hole(file.number, 0, Int64(pageByteCount)) == 0
     }
 
     /// The streamed file that holds an offset in the files' shared address space.
@@ -108,7 +106,7 @@ final class StreamFiles {
     func startFlushing(_ range: Range<Int>) {
         let entry = entry(at: range.lowerBound)
         let offset = range.lowerBound - entry.range.lowerBound
-        _ = bored_file_start_writeback(entry.file.descriptor, Int64(offset), Int64(range.count))
+        _ = bored_file_start_writeback(entry.file.number, Int64(offset), Int64(range.count))
     }
 
     // MARK: hashing
@@ -130,10 +128,11 @@ final class StreamFiles {
                 if count == budget { return true }
                 continue
             }
-            let bytes = entry.file.read(at: start, count: count)
-            guard bytes.count == count else {
-                throw Disk.error("Can't read \(entry.order.path)", errno)
+            let bytes: [UInt8]
+            do { bytes = try entry.file.read(at: start, count: count) } catch {
+                throw .cannot("read \(entry.order.path)", error.code)
             }
+            guard bytes.count == count else { throw .cannot("read \(entry.order.path)", ENODATA) }
             try record.hashes[index].add(bytes, isLast: isLast)
             if isLast, record.hashes[index].digits != digest.digits {
                 throw DownloadError.mismatched(entry.order.url).with(.discard)
@@ -170,13 +169,13 @@ final class StreamFiles {
         record.present.subtract(spare)
         if record != saved {
             for entry in entries where entry.isDirty {
-                guard entry.file.synchronize() else {
-                    throw Disk.error("Can't write \(entry.order.path) to disk", errno)
+                do { try entry.file.synchronize() } catch {
+                    throw .cannot("write \(entry.order.path) to disk", error.code)
                 }
                 entry.isDirty = false
             }
-            guard Disk.write(record.text, to: folder + "/.state", isDurable: true) else {
-                throw Disk.error("Can't save the progress in \(folder)", errno)
+            do { try Files.write(Array(record.text.utf8), to: folder + "/.state") } catch {
+                throw .cannot("save the progress in \(folder)", error.code)
             }
             saved = record
         }
@@ -184,8 +183,8 @@ final class StreamFiles {
             let entry = entry(at: hole.lowerBound)
             let offset = hole.lowerBound - entry.range.lowerBound
             let code = bored_file_punch_hole(
-                entry.file.descriptor, Int64(offset), Int64(hole.count))
-            guard code == 0 else { throw Disk.error("Can't shrink \(entry.order.path)", -code) }
+                entry.file.number, Int64(offset), Int64(hole.count))
+            guard code == 0 else { throw .cannot("shrink \(entry.order.path)", -code) }
         }
     }
 }
