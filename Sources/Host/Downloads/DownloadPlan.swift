@@ -3,7 +3,7 @@ public import Primitives
 /// Tracks a file's download progress and decides which range to request next.
 ///
 /// The file is split into parts that are fetched over several connections. An interrupted part
-/// resumes where it stopped, with exponential backoff after repeated failures.
+/// resumes where it stopped, when its `RetryPolicy` allows.
 public struct DownloadPlan: Hashable, Sendable {
     /// A byte range for a download to request over HTTP, and the index of the part of the file that
     /// it belongs to.
@@ -37,12 +37,9 @@ public struct DownloadPlan: Hashable, Sendable {
     /// starts over.
     public let hasParts: Bool
     private var parts: [Part]
-    private var connectionCount: Int
+    private var retries: RetryPolicy
     /// How many byte ranges, counted from the first unfinished one, a download may request.
     private var windowCount = Int.max
-    /// How many consecutive HTTP requests of the download made no progress.
-    private var failureCount = 0
-    private var pauseEnd = Instant.origin
 
     /// Plans a file's download by splitting it into byte ranges to fetch in parallel.
     ///
@@ -54,7 +51,7 @@ public struct DownloadPlan: Hashable, Sendable {
         parts = stride(from: 0, to: byteCount, by: size).map { start in
             Part(range: start..<min(start + size, byteCount))
         }
-        connectionCount = hasParts ? Limits.downloadConnectionCount : 1
+        retries = RetryPolicy(connectionCount: hasParts ? Limits.downloadConnectionCount : 1)
         guard hasParts, received.count == parts.count else { return }
         for index in parts.indices where (0...parts[index].range.count).contains(received[index]) {
             parts[index].received = received[index]
@@ -67,7 +64,7 @@ public struct DownloadPlan: Hashable, Sendable {
         byteCount = ranges.reduce(0) { $0 + $1.count }
         hasParts = true
         parts = ranges.map { Part(range: $0) }
-        connectionCount = Limits.downloadConnectionCount
+        retries = RetryPolicy(connectionCount: Limits.downloadConnectionCount)
         self.windowCount = windowCount
     }
 
@@ -96,12 +93,16 @@ public struct DownloadPlan: Hashable, Sendable {
     /// The byte ranges that a download may be requesting now.
     private var window: ArraySlice<Part> { parts[leadingPartCount...].prefix(windowCount) }
 
+    private var hasFreeConnection: Bool {
+        window.count(where: { $0.start != nil }) < retries.connectionCount
+    }
+
     // MARK: requests
 
     /// The next byte range that the download should request now; nil if none is left, all
     /// connections are busy or it is backing off.
     public mutating func next(at now: Instant) -> Request? {
-        guard now >= pauseEnd, window.count(where: { $0.start != nil }) < connectionCount,
+        guard now >= retries.pauseEnd, hasFreeConnection,
             let index = window.firstIndex(where: { $0.start == nil && !$0.isComplete })
         else { return nil }
         if !hasParts { parts[index].received = 0 }
@@ -114,8 +115,8 @@ public struct DownloadPlan: Hashable, Sendable {
     /// The earliest time at which the download may start another HTTP request; `never` if a running
     /// one must end first.
     public var nextDeadline: Instant {
-        window.contains { $0.start == nil && !$0.isComplete }
-            && window.count(where: { $0.start != nil }) < connectionCount ? pauseEnd : .never
+        window.contains { $0.start == nil && !$0.isComplete } && hasFreeConnection
+            ? retries.pauseEnd : .never
     }
 
     /// Records that the running HTTP request for one range of a file has received `count` bytes in
@@ -123,7 +124,7 @@ public struct DownloadPlan: Hashable, Sendable {
     public mutating func arrived(_ count: Int, of part: Int) {
         guard let start = parts[part].start, count > 0 else { return }
         parts[part].received = min(start + count, parts[part].range.count)
-        failureCount = 0
+        retries.noteProgress()
     }
 
     /// Records that the HTTP request for one range of a file has ended, and backs off if the range
@@ -135,16 +136,13 @@ public struct DownloadPlan: Hashable, Sendable {
         while let first = window.first, first.isComplete, first.start == nil {
             leadingPartCount += 1
         }
-        if case .busy = ending { connectionCount = max(1, connectionCount - 1) }
-        guard !parts[part].isComplete else { return true }
-        if !hasGrown { failureCount += 1 }
-        let pause = Interval.milliseconds(250 << min(max(1, failureCount), 7))
-        var end = now + pause
-        if case .busy(let wanted?) = ending {
-            end = max(end, now + min(wanted, Limits.downloadPauseTime))
+        var requestedPause: Interval?
+        if case .busy(let pause) = ending {
+            retries.noteBusyServer()
+            requestedPause = pause
         }
-        pauseEnd = max(pauseEnd, end)
-        return failureCount < Limits.downloadFailureCount
+        guard !parts[part].isComplete else { return true }
+        return retries.backOff(hasProgressed: hasGrown, requestedPause: requestedPause, at: now)
     }
 }
 

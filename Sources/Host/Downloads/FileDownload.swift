@@ -1,4 +1,3 @@
-import Glibc
 import JSON
 import Platform
 import Primitives
@@ -28,31 +27,24 @@ struct FileOrder {
 /// Progress is saved every second, so a download that is stopped or killed can resume.
 final class FileDownload {
     private var order: FileOrder
-    private let transfers: Transfers
     private let explanation: Explanation
     private let now: () -> Instant
     private let lock: FileLock
-    private var plan: DownloadPlan
-    /// For each concurrent HTTP transfer, the index of the file's byte range that it is fetching;
-    /// nil if it is idle.
-    private var parts = [Int?](repeating: nil, count: Transfers.slotCount)
+    private let fetcher: RangeFetcher
     private var savedReceived: [Int] = []
     private var saveTime = Instant.origin
     private var isChecked = false
-    private var note: (String) -> Void = { _ in }
-    /// When the last rate limit delay that the download reported to the user ends, so that no delay
-    /// is reported twice.
-    private var toldPauseEnd = Instant.origin
 
+    private var plan: DownloadPlan { fetcher.plan }
     private var partPath: String { order.path + ".part" }
     private var statePath: String { order.path + ".state" }
 
+    /// Opens and locks the partial file. `note` receives messages for the user.
     init(
         _ order: FileOrder, over transfers: Transfers, explanation: Explanation,
-        now: @escaping () -> Instant
+        now: @escaping () -> Instant, note: @escaping (String) -> Void
     ) throws(DownloadError) {
         self.order = order
-        self.transfers = transfers
         self.explanation = explanation
         self.now = now
         let lock = try FileLock.take(order.path + ".part", forDownloading: order.path)
@@ -60,15 +52,12 @@ final class FileDownload {
             throw .cannot("resize \(order.path).part to \(order.byteCount) bytes", error.code)
         }
         self.lock = lock
-        plan = DownloadPlan(
+        let plan = DownloadPlan(
             byteCount: order.byteCount, hasParts: order.hasParts,
             received: Self.received(at: order.path + ".state", for: order))
+        fetcher = RangeFetcher(
+            plan, over: transfers, explanation: explanation, now: now, note: note)
     }
-
-    deinit { for slot in parts.indices where parts[slot] != nil { transfers.end(slot) } }
-
-    /// How many bytes of the file have been downloaded so far, including those of earlier runs.
-    var receivedByteCount: Int { plan.receivedByteCount }
 
     // MARK: downloading
 
@@ -78,12 +67,8 @@ final class FileDownload {
     /// - Parameters:
     ///   - refusal: returns why the file can't be used, or nil. Called once, when the header has
     ///     arrived.
-    ///   - note: receives messages for the user.
     ///   - tell: receives the number of bytes downloaded, and returns whether to continue.
-    func run(
-        refusal: (String) -> String?, note: @escaping (String) -> Void, tell: (Int) -> Bool
-    ) throws(DownloadError) {
-        self.note = note
+    func run(refusal: (String) -> String?, tell: (Int) -> Bool) throws(DownloadError) {
         do throws(DownloadError) {
             try finish(refusal: refusal, tell: tell)
         } catch {
@@ -123,12 +108,10 @@ final class FileDownload {
         var hash = try digest.map { digest throws(DownloadError) in
             try LeadingHash(digest, byteCount: order.byteCount)
         }
-        while !plan.isComplete || parts.contains(where: { $0 != nil }) {
-            try startRequests()
+        while !fetcher.isFinished {
+            try fetcher.startRequests { _ in .init(order: order, descriptor: lock.file.number) }
             let isBehind = hash?.add(from: lock.file, upTo: plan.leadingByteCount) ?? false
-            let pause = plan.nextDeadline.since(now())
-            transfers.wait(atMost: isBehind ? .zero : min(pause, .milliseconds(200)))
-            for slot in parts.indices { try look(at: slot) }
+            try receive(waits: !isBehind)
             saveOften()
             try checkBeginning(refusal)
             guard tell(plan.receivedByteCount) else {
@@ -157,65 +140,23 @@ final class FileDownload {
         throw DownloadError("\(explanation.subject) can't be used here. \(reason)")
     }
 
-    private func startRequests() throws(DownloadError) {
-        while let slot = parts.firstIndex(of: nil), let request = plan.next(at: now()) {
-            let isStarted = transfers.start(
-                TransferRequest(
-                    url: order.url, token: order.token,
-                    range: order.hasParts ? request.range : nil, version: order.version,
-                    body: .file(lock.file.number, byteCount: order.byteCount)), in: slot)
-            guard isStarted else {
-                throw DownloadError("\(order.url) is not a valid URL.")
+    /// Takes the data that has arrived. If that fails, saves the progress unless it is outdated.
+    private func receive(waits: Bool) throws(DownloadError) {
+        do { try fetcher.receive(waits: waits) } catch {
+            switch error.recovery {
+            case .downloadWholeFiles:
+                // The server doesn't support ranges, so fall back to a single connection.
+                order.hasParts = false
+                forget()
+            case .discard:
+                forget()
+                // The caller has nothing left to discard.
+                throw error.with(.resume)
+            case .resume, .needsRoom:
+                save()
+                throw error
             }
-            parts[slot] = request.part
         }
-    }
-
-    /// Records the progress of one of a download's concurrent HTTP requests, and handles its result
-    /// once it has ended.
-    private func look(at slot: Int) throws(DownloadError) {
-        guard let part = parts[slot] else { return }
-        let state = transfers.state(of: slot)
-        plan.arrived(state.received, of: part)
-        guard state.code != nil else { return }
-        let answer = transfers.answer(of: slot)
-        let hasChanged = transfers.showsChange(of: order, in: slot)
-        transfers.end(slot)
-        parts[slot] = nil
-        if hasChanged {
-            forget()
-            throw DownloadError.changed(order.url)
-        }
-        if order.hasParts, answer.status == 200 {
-            // The server doesn't support ranges, so fall back to a single connection.
-            order.hasParts = false
-            forget()
-            return
-        }
-        var ending = DownloadPlan.Ending.closed
-        switch answer.meaning {
-        case .refused:
-            save()
-            throw explanation.error(answer)
-        case .busy:
-            ending = .busy(answer.pause)
-            if let pause = answer.pause { tell(ofPause: min(pause, Limits.downloadPauseTime)) }
-        case .broken, .fine: break
-        }
-        guard plan.ended(part, ending, at: now()) else {
-            save()
-            throw explanation.error(answer)
-        }
-    }
-
-    /// Tells the user once that the download is waiting out a rate limit, even if several
-    /// connections run into it.
-    private func tell(ofPause pause: Interval) {
-        guard let sentence = explanation.sentence(aboutPause: pause), now() >= toldPauseEnd else {
-            return
-        }
-        toldPauseEnd = now() + pause
-        note(sentence)
     }
 
     // MARK: saved progress
@@ -223,11 +164,7 @@ final class FileDownload {
     /// Cancels a file's running transfers and discards its download progress, so that it starts
     /// over.
     private func forget() {
-        for slot in parts.indices where parts[slot] != nil {
-            transfers.end(slot)
-            parts[slot] = nil
-        }
-        plan = DownloadPlan(byteCount: order.byteCount, hasParts: order.hasParts)
+        fetcher.restart(with: DownloadPlan(byteCount: order.byteCount, hasParts: order.hasParts))
         try? Files.remove(statePath)
     }
 
@@ -286,19 +223,6 @@ struct LeadingHash: ~Copyable {
     }
 
     consuming func digits() -> String { hash.finish() }
-}
-
-extension Transfers {
-    /// Whether the response of a finished HTTP transfer shows that the file on the server is no
-    /// longer the one that is being downloaded.
-    func showsChange(of order: FileOrder, in slot: Int) -> Bool {
-        let state = state(of: slot)
-        if state.status == 416 || state.total.map({ $0 != order.byteCount }) == true { return true }
-        guard let version = order.version else { return false }
-        // A server that ignores If-Range sends a range of whichever version it has now.
-        return order.hasParts && state.status == 200
-            || (200...299).contains(state.status) && header("ETag", of: slot) != version
-    }
 }
 
 extension DownloadError {

@@ -65,34 +65,26 @@ final class Hub {
         return try RepositoryListing(parsing: try body(of: request, explanation, note), of: address)
     }
 
-    /// Fetches a response body into memory, with up to three attempts if the server is busy or
-    /// fails. `note` receives messages about rate limit delays.
+    /// Fetches a response body into memory, with retries if the server is busy or fails. `note`
+    /// receives messages about rate limit delays.
     func body(
         of request: TransferRequest, _ explanation: Explanation, _ note: (String) -> Void
     ) throws(DownloadError) -> [UInt8] {
-        var tries = 0
+        var attemptCount = 0
         while true {
             let (answer, body) = try run(request) { ($0, $1) }
-            tries += 1
+            attemptCount += 1
             if request.range != nil, answer.status == 200 {
                 throw DownloadError(
                     "\(explanation.site) doesn't support range requests, so a model's header "
                         + "can't be read alone. Download the model with bored model get."
                 ).with(.downloadWholeFiles)
             }
-            switch answer.meaning {
-            case .fine: return body
-            case .busy, .broken:
-                let pause = answer.pause ?? .seconds(tries)
-                // Don't retry an unreachable server, because the user should hear about it right
-                // away.
-                guard answer.status != 0, tries < 3, pause <= Limits.downloadPauseTime else {
-                    fallthrough
-                }
-                if let sentence = explanation.sentence(aboutPause: pause) { note(sentence) }
-                sleep(UInt32(pause.seconds.rounded(.up)))
-            case .refused: throw explanation.error(answer)
-            }
+            if RetryPolicy.verdict(on: answer) == .succeeded { return body }
+            guard let pause = RetryPolicy.metadataPause(after: answer, attemptCount: attemptCount)
+            else { throw explanation.error(answer) }
+            if let sentence = explanation.sentence(aboutPause: pause) { note(sentence) }
+            sleep(UInt32(pause.seconds.rounded(.up)))
         }
     }
 

@@ -25,6 +25,8 @@ extension Limits {
     /// The number of consecutive HTTP requests without progress before a model download gives up,
     /// which takes about two minutes.
     public static let downloadFailureCount = 9
+    /// The number of attempts to fetch a repository's listing or a file's header.
+    static let metadataAttemptCount = 3
     /// The longest delay that an HTTP server can impose before a model download is retried.
     public static let downloadPauseTime = Interval.minutes(5)
     /// The metadata of every known GGUF file ends before this offset, as the largest vocabularies

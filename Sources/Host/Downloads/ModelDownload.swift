@@ -378,11 +378,11 @@ public final class ModelDownload {
     {
         defer { Files.removeEmptyDirectories(Files.parent(of: order.path), upTo: folder) }
         let download = try FileDownload(
-            order, over: hub.transfers, explanation: explanation, now: now)
+            order, over: hub.transfers, explanation: explanation, now: now, note: note)
         speed = SpeedEstimate()
         let isGGUF = order.path.lowercased().hasSuffix(".gguf")
         try download.run(
-            refusal: isAlone && isGGUF ? refusal : { _ in nil }, note: note,
+            refusal: isAlone && isGGUF ? refusal : { _ in nil },
             tell: { tellProgress(.fetching, $0) })
     }
 

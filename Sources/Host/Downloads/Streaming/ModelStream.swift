@@ -20,7 +20,7 @@ public final class ModelStream {
     /// The bytes that opening a streamed checkpoint reads, which are never freed.
     private var pinned = RangeSet<Int>()
     private var plan: StreamSchedule?
-    private var fetcher: StreamFetcher?
+    private var fetcher: RangeFetcher?
     /// How many of the scheduled pieces of a streaming download have been released.
     private var turn = 0
 
@@ -121,15 +121,16 @@ public final class ModelStream {
     /// The downloaded bytes that the checkpoint's headers and the unreleased pieces consist of.
     private var needed: RangeSet<Int> { plan?.steps.dropFirst(turn).first?.needed ?? pinned }
 
-    private func fetcher(for requests: [Range<Int>]) -> StreamFetcher {
-        StreamFetcher(
-            requests, into: files, over: download.hub.transfers, explanation: explanation,
+    private func fetcher(for requests: [Range<Int>]) -> RangeFetcher {
+        RangeFetcher(
+            DownloadPlan(ranges: requests, windowCount: Limits.streamWindowCount),
+            over: download.hub.transfers, explanation: explanation,
             now: download.now, note: download.note)
     }
 
     /// Downloads and hashes until the first `count` range requests are complete, saving the
     /// progress regularly and on failure.
-    private func run(_ fetcher: StreamFetcher, until count: Int, keeping needed: RangeSet<Int>)
+    private func run(_ fetcher: RangeFetcher, until count: Int, keeping needed: RangeSet<Int>)
         throws(DownloadError)
     {
         var saveTime = download.now()
@@ -138,14 +139,17 @@ public final class ModelStream {
                 let isBehind = try files.hashMore()
                 let byteCount = files.record.present.union(files.hashed).byteCount
                 guard download.tellProgress(.fetching, byteCount) else { throw .stopped }
-                if !isBehind, fetcher.hasFinished(count) { return }
+                if !isBehind, fetcher.plan.leadingPartCount >= count { return }
                 if download.now().since(saveTime) >= Limits.streamSaveTime
                     || files.spareByteCount(keeping: needed) > plan?.slackByteCount ?? 0
                 {
                     try files.save(keeping: needed)
                     saveTime = download.now()
                 }
-                try fetcher.advance(isBehind: isBehind)
+                // While the hash is behind, further requests would only fill the disk.
+                if !isBehind { try fetcher.startRequests(into: files.destination) }
+                try fetcher.receive(
+                    waits: !isBehind, arrived: files.add, ended: files.startFlushing)
             }
         } catch {
             if error.recovery == .resume { try? files.save(keeping: needed) }

@@ -80,11 +80,18 @@ final class StreamFiles {
     }
 
     /// The streamed file that holds an offset in the files' shared address space.
-    func entry(at offset: Int) -> Entry {
+    private func entry(at offset: Int) -> Entry {
         guard let entry = entries.first(where: { $0.range.contains(offset) }) else {
             preconditionFailure("the offset is in no file")
         }
         return entry
+    }
+
+    /// The file into which the bytes at an offset are downloaded.
+    func destination(at offset: Int) -> RangeFetcher.Destination {
+        let entry = entry(at: offset)
+        return RangeFetcher.Destination(
+            order: entry.order, descriptor: entry.file.number, start: entry.range.lowerBound)
     }
 
     /// The start of each streamed file that its hash has passed.
