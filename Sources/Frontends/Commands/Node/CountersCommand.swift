@@ -17,6 +17,7 @@ enum CountersCommand: Command {
             "Counters reset when the node starts, and can be up to",
             "\(RuntimeSettings.metricsInterval.milliseconds) ms old. A token passes through every",
             "node in its chain, so its total cost is the sum over those nodes.",
+            "In a pipe or a file, the counters that are not zero follow the summary.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -35,7 +36,10 @@ enum CountersCommand: Command {
         } else {
             for line in columns(summary(modules, energy, price: price)) { Console.line(line) }
             if let sentence = sentence(energy, price: price) { Console.sentence("\n" + sentence) }
-            if settings.flag("all") { Console.out("\n" + table(modules)) }
+            // Scripts pick counters from the listing, so a pipe or a file always gets one.
+            if settings.flag("all") || Terminal.columnCount() == nil {
+                Console.out("\n" + table(modules, includesZeros: settings.flag("all")))
+            }
         }
         return 0
     }
@@ -73,9 +77,10 @@ enum CountersCommand: Command {
 
     private static func money(_ amount: Double) -> String { decimal(amount, amount < 1 ? 4 : 2) }
 
-    private static func table(_ modules: [ModuleCounters]) -> String {
+    private static func table(_ modules: [ModuleCounters], includesZeros: Bool) -> String {
         let rows = modules.flatMap { module in
-            module.counts.map { [module.name, $0.name, String($0.value)] }
+            module.counts.filter { includesZeros || $0.value > 0 }
+                .map { [module.name, $0.name, String($0.value)] }
         }
         return columns([["module", "counter", "count"]] + rows).joined(separator: "\n") + "\n"
     }
