@@ -19,7 +19,7 @@ RUN swift build -c release --static-swift-stdlib -Xlinker -s --product bored \
  && cp "$(swift build -c release --static-swift-stdlib -Xlinker -s --show-bin-path)/bored" /bored
 
 FROM ${RUNTIME_IMAGE}
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="BoredMesh" \
       org.opencontainers.image.description="Peer-to-peer LLM inference on idle computers" \

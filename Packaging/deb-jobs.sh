@@ -12,9 +12,7 @@ for tool in dpkg-deb dpkg-shlibdeps; do
     exit 1
 done
 # The package has the version of the bored program in these sources.
-release=$(sed -n 's/.*SoftwareVersion(\([0-9]*\), \([0-9]*\), \([0-9]*\),.*/\1.\2.\3/p' \
-    Sources/Frontends/Commands/Framework/Program.swift)
-read -r version changed < <(Packaging/version.sh "${release:?}")
+read -r version changed < <(Packaging/version.sh)
 export SOURCE_DATE_EPOCH=$changed
 architecture=$(dpkg --print-architecture)
 work=$(mktemp -d --tmpdir bored-package.XXXXXX)

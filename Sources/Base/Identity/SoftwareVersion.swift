@@ -15,6 +15,14 @@ public struct SoftwareVersion: Hashable, Sendable, CustomStringConvertible {
     /// The first seven hexadecimal digits of the Git commit, followed by a `Commit` value.
     private let commit: UInt32
 
+    /// The version of this program, built from the given commit.
+    ///
+    /// The release number is set here. Packaging/version.sh reads it from this file. The Dockerfile
+    /// and the Helm chart cannot, so a test compares their copies with it.
+    public static func current(commit: String = "") -> SoftwareVersion {
+        SoftwareVersion(0, 2, 0, commit: commit)
+    }
+
     /// Creates the version that a node reports.
     ///
     /// - Parameter commit: the output of `git describe --always --dirty`. Any other text counts as

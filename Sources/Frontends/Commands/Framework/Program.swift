@@ -123,7 +123,7 @@ public enum Program {
         var settings = try Settings(
             specification, arguments: Array(arguments.dropFirst(group.isEmpty ? 1 : 2)),
             environment: environmentValue, readFile: { try? FileBytes.read($0) })
-        settings.software = software(commit: commit)
+        settings.software = .current(commit: commit)
         if settings.wantsHelp {
             Console.out(Help.text(of: specification))
             return 0
@@ -134,11 +134,7 @@ public enum Program {
         return try command.run(settings)
     }
 
-    static let version = software(commit: "").release
-
-    private static func software(commit: String) -> SoftwareVersion {
-        SoftwareVersion(0, 1, 0, commit: commit)
-    }
+    static let version = SoftwareVersion.current().release
 }
 
 /// Reads an environment variable. Strips the trailing carriage return left by env files saved on
