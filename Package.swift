@@ -121,7 +121,7 @@ let package = Package(
         module("Inference/Templates", ["Primitives", "JSON"]),
         module(
             "Inference/Tokenizers",
-            ["Primitives", "JSON", "Checkpoints", "Templates", "CSodium", "CPCRE2", "CUTF8Proc"]),
+            ["Primitives", "JSON", "Checkpoints", "Templates", "CPCRE2", "CUTF8Proc"]),
         module("Inference/Grammars", ["Primitives", "JSON"]),
         module("Inference/Images", ["Primitives", "CResample"]),
         module(
@@ -141,9 +141,7 @@ let package = Package(
 
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
-        module(
-            "Host/Platform",
-            ["CLinux", "Checkpoints", "Identity", "Mailboxes", "Primitives", "Tensors"]),
+        module("Host/Platform", ["CLinux", "Identity", "Mailboxes", "Primitives"]),
         module(
             "Host/Networking",
             [
@@ -163,7 +161,7 @@ let package = Package(
             "Host/Statements",
             ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
         module("Host/Customers", ["Primitives", "Identity", "Platform", "Database"]),
-        module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
+        module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform"]),
         module(
             "Host/Engine",
             [
@@ -188,7 +186,7 @@ let package = Package(
         module(
             "Host/Devices",
             ["Primitives", "Tensors", "Transformers", "Platform", "Sensors", "CDevice"]),
-        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
+        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "Platform", "CCurl"]),
         module("Host/ImageDecoding", ["Images", "CImage"]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
@@ -345,7 +343,7 @@ let package = Package(
                 "TestProcesses",
             ]),
         support("TestServer", []),
-        tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
+        tests("Downloads", ["Primitives", "Platform", "Downloads", "TestServer"]),
         tests(
             "ImageDecoding", ["Primitives", "Identity", "Images", "ImageDecoding", "TestVectors"]),
         tests("Checkpoints", ["Primitives", "JSON", "Checkpoints", "ModelFiles", "TestModels"]),
@@ -387,7 +385,7 @@ let package = Package(
                 "TestVectors",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
-        tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
+        tests("Platform", ["Primitives", "Platform", "TestHost"]),
         tests("Mailboxes", ["Primitives", "Mailboxes", "Platform", "Networking"]),
         tests("Networking", ["Primitives", "Mailboxes", "Platform", "Networking"]),
         tests(

@@ -1,5 +1,5 @@
-import Glibc
 import JSON
+import Platform
 import Primitives
 
 /// Describes a file to download: its source, its expected content and its destination.
@@ -27,51 +27,37 @@ struct FileOrder {
 /// Progress is saved every second, so a download that is stopped or killed can resume.
 final class FileDownload {
     private var order: FileOrder
-    private let transfers: Transfers
     private let explanation: Explanation
     private let now: () -> Instant
-    private let file: OpenFile
-    private var plan: DownloadPlan
-    /// For each concurrent HTTP transfer, the index of the file's byte range that it is fetching;
-    /// nil if it is idle.
-    private var parts = [Int?](repeating: nil, count: Transfers.slotCount)
+    private let lock: FileLock
+    private let fetcher: RangeFetcher
     private var savedReceived: [Int] = []
     private var saveTime = Instant.origin
     private var isChecked = false
-    private var note: (String) -> Void = { _ in }
-    /// When the last rate limit delay that the download reported to the user ends, so that no delay
-    /// is reported twice.
-    private var toldPauseEnd = Instant.origin
 
+    private var plan: DownloadPlan { fetcher.plan }
     private var partPath: String { order.path + ".part" }
     private var statePath: String { order.path + ".state" }
 
+    /// Opens and locks the partial file. `note` receives messages for the user.
     init(
         _ order: FileOrder, over transfers: Transfers, explanation: Explanation,
-        now: @escaping () -> Instant
+        now: @escaping () -> Instant, note: @escaping (String) -> Void
     ) throws(DownloadError) {
         self.order = order
-        self.transfers = transfers
         self.explanation = explanation
         self.now = now
-        file = try OpenFile(order.path + ".part", O_RDWR | O_CREAT)
-        guard file.lock() else {
-            throw DownloadError(
-                "Another process is downloading \(order.path). Wait for it to finish.")
+        let lock = try FileLock.take(order.path + ".part", forDownloading: order.path)
+        do { try lock.file.resize(order.byteCount) } catch {
+            throw .cannot("resize \(order.path).part to \(order.byteCount) bytes", error.code)
         }
-        plan = DownloadPlan(
+        self.lock = lock
+        let plan = DownloadPlan(
             byteCount: order.byteCount, hasParts: order.hasParts,
             received: Self.received(at: order.path + ".state", for: order))
-        guard file.resize(order.byteCount) else {
-            throw Disk.error(
-                "Can't resize \(order.path).part to \(order.byteCount) bytes", errno)
-        }
+        fetcher = RangeFetcher(
+            plan, over: transfers, explanation: explanation, now: now, note: note)
     }
-
-    deinit { for slot in parts.indices where parts[slot] != nil { transfers.end(slot) } }
-
-    /// How many bytes of the file have been downloaded so far, including those of earlier runs.
-    var receivedByteCount: Int { plan.receivedByteCount }
 
     // MARK: downloading
 
@@ -81,19 +67,15 @@ final class FileDownload {
     /// - Parameters:
     ///   - refusal: returns why the file can't be used, or nil. Called once, when the header has
     ///     arrived.
-    ///   - note: receives messages for the user.
     ///   - tell: receives the number of bytes downloaded, and returns whether to continue.
-    func run(
-        refusal: (String) -> String?, note: @escaping (String) -> Void, tell: (Int) -> Bool
-    ) throws(DownloadError) {
-        self.note = note
+    func run(refusal: (String) -> String?, tell: (Int) -> Bool) throws(DownloadError) {
         do throws(DownloadError) {
             try finish(refusal: refusal, tell: tell)
         } catch {
             // There is nothing for a later run to resume.
             if plan.receivedByteCount == 0 {
-                Disk.remove(partPath)
-                Disk.remove(statePath)
+                try? Files.remove(partPath)
+                try? Files.remove(statePath)
             }
             throw error
         }
@@ -108,11 +90,13 @@ final class FileDownload {
             guard !isFresh else { throw DownloadError.mismatched(order.url) }
             isFresh = true
         }
-        guard file.synchronize() else {
-            throw Disk.error("Can't write \(order.path) to disk", errno)
+        do { try lock.file.synchronize() } catch {
+            throw .cannot("write \(order.path) to disk", error.code)
         }
-        try Disk.rename(partPath, to: order.path)
-        Disk.remove(statePath)
+        do { try Files.rename(partPath, to: order.path, isDurable: false) } catch {
+            throw .cannot("rename \(partPath)", error.code)
+        }
+        try? Files.remove(statePath)
     }
 
     /// Downloads the rest of a file while hashing it. Returns false if the complete file does not
@@ -124,12 +108,10 @@ final class FileDownload {
         var hash = try digest.map { digest throws(DownloadError) in
             try LeadingHash(digest, byteCount: order.byteCount)
         }
-        while !plan.isComplete || parts.contains(where: { $0 != nil }) {
-            try startRequests()
-            let isBehind = hash?.add(from: file, upTo: plan.leadingByteCount) ?? false
-            let pause = plan.nextDeadline.since(now())
-            transfers.wait(atMost: isBehind ? .zero : min(pause, .milliseconds(200)))
-            for slot in parts.indices { try look(at: slot) }
+        while !fetcher.isFinished {
+            try fetcher.startRequests { _ in .init(order: order, descriptor: lock.file.number) }
+            let isBehind = hash?.add(from: lock.file, upTo: plan.leadingByteCount) ?? false
+            try receive(waits: !isBehind)
             saveOften()
             try checkBeginning(refusal)
             guard tell(plan.receivedByteCount) else {
@@ -137,7 +119,7 @@ final class FileDownload {
                 throw DownloadError.stopped
             }
         }
-        while hash?.add(from: file, upTo: order.byteCount) == true {
+        while hash?.add(from: lock.file, upTo: order.byteCount) == true {
             guard tell(plan.receivedByteCount) else {
                 save()
                 throw DownloadError.stopped
@@ -154,69 +136,27 @@ final class FileDownload {
         isChecked = true
         guard let reason = refusal(partPath) else { return }
         forget()
-        Disk.remove(partPath)
+        try? Files.remove(partPath)
         throw DownloadError("\(explanation.subject) can't be used here. \(reason)")
     }
 
-    private func startRequests() throws(DownloadError) {
-        while let slot = parts.firstIndex(of: nil), let request = plan.next(at: now()) {
-            let isStarted = transfers.start(
-                TransferRequest(
-                    url: order.url, token: order.token,
-                    range: order.hasParts ? request.range : nil, version: order.version,
-                    body: .file(file.descriptor, byteCount: order.byteCount)), in: slot)
-            guard isStarted else {
-                throw DownloadError("\(order.url) is not a valid URL.")
+    /// Takes the data that has arrived. If that fails, saves the progress unless it is outdated.
+    private func receive(waits: Bool) throws(DownloadError) {
+        do { try fetcher.receive(waits: waits) } catch {
+            switch error.recovery {
+            case .downloadWholeFiles:
+                // The server doesn't support ranges, so fall back to a single connection.
+                order.hasParts = false
+                forget()
+            case .discard:
+                forget()
+                // The caller has nothing left to discard.
+                throw error.with(.resume)
+            case .resume, .needsRoom:
+                save()
+                throw error
             }
-            parts[slot] = request.part
         }
-    }
-
-    /// Records the progress of one of a download's concurrent HTTP requests, and handles its result
-    /// once it has ended.
-    private func look(at slot: Int) throws(DownloadError) {
-        guard let part = parts[slot] else { return }
-        let state = transfers.state(of: slot)
-        plan.arrived(state.received, of: part)
-        guard state.code != nil else { return }
-        let answer = transfers.answer(of: slot)
-        let hasChanged = transfers.showsChange(of: order, in: slot)
-        transfers.end(slot)
-        parts[slot] = nil
-        if hasChanged {
-            forget()
-            throw DownloadError.changed(order.url)
-        }
-        if order.hasParts, answer.status == 200 {
-            // The server doesn't support ranges, so fall back to a single connection.
-            order.hasParts = false
-            forget()
-            return
-        }
-        var ending = DownloadPlan.Ending.closed
-        switch answer.meaning {
-        case .refused:
-            save()
-            throw explanation.error(answer)
-        case .busy:
-            ending = .busy(answer.pause)
-            if let pause = answer.pause { tell(ofPause: min(pause, Limits.downloadPauseTime)) }
-        case .broken, .fine: break
-        }
-        guard plan.ended(part, ending, at: now()) else {
-            save()
-            throw explanation.error(answer)
-        }
-    }
-
-    /// Tells the user once that the download is waiting out a rate limit, even if several
-    /// connections run into it.
-    private func tell(ofPause pause: Interval) {
-        guard let sentence = explanation.sentence(aboutPause: pause), now() >= toldPauseEnd else {
-            return
-        }
-        toldPauseEnd = now() + pause
-        note(sentence)
     }
 
     // MARK: saved progress
@@ -224,12 +164,8 @@ final class FileDownload {
     /// Cancels a file's running transfers and discards its download progress, so that it starts
     /// over.
     private func forget() {
-        for slot in parts.indices where parts[slot] != nil {
-            transfers.end(slot)
-            parts[slot] = nil
-        }
-        plan = DownloadPlan(byteCount: order.byteCount, hasParts: order.hasParts)
-        Disk.remove(statePath)
+        fetcher.restart(with: DownloadPlan(byteCount: order.byteCount, hasParts: order.hasParts))
+        try? Files.remove(statePath)
     }
 
     private func saveOften() {
@@ -244,17 +180,21 @@ final class FileDownload {
         guard order.hasParts, !order.identity.isEmpty, plan.received != savedReceived else {
             return
         }
-        if order.digest == nil, !file.synchronize() { return }
         var line = JSONLine()
         line.add("file", order.identity)
         line.add("bytes", order.byteCount)
         line.add("received", plan.received)
-        // Without a state file, the next run starts from the beginning.
-        if Disk.write(line.text + "\n", to: statePath) { savedReceived = plan.received }
+        do {
+            if order.digest == nil { try lock.file.synchronize() }
+            try Files.write(Array((line.text + "\n").utf8), to: statePath, isDurable: false)
+            savedReceived = plan.received
+        } catch {
+            // The next run starts from the last saved state, or from the beginning.
+        }
     }
 
     private static func received(at path: String, for order: FileOrder) -> [Int] {
-        guard let text = Disk.text(path),
+        guard let text = Files.smallText(path),
             let state = try? JSONValue(parsing: Array(text.utf8)),
             !order.identity.isEmpty, state["file"]?.string == order.identity,
             state["bytes"]?.integer == order.byteCount
@@ -274,28 +214,15 @@ struct LeadingHash: ~Copyable {
 
     /// Feeds the next block of a downloaded file, up to the offset `end`, into its running hash.
     /// Returns whether more remains.
-    mutating func add(from file: borrowing OpenFile, upTo end: Int) -> Bool {
+    mutating func add(from file: borrowing File, upTo end: Int) -> Bool {
         guard byteCount < end else { return false }
-        let bytes = file.read(at: byteCount, count: min(end - byteCount, 8 << 20))
+        let bytes = (try? file.read(at: byteCount, count: min(end - byteCount, 8 << 20))) ?? []
         hash.add(bytes[...])
         byteCount += bytes.count
         return byteCount < end && !bytes.isEmpty
     }
 
     consuming func digits() -> String { hash.finish() }
-}
-
-extension Transfers {
-    /// Whether the response of a finished HTTP transfer shows that the file on the server is no
-    /// longer the one that is being downloaded.
-    func showsChange(of order: FileOrder, in slot: Int) -> Bool {
-        let state = state(of: slot)
-        if state.status == 416 || state.total.map({ $0 != order.byteCount }) == true { return true }
-        guard let version = order.version else { return false }
-        // A server that ignores If-Range sends a range of whichever version it has now.
-        return order.hasParts && state.status == 200
-            || (200...299).contains(state.status) && header("ETag", of: slot) != version
-    }
 }
 
 extension DownloadError {

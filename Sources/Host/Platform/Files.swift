@@ -1,4 +1,3 @@
-import CLinux
 package import Glibc
 import Primitives
 
@@ -34,12 +33,17 @@ package enum Files {
 
     /// Replaces a file atomically: a crash leaves either the old or the new contents.
     ///
-    /// - Parameter isDurable: syncs the file to disk. Not needed for data that can be regenerated
-    ///   and is validated when read.
+    /// - Parameters:
+    ///   - isDurable: syncs the file to disk. Not needed for data that can be regenerated and is
+    ///     validated when read.
+    ///   - isShared: whether other processes or the user also write to the directory, so that the
+    ///     temporary file needs a name that is unique to this process.
     package static func write(
-        _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = true
+        _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = true,
+        isShared: Bool = false
     ) throws(SystemError) {
-        var file = try NewFile(at: path + ".new", mode: mode, isDurable: isDurable)
+        let temporary = path + (isShared ? ".\(getpid()).new" : ".new")
+        var file = try NewFile(at: temporary, mode: mode, isDurable: isDurable)
         try file.append(bytes)
         try file.name(path)
     }
@@ -80,8 +84,12 @@ package enum Files {
     }
 
     static func synchronizeDirectory(of path: String) throws(SystemError) {
-        let folder = parent(of: path)
-        try File(folder, O_RDONLY | O_DIRECTORY).synchronize()
+        do {
+            try File(parent(of: path), O_RDONLY | O_DIRECTORY).synchronize()
+        } catch {
+            // A directory without read permission takes files, but cannot be opened to sync it.
+            guard error.code == EACCES else { throw error }
+        }
     }
 
     /// Removes a file. A missing file is not an error.
@@ -140,13 +148,13 @@ package enum Files {
         status(path).map { ($0.st_uid, $0.st_gid) }
     }
 
-    /// The names in a directory, sorted; empty if there is no directory.
-    package static func list(_ path: String) -> [String] {
+    /// At most `limit` of the names in a directory, sorted; empty if there is no directory.
+    package static func list(_ path: String, limit: Int = .max) -> [String] {
         guard let directory = unsafe opendir(path) else { return [] }
         // The directory is open until the end of this function, and each entry is read at once.
         defer { unsafe closedir(directory) }
         var names: [String] = []
-        while let entry = unsafe readdir(directory) {
+        while names.count < limit, let entry = unsafe readdir(directory) {
             let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { tuple in
                 unsafe tuple.withMemoryRebound(to: CChar.self, capacity: 256) { text in
                     unsafe String(cString: text)
@@ -157,14 +165,30 @@ package enum Files {
         return names.sorted()
     }
 
-    /// Removes a file, or a directory with everything in it, as far as possible.
-    static func removeAll(_ path: String) {
-        if isDirectory(path) {
+    /// Removes a file, or a directory with everything in it, as far as possible. Symbolic links
+    /// are not followed.
+    package static func removeAll(_ path: String) {
+        if linkTarget(path) == nil, isDirectory(path) {
             for name in list(path) { removeAll(path + "/" + name) }
             _ = unsafe rmdir(path)
         } else {
             _ = unsafe unlink(path)
         }
+    }
+
+    /// Removes `path` and its parents up to `top`, stopping at the first directory that is not
+    /// empty.
+    package static func removeEmptyDirectories(_ path: String, upTo top: String) {
+        var path = path
+        // The C string is valid for the duration of the call.
+        while path.hasPrefix(top), unsafe rmdir(path) == 0 { path = parent(of: path) }
+    }
+
+    /// Replaces any file at `path` with a symbolic link to `target`.
+    package static func makeLink(at path: String, to target: String) throws(SystemError) {
+        try remove(path)
+        // The C strings are valid for the duration of the call.
+        guard unsafe symlink(target, path) == 0 else { throw .last("symlink \(path)") }
     }
 
     /// Resolves symbolic links, `.` and `..`. Returns the path unchanged if it does not exist.
@@ -198,8 +222,12 @@ package enum Files {
         var status = statvfs()
         // The structure is valid for the duration of the call.
         guard unsafe statvfs(path, &status) == 0, status.f_blocks > 0 else { return nil }
-        let unit = UInt64(status.f_frsize)
-        return (UInt64(status.f_bavail) * unit, UInt64(status.f_blocks) * unit)
+        // Some network file systems report more blocks than 64 bits can count in bytes.
+        let unit = UInt128(status.f_frsize)
+        return (
+            UInt64(clamping: UInt128(status.f_bavail) * unit),
+            UInt64(clamping: UInt128(status.f_blocks) * unit)
+        )
     }
 
     package static func parent(of path: String) -> String {
@@ -215,149 +243,5 @@ package enum Files {
         var status = stat()
         // The structure is valid for the duration of the call.
         return unsafe stat(path, &status) == 0 ? status : nil
-    }
-}
-
-/// An open file, read and written at offsets.
-package struct File: ~Copyable, Sendable {
-    private let descriptor: Descriptor
-    package let path: String
-
-    package init(_ path: String, _ flags: CInt, mode: mode_t = 0o644) throws(SystemError) {
-        let call = "open \(path)"
-        // The C string is valid for the duration of the call.
-        let number = unsafe open(path, flags | O_CLOEXEC, mode)
-        descriptor = try Descriptor(number >= 0 ? number : -errno, call)
-        self.path = path
-    }
-
-    package var number: CInt { descriptor.number }
-
-    package var byteCount: Int {
-        get throws(SystemError) {
-            var status = stat()
-            // The structure is valid for the duration of the call.
-            guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
-            return Int(status.st_size)
-        }
-    }
-
-    /// Reads up to `count` bytes at `offset`; fewer at the end of the file.
-    package func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        var filled = 0
-        while filled < count {
-            let got = unsafe bytes.withUnsafeMutableBytes { buffer in
-                // Within the buffer: `filled` is below `count`.
-                unsafe pread(
-                    number, buffer.baseAddress?.advanced(by: filled), count - filled,
-                    off_t(offset + filled))
-            }
-            if got == 0 { break }
-            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
-            filled += max(0, got)
-        }
-        if filled < count { bytes.removeLast(count - filled) }
-        return bytes
-    }
-
-    /// Reads a pipe or a terminal to its end, but at most one byte more than `limit`.
-    func readStream(limit: Int) throws(SystemError) -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 65_536)
-        while bytes.count <= limit {
-            let wanted = min(chunk.count, limit + 1 - bytes.count)
-            let got = unsafe chunk.withUnsafeMutableBytes { buffer in
-                // Within the buffer.
-                unsafe Glibc.read(number, buffer.baseAddress, wanted)
-            }
-            if got == 0 { break }
-            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
-            bytes += chunk[..<max(0, got)]
-        }
-        return bytes
-    }
-
-    package func write(_ bytes: [UInt8], at offset: Int) throws(SystemError) {
-        var written = 0
-        while written < bytes.count {
-            let put = unsafe bytes.withUnsafeBytes { buffer in
-                // Within the buffer: `written` is below its count.
-                unsafe pwrite(
-                    number, buffer.baseAddress?.advanced(by: written), bytes.count - written,
-                    off_t(offset + written))
-            }
-            guard put >= 0 || errno == EINTR else { throw .last("write \(path)") }
-            written += max(0, put)
-        }
-    }
-
-    /// Sets the file's length; new bytes are zeros.
-    package func resize(_ byteCount: Int) throws(SystemError) {
-        guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
-    }
-
-    /// Flushes all data written to the file to disk (fsync).
-    package func synchronize() throws(SystemError) {
-        // EINVAL means that the file system has no backing disk.
-        guard fsync(number) == 0 || errno == EINVAL else { throw .last("fsync \(path)") }
-    }
-
-    /// Whether another process has locked the file. The check briefly takes the lock.
-    package var isLocked: Bool {
-        guard flock(number, LOCK_EX | LOCK_NB) != 0 else {
-            flock(number, LOCK_UN)
-            return false
-        }
-        return errno == EWOULDBLOCK || LocalName.isTaken(path)
-    }
-
-    /// The disk space that the file occupies, which is less than its length if it is sparse.
-    package var allocatedByteCount: Int {
-        var status = stat()
-        // The structure is valid for the duration of the call.
-        return unsafe fstat(number, &status) == 0 ? Int(status.st_blocks) * 512 : 0
-    }
-}
-
-/// An exclusive file lock, held until this value is destroyed or the process exits.
-///
-/// It is unlocked explicitly instead of by closing the file: a child process that another thread is
-/// spawning has a copy of the descriptor until it calls exec, and would keep the lock.
-///
-/// On file systems without locks, a `LocalName` excludes the other processes on this machine.
-package struct FileLock: ~Copyable, Sendable {
-    private let file: File
-    private let name: LocalName?
-
-    /// Takes an exclusive lock on an open file without blocking; nil if another process holds it.
-    package init?(_ file: consuming File) {
-        if flock(file.number, LOCK_EX | LOCK_NB) == 0 {
-            name = nil
-        } else {
-            guard errno != EWOULDBLOCK else { return nil }
-            // If abstract sockets are unavailable too, proceed without mutual exclusion.
-            do throws(SystemError) {
-                guard let taken = try LocalName(standingFor: file.path) else { return nil }
-                name = consume taken
-            } catch {
-                name = nil
-            }
-        }
-        self.file = file
-    }
-
-    deinit { flock(file.number, LOCK_UN) }
-}
-
-/// Reads small files, such as settings, whole and reports failures as `DataError`.
-public enum FileBytes {
-    public static func read(_ path: String, limit: Int = 1 << 20) throws(DataError) -> [UInt8] {
-        do {
-            if let bytes = try Files.read(path, limit: limit) { return bytes }
-        } catch {
-            throw DataError("Cannot read \(path): \(error).")
-        }
-        throw DataError("\(path) does not exist.")
     }
 }

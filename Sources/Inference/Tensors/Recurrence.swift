@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// The compute kernels for recurrent layers, as docs/specs/arithmetic.md specifies them.
 extension Kernels {
