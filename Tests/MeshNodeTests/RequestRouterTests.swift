@@ -61,6 +61,14 @@ import Testing
         #expect(turns == [false, true, false])
     }
 
+    @Test mutating func `peers get their chance from when a slow client has reached them`() {
+        router.joiningProgressed(at: .origin + .seconds(1))
+        let turns = [1, 2].map { router.takeOwnLayersTurn(of: id, at: .origin + .seconds($0)) }
+        router.joiningProgressed(at: .origin + .seconds(3))
+        let again = router.takeOwnLayersTurn(of: id, at: .origin + .seconds(9))
+        #expect(turns == [false, true] && !again)
+    }
+
     @Test mutating func `no node is recruited twice`() {
         let candidates = Array(peers[1...])
         let rounds = (0..<3).map { _ in

@@ -229,6 +229,7 @@ extension Node {
             }
             peerUnreachable(peer, at: now)
         case .introduced(let record, let address):
+            if !directory.hasJoined { router.joiningProgressed(at: now) }
             directory.introduced(record, at: address)
             sessions.connect(to: record, address: address, at: now, into: &outbox)
         case .silent(let address):
@@ -243,6 +244,7 @@ extension Node {
     private mutating func established(
         _ record: NodeRecord, _ address: PeerAddress, at now: Instant
     ) {
+        if !directory.hasJoined { router.joiningProgressed(at: now) }
         directory.sessionEstablished(with: record)
         circle.peerEstablished(record.id, into: &outgoing)
         greetPolicyPeer(record)

@@ -90,6 +90,9 @@ package struct PeerDirectory: Sendable {
 
     // MARK: sessions
 
+    /// Whether the node has had a session since it last began to contact its bootstrap peers.
+    var hasJoined: Bool { bootstrap.isSatisfied }
+
     package mutating func sessionEstablished(with record: NodeRecord) {
         book.add(record)
         bootstrap.isSatisfied = true

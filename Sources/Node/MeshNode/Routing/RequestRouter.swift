@@ -204,6 +204,16 @@ package struct RequestRouter: Sendable {
         return events
     }
 
+    /// Gives peers more time before this node loads layers itself, because it has just come a round
+    /// trip closer to joining the mesh. On a busy computer, joining alone can take the whole wait.
+    package mutating func joiningProgressed(at now: Instant) {
+        for request in requests.values where !request.isLocal {
+            requests.update(request.id) {
+                $0.ownLayersAt = max($0.ownLayersAt, now + NodeSettings.ownLayersWait)
+            }
+        }
+    }
+
     /// Returns true, once per wait, when this node should load a request's missing layers itself.
     package mutating func takeOwnLayersTurn(of id: RequestID, at now: Instant) -> Bool {
         guard let request = requests[id], request.ownLayersAt <= now else { return false }
