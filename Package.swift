@@ -173,7 +173,7 @@ let package = Package(
             "Host/Workloads",
             [
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Transformers", "Mailboxes",
-                "Platform", "Store", "Sandbox", "Images", "Vision", "Adapters", "Training",
+                "Platform", "Store", "Sandbox", "Images", "Vision", "Adapters", "Training", "Trust",
             ]),
         module(
             "Host/Runtime",

@@ -1,6 +1,4 @@
-import Glibc
-import Platform
-import Primitives
+import TestProcesses
 import Testing
 
 /// Tests when `bored counters` lists the modules' counters after its summary.
@@ -11,11 +9,10 @@ import Testing
         try #require(try mesh.prompt("Hi", through: try mesh.address(0)).code == 0)
         let command = ["counters", "--data", mesh.data(0)]
         // The node publishes its counters at intervals.
-        let deadline = SystemClock.now() + .seconds(30)
         var output = ""
-        while !output.contains("rowsRun"), SystemClock.now() < deadline {
-            usleep(100_000)
+        try eventually(showing: output) {
             output = try mesh.run(command).output
+            return output.contains("rowsRun")
         }
         let rows = output.split(separator: "\n").map { $0.split(separator: " ") }
         let listing = rows.drop { $0 != ["module", "counter", "count"] }.dropFirst()

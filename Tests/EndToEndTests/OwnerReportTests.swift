@@ -48,7 +48,10 @@ import Testing
         var output = ""
         // The figures come from two threads, and appear at different times.
         try eventually(showing: output) {
-            output = try mesh.run(["counters", "--watts", "60", "--price", "0.3"] + data).output
+            let terminal = try TerminalProcess(
+                mesh.program, ["counters", "--watts", "60", "--price", "0.3"] + data)
+            _ = terminal.finish()
+            output = terminal.output.replacing("\r\n", with: "\n")
             return output.split(separator: "\n").count >= 7
         }
         let rows = output.split(separator: "\n").map { $0.split(separator: "  ") }

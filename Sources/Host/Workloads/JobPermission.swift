@@ -1,5 +1,6 @@
 public import Primitives
 public import Tasks
+import Trust
 
 /// Whose sandboxed programs a computer's owner allows it to run, as set by `bored node --jobs`.
 public struct JobPermission: Hashable, Sendable {
@@ -13,7 +14,10 @@ public struct JobPermission: Hashable, Sendable {
     public static let anyone = JobPermission(allowsAnyone: true)
 
     public func allows(_ inquiry: TaskInquiry) -> Bool {
-        allowsAnyone || allowsCircle && inquiry.isInCircle
-            || inquiry.publisher.map(publishers.contains) == true
+        var (node, peer) = (PeerPermissions(), PeerRelation())
+        (node.runsProgramsOfAnyone, node.runsProgramsOfCircle) = (allowsAnyone, allowsCircle)
+        peer.isInCircle = inquiry.isInCircle
+        let isListed = inquiry.publisher.map(publishers.contains) == true
+        return node.refusal(of: .runProgram(isFromListedPublisher: isListed), by: peer) == nil
     }
 }

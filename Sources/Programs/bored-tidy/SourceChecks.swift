@@ -114,7 +114,7 @@ func checkWords(_ source: Source) -> [Finding] {
 
 /// For each C module, the Swift modules that are allowed to import it.
 private let wrappers: [String: Set<String>] = [
-    "CSodium": ["Identity", "Tokenizers"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
+    "CSodium": ["Identity"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
     "CKernels": ["Tensors"], "CModel": ["Store"],
     "CLinux": ["Mailboxes", "Platform", "Networking", "Engine", "Runtime"],
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
