@@ -1,9 +1,10 @@
 # Everything is built once, in release mode: the tests, the purity check and the programs share
 # their object files.
 SWIFT ?= swift
-MODE = -c release --explicit-target-dependency-import-check error
-# DEBUG_INFO=none builds faster, but backtraces then have no line numbers.
-MODE += $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
+# DEBUG_INFO=dwarf builds more slowly, and gives backtraces line numbers.
+DEBUG_INFO ?= none
+RELEASE = -c release -debug-info-format $(DEBUG_INFO)
+MODE = $(RELEASE) --explicit-target-dependency-import-check error
 BIN = $(shell $(SWIFT) build -c release --show-bin-path)
 SOURCES = Package.swift Sources Tests Examples/Hello/Package.swift Examples/Hello/Sources
 # What `bored --version` shows.
@@ -52,11 +53,11 @@ reference-models:
 check: deps
 	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of:" \
 		$(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)); exit 64; }
-	BORED_CHECK_MODULE=$(MODULE) $(SWIFT) test -c release --scratch-path .build/check/$(MODULE) \
+	BORED_CHECK_MODULE=$(MODULE) $(SWIFT) test $(RELEASE) --scratch-path .build/check/$(MODULE) \
 		--disable-xctest --quiet
 
 demo: deps
-	$(SWIFT) build -c release --product bored
+	$(SWIFT) build $(MODE) --product bored
 	$(BIN)/bored demo
 
 # The Swift runtime is linked statically, so the program runs without a toolchain; most libraries of
@@ -71,7 +72,7 @@ else
 FISH_COMPLETIONS ?= $(PREFIX)/share/fish/vendor_completions.d
 endif
 PACKAGES ?= .build/packages
-STATIC = -c release --static-swift-stdlib --scratch-path .build/static-runtime \
+STATIC = $(RELEASE) --static-swift-stdlib --scratch-path .build/static-runtime \
 	--pkg-config-path "$(CURDIR)/.build/archives"
 ROOT = $(DESTDIR)$(PREFIX)
 MANUAL = $(ROOT)/share/man/man1

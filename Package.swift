@@ -14,11 +14,19 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
+/// Turns the optimizer off, which takes four fifths of a module's build time.
+let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+
+/// The modules that only parse options, word messages or wait for I/O. They must contain no loop
+/// over a file's bytes, a vector or a vocabulary.
+let unoptimizedModules: Set = ["Commands", "Downloads"]
+
 /// A Swift module in Sources. `path` is its group and its name: "Protocols/Gossip".
 func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
     let name = String(path.split(separator: "/")[1])
     return .target(
-        name: name, dependencies: imports, path: "Sources/" + path, swiftSettings: settings)
+        name: name, dependencies: imports, path: "Sources/" + path,
+        swiftSettings: settings + (unoptimizedModules.contains(name) ? unoptimized : []))
 }
 
 /// An executable in Sources/Programs.
@@ -52,18 +60,14 @@ func support(_ name: String, _ imports: [Target.Dependency]) -> Target {
 /// The modules whose tests have hot loops of their own. Optimizing the other tests takes more time
 /// than it saves.
 let optimizedTests: Set = [
-    "Primitives", "Sessions", "Kademlia", "Gossip", "Placement", "Pieces", "Pipelines", "MeshNode",
     "Tensors", "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine",
 ]
 
 /// The tests of one module.
 func tests(_ name: String, _ imports: [Target.Dependency]) -> Target {
-    let speed: [SwiftSetting] =
-        optimizedTests.contains(name)
-        ? [] : [.unsafeFlags(["-Onone"], .when(configuration: .release))]
-    return .testTarget(
+    .testTarget(
         name: name + "Tests", dependencies: imports + ["TestFigures"],
-        swiftSettings: settings + speed)
+        swiftSettings: settings + (optimizedTests.contains(name) ? [] : unoptimized))
 }
 
 let commit = Context.environment["BORED_COMMIT"] ?? ""
