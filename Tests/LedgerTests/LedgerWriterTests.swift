@@ -1,3 +1,4 @@
+import Accounting
 import Database
 import Ledger
 import Platform

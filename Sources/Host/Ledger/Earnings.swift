@@ -1,3 +1,4 @@
+public import Accounting
 import Database
 public import Platform
 public import Primitives

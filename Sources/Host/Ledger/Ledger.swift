@@ -1,3 +1,4 @@
+import Accounting
 import Database
 public import Platform
 public import Primitives

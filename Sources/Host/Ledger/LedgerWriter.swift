@@ -1,3 +1,4 @@
+public import Accounting
 import Database
 public import Platform
 public import Primitives
@@ -25,7 +26,7 @@ public final class LedgerWriter: Sendable {
         var prunedBefore = CalendarDay.first
     }
 
-    private let folder: String
+    public let folder: String
     private let node: NodeProfile?
     private let log: @Sendable (String) -> Void
     private let backlog: Mutex<LedgerBacklog>

@@ -1,7 +1,6 @@
 import Engine
 import Identity
 import JSON
-import Ledger
 import MeshNode
 import Networking
 import Platform
@@ -23,7 +22,7 @@ public final class CounterBoard: Sendable {
 
     private let latest = Mutex(Latest())
     private let energy = Mutex(EnergyUse())
-    private let ledger = Mutex<LedgerWriter?>(nil)
+    private let ledger = Mutex<(any LedgerWriting)?>(nil)
 
     public init() {}
 
@@ -57,7 +56,7 @@ public final class CounterBoard: Sendable {
     /// Why the node can't write its ledger, or nil if it can.
     var ledgerProblem: DataError? { ledger.withLock { $0?.problem } }
 
-    func watch(_ writer: LedgerWriter) { ledger.withLock { $0 = writer } }
+    func watch(_ writer: any LedgerWriting) { ledger.withLock { $0 = writer } }
 
     /// The number of tokens that the local layers have processed.
     var positions: UInt64 { latest.withLock { $0.engine.rowsRun } }

@@ -1,5 +1,5 @@
+import Accounting
 import Identity
-import Ledger
 import MeshNode
 import Networking
 import Platform
@@ -11,7 +11,7 @@ import Wire
 
 /// The part of a node's event loop that passes work and vouchers on to the ledger's writer.
 struct LedgerFeed {
-    let writer: LedgerWriter
+    let writer: any LedgerWriting
     /// The source of a node's energy readings. Nil for a client, whose ledger gets only vouchers.
     let board: CounterBoard?
     var schedule = BookingSchedule(at: SystemClock.now())
@@ -19,13 +19,10 @@ struct LedgerFeed {
     /// Prepares the ledger of a node, or of a client in a fleet. Any other client has none.
     init?(_ settings: NodeLoopSettings, board: CounterBoard) {
         let (admission, isNode) = (settings.node.sessions.door, settings.presence != nil)
-        guard let directory = settings.directory, isNode || admission != nil else { return nil }
-        var node = NodeProfile()
-        node.membership = admission.map { LedgerMembership(fleet: $0.fleet, member: $0.member.id) }
-        node.electricity = Electricity(watts: settings.presence?.watts, price: settings.price)
-        node.readers = settings.presence?.group
-        writer = LedgerWriter(
-            in: directory.path, node: isNode ? node : nil, log: settings.logLedger ?? settings.warn)
+        guard isNode || admission != nil, let writer = settings.openLedger(settings) else {
+            return nil
+        }
+        self.writer = writer
         self.board = isNode ? board : nil
         board.watch(writer)
     }

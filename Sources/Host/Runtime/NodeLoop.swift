@@ -42,6 +42,8 @@ public struct NodeLoopSettings: Sendable {
     public var directory: DataDirectory?
     /// Reports a warning to the user, whichever request caused it.
     public var warn: @Sendable (String) -> Void = { _ in }
+    /// Opens the ledger for a node with these settings, or returns nil to keep none.
+    public var openLedger: @Sendable (NodeLoopSettings) -> (any LedgerWriting)? = { _ in nil }
     /// Reports that the ledger can't be written, or can be again. If nil, these are warnings.
     public var logLedger: (@Sendable (String) -> Void)?
     /// The price of a kilowatt-hour, which the node saves in its ledger for `bored earnings`.
@@ -432,7 +434,7 @@ extension NodeLoop {
                 answers.post(.disk(.chunkList(token, store?.chunkDigests(of: piece))))
             }
         case .readVouchers(let position, let peer):
-            readVouchers(after: position, for: peer, in: directory?.path)
+            readVouchers(after: position, for: peer)
         case .storeManifest(let manifest): storeManifest(manifest)
         case .findStoredModel(let query): findStoredModel(query)
         case .checkDeposit(let piece):

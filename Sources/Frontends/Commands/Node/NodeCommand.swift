@@ -1,11 +1,14 @@
+import APIServer
 import Circle
 import Devices
 import Discovery
 import Glibc
 import Identity
 import JSON
+import Ledger
 import Mailboxes
 import MeshNode
+import MeshSession
 import Networking
 import Pieces
 import Pipelines
@@ -14,7 +17,6 @@ import Presence
 import Primitives
 import Runtime
 import Sensors
-import Service
 import Store
 import Tensors
 import Wire
@@ -97,6 +99,7 @@ enum NodeCommand: Command {
         try settings.addCircle(to: &given, ofNodeIn: directory)
         remember(settings.invitation(), in: directory, log)
         given.warn = { log.write("model", $0) }
+        given.openLedger = LedgerWriter.open
         given.logLedger = { log.write("ledger", $0) }
         var loop = try start(keys: keys, given, store: store)
         try loop.watchSignals()
@@ -162,7 +165,7 @@ enum NodeCommand: Command {
             guard error.code == EADDRINUSE else { throw error }
             let port = settings.listen.port
             let other = "--listen [::]:\(port == 7778 ? 7779 : 7778)"
-            guard ServiceFollowing.node()?.address.port == port else {
+            guard RunningNode.ofInstalledService()?.address.port == port else {
                 throw CommandError(
                     "\(error). Stop the program that has the port, or pass \(other).")
             }
