@@ -1,7 +1,7 @@
+import Chats
 import Checkpoints
 import Datasets
 import Foundation
-import Gateway
 import JSON
 import TestVectors
 import Testing

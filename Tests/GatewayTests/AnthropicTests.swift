@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import JSON
 import Testing
@@ -31,7 +32,7 @@ import Transformers
             ])
         #expect(request.maximumTokenCount == 50)
         #expect(request.stopStrings == ["END"])
-        #expect(request.sampling.temperature == AnswerRequest.standardTemperature)
+        #expect(request.sampling.temperature == SamplingDefaults.standardTemperature)
     }
 
     @Test func `calls and their results keep IDs and names`() throws {
@@ -171,7 +172,7 @@ import Transformers
     }
 
     @Test func `errors have the form of the dialect`() throws {
-        let tooLong = GatewayError.contextLengthExceeded(tokenCount: 5_000, limit: 4_096)
+        let tooLong = GatewayError(.contextLengthExceeded(tokenCount: 5_000, limit: 4_096))
         let reply = Gateway.reply(to: "/v1/messages", tooLong)
         #expect(reply.status == 400)
         let body = try JSONValue(parsing: reply.body)

@@ -1,3 +1,4 @@
+import Chats
 import Foundation
 import Gateway
 import Grammars

@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import Grammars
 import JSON

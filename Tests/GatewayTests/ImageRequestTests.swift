@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import JSON
 import Testing
@@ -108,11 +109,11 @@ import Testing
         #expect(error.message.hasPrefix("'input[0].content[0]'") && error.message.contains("files"))
         let system = #"{"messages":[{"role":"system","content":[\#(Self.chatPart)]}]}"#
         #expect(try TestCall(Self.path, system).error().message.contains("user message"))
-        #expect(throws: GatewayError.acceptsNoImages(model: "small", others: [])) {
+        #expect(throws: InvalidRequest.acceptsNoImages(model: "small", others: [])) {
             try call(url: Self.png).request().prepared(for: .test())
         }
         let many = Self.user(repeatElement(Self.chatPart, count: 201).joined(separator: ","))
-        #expect(throws: GatewayError.tooManyImages(201)) {
+        #expect(throws: InvalidRequest.tooManyImages(201)) {
             try shown(Self.path, #""messages":[\#(many)]"#)
         }
     }

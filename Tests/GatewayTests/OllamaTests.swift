@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import JSON
 import Testing
@@ -85,7 +86,7 @@ import Transformers
         let answer = try TestCall(path, body).reply(for: [.test()])
         #expect(answer["done_reason"]?.string == reason)
         #expect(answer[field] != nil)
-        #expect(throws: GatewayError.modelNotFound(name: "small", available: ["other"])) {
+        #expect(throws: GatewayError(.unknownModel(name: "small", available: ["other"]))) {
             try TestCall(path, body).reply(for: [.test(name: "other")])
         }
     }

@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import JSON
 import Testing
@@ -52,8 +53,7 @@ import Testing
 
     /// LiteLLM and others look for these words.
     @Test func anOverlongPromptIsKnownByItsWords() {
-        let error = GatewayError.contextLengthExceeded(
-            tokenCount: 5_000, limit: 4_096, parameter: "messages")
+        let error = GatewayError(.contextLengthExceeded(tokenCount: 5_000, limit: 4_096))
         #expect(error.message.hasPrefix("This model's maximum context length is 4096 tokens"))
         #expect(error.code == "context_length_exceeded")
         let body = Gateway.reply(to: "/v1/chat/completions", error).text

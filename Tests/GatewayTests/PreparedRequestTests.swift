@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import Grammars
 import JSON
@@ -124,10 +125,10 @@ import Testing
                 """#
             let request = try TestCall("/v1/chat/completions", body).request()
             let model = ModelTraits.test(template: TestTemplate.hermes)
-            let kept = try request.prepared(for: model) { plan throws(GatewayError) in
+            let kept = try request.prepared(for: model) { plan throws(InvalidRequest) in
                 let outcome =
                     cache.outcome(of: plan)
-                    ?? Result { () throws(GatewayError) in try plan.grammar() }
+                    ?? Result { () throws(InvalidRequest) in try plan.grammar() }
                 cache.add(outcome, of: plan)
                 return try outcome.get()
             }
@@ -141,9 +142,10 @@ import Testing
             "properties":{"a":{"$ref":"https://example.org/a.json"}},"required":["a"]}}}]
             """#
         #expect(try prepared(tool, template: TestTemplate.hermes).grammar != nil)
-        let error = #expect(throws: GatewayError.self) {
+        let problem = #expect(throws: InvalidRequest.self) {
             try prepared(tool + #","tool_choice":"required""#, template: TestTemplate.hermes)
         }
+        let error = problem.map { GatewayError($0) }
         #expect(error?.parameter == "tools")
         #expect(error?.message.contains("'f'") == true)
     }
@@ -218,6 +220,6 @@ import Testing
         var model = ModelTraits.test()
         model.isEncoder = true
         let request = try TestCall("/completions", #"{"prompt":"a"}"#).request()
-        #expect(throws: GatewayError.self) { try request.prepared(for: model) }
+        #expect(throws: InvalidRequest.self) { try request.prepared(for: model) }
     }
 }

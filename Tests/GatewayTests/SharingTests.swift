@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import JSON
 import Primitives
@@ -77,7 +78,8 @@ import Transformers
         var request = try TestCall("/v1/chat/completions", body).request()
         #expect(try request.prepared(for: .test()).grammar == nil)
         request.byteCount = body.utf8.count
-        let error = #expect(throws: GatewayError.self) { try request.prepared(for: .test()) }
+        let problem = #expect(throws: InvalidRequest.self) { try request.prepared(for: .test()) }
+        let error = problem.map { GatewayError($0) }
         #expect(error?.code == "context_length_exceeded")
         // For Ollama's clients, the chat is shortened instead.
         request.cutsLongChats = true
@@ -131,7 +133,8 @@ import Transformers
     @Test func `a form holds for whole answers only`() throws {
         let body = #"{\#(messages),"response_format":{"type":"json_object"}}"#
         let request = try TestCall("/v1/chat/completions", body).request()
-        let error = #expect(throws: GatewayError.self) { try request.prepared(for: .test()) }
+        let problem = #expect(throws: InvalidRequest.self) { try request.prepared(for: .test()) }
+        let error = problem.map { GatewayError($0) }
         #expect(error?.parameter == "messages")
     }
 
@@ -152,7 +155,7 @@ import Transformers
         let call = TestCall("/v1/chat/completions", #"{\#(messages),"temperature":0.7,"seed":3}"#)
         let sampling = try call.request().sampling(for: model)
         #expect(sampling.temperature == 0.7 && sampling.topK == 20 && sampling.seed == 3)
-        #expect(sampling.topP == AnswerRequest.standardTopP)
+        #expect(sampling.topP == SamplingDefaults.standardTopP)
         let silent = try TestCall("/v1/chat/completions", #"{\#(messages)}"#).request()
         #expect(silent.sampling(for: model).temperature == 0.25)
         #expect(silent.sampling(for: .test()) == silent.sampling)

@@ -1,5 +1,3 @@
-import Primitives
-
 /// A queue of jobs for one worker that gives each client an equal share of the worker's time,
 /// regardless of the number and size of its jobs (self-clocked fair queueing, Golestani 1994).
 public struct FairQueue<Job: Sendable>: Sendable {

@@ -1,3 +1,5 @@
+public import Chats
+
 /// One API request, independent of the connection that carried it.
 public struct GatewayCall: Sendable {
     /// The HTTP method, in uppercase.
@@ -63,6 +65,9 @@ public struct GatewayReply: Hashable, Sendable {
     public var text: String { String(decoding: body, as: UTF8.self) }
 }
 
+/// A progress event of a generation request, as the APIs serialize it.
+public typealias AnswerEvent = AnswerUpdate<GatewayError>
+
 /// Serializes a request's events into a response body in one API's format.
 public protocol AnswerWriter: Sendable {
     /// Whether the HTTP response body is streamed. If not, `write` returns nothing and `finish`
@@ -75,37 +80,4 @@ public protocol AnswerWriter: Sendable {
     /// Returns the rest of the HTTP response body, once all of the request's generations have
     /// ended.
     mutating func finish() -> String
-}
-
-/// A request for embeddings, independent of the API it arrived through.
-public struct EmbeddingRequest: Hashable, Sendable {
-    public var model: String
-    public var texts: [String]
-    /// The number of dimensions to truncate the embeddings to.
-    public var dimensionCount: Int?
-    /// Whether an input that exceeds the model's context is truncated instead of rejected.
-    public var cutsLongTexts: Bool
-
-    public init(
-        model: String, texts: [String], dimensionCount: Int? = nil, cutsLongTexts: Bool = false
-    ) {
-        self.model = model
-        self.texts = texts
-        self.dimensionCount = dimensionCount
-        self.cutsLongTexts = cutsLongTexts
-    }
-}
-
-/// The embedding vectors computed for a request, with the model's name and the input token count.
-public struct Embeddings: Hashable, Sendable {
-    public var model: String
-    /// One unit-length embedding vector per input text.
-    public var vectors: [[Float]]
-    public var tokenCount: Int
-
-    public init(model: String, vectors: [[Float]], tokenCount: Int) {
-        self.model = model
-        self.vectors = vectors
-        self.tokenCount = tokenCount
-    }
 }

@@ -1,39 +1,29 @@
-import Primitives
+public import Chats
 
-/// Request errors shared by the OpenAI, Anthropic and Ollama APIs and by the service that runs
-/// their requests.
+/// Request errors shared by the OpenAI, Anthropic and Ollama APIs.
 extension GatewayError {
-    /// The error for a prompt that exceeds the context length. Clients detect the message's opening
-    /// words and shorten the chat. `parameter` is the request field that contains the prompt.
-    public static func contextLengthExceeded(
-        tokenCount: Int, limit: Int, parameter: String = "messages"
-    ) -> GatewayError {
+    /// Gives the reason why a model can't serve a request its status, field and code.
+    public init(_ problem: InvalidRequest) {
+        self.init(.invalidRequest, problem.description, parameter: "messages")
+        switch problem {
+        case .unknownModel: (kind, parameter, code) = (.notFound, "model", "model_not_found")
+        case .embeddingModel, .reranker: parameter = "model"
+        case .contextLengthExceeded: code = "context_length_exceeded"
+        case .constrainedContinuation, .template, .tooManyImages: break
+        case .invalidSchema: parameter = "response_format"
+        case .invalidTool: parameter = "tools"
+        case .acceptsNoImages: (parameter, code) = ("model", "images_not_supported")
+        case .image(let error, _) where error.isOfThisComputer: (kind, parameter) = (.failed, nil)
+        case .image: code = "invalid_image"
+        }
+    }
+
+    /// The error for a content part with no usable image. `reason` is a sentence with the remedy.
+    static func unusableImage(_ name: String, _ reason: String, parameter: String) -> GatewayError {
         GatewayError(
-            .invalidRequest,
-            "This model's maximum context length is \(limit) tokens. However, the prompt has "
-                + "\(tokenCount) tokens, which leaves no room for a response. Shorten the prompt.",
-            parameter: parameter, code: "context_length_exceeded")
+            .invalidRequest, "\(name) is an image that can't be used. \(reason)",
+            parameter: parameter, code: "invalid_image")
     }
-
-    /// The error for an unknown model. `parameter` is the field that names it.
-    public static func modelNotFound(
-        name: String, available: [String], parameter: String = "model"
-    ) -> GatewayError {
-        let shown = available.prefix(Limits.namedModelCount).joined(separator: ", ")
-        let more = available.count > Limits.namedModelCount ? ", and more" : ""
-        let others =
-            available.isEmpty ? "No models are available." : "Available models: \(shown)\(more)."
-        return GatewayError(
-            .notFound, "The model '\(name)' does not exist. \(others)", parameter: parameter,
-            code: "model_not_found")
-    }
-
-    /// The error for a request that both prefills the assistant's response and forces a response
-    /// format or tool call. The grammar for those must match from the response's first character.
-    static let heldAndBegun = GatewayError(
-        .invalidRequest,
-        "A final assistant message can't be continued when a response format or a tool call is "
-            + "required. End with a user message.", parameter: "messages")
 
     /// The error for a request field that the server does not support and can't ignore, because it
     /// would affect the output.

@@ -56,20 +56,4 @@ public struct GatewayError: Error, Hashable, Sendable {
         self.parameter = parameter
         self.code = code
     }
-
-    /// The error for a generation request to an embedding model.
-    public static func makesNoText(model name: String) -> GatewayError {
-        GatewayError(
-            .invalidRequest,
-            "'\(name)' is an embedding model and can't generate text. Choose another model.",
-            parameter: "model")
-    }
-
-    /// The error for a generation request to a reranker.
-    public static func makesNoText(reranker name: String) -> GatewayError {
-        GatewayError(
-            .invalidRequest,
-            "'\(name)' is a reranker and can't generate text. Use it with /v1/rerank, or choose "
-                + "another model.", parameter: "model")
-    }
 }

@@ -35,8 +35,10 @@ public struct GenerationOptions: Hashable, Sendable {
         let advised = model.advisedSampling
         let sampling = try BoredError.catching {
             try SamplingSettings(
-                temperature: temperature ?? advised.temperature ?? 0.7,
-                topK: topK ?? advised.topK ?? 0, topP: topP ?? advised.topP ?? 0.9,
+                temperature: temperature ?? advised.temperature
+                    ?? SamplingDefaults.standardTemperature,
+                topK: topK ?? advised.topK ?? 0,
+                topP: topP ?? advised.topP ?? SamplingDefaults.standardTopP,
                 minP: advised.minP ?? 0, repetitionPenalty: advised.repetitionPenalty ?? 1,
                 seed: seed ?? SystemEntropy.seed())
         }

@@ -43,7 +43,7 @@ public struct LanguageModel: Sendable {
         let answer = try BoredError.catching {
             try LocalGeneration.run(
                 model, layers, promptIDs: ids, settings: settings, draftedBy: drafter,
-                kernels: kernels, pool: pool, tell: onText)
+                kernels: kernels, pool: pool, onText: onText)
         }
         return Response(answer)
     }

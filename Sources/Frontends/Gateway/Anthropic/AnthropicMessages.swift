@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Converts an Anthropic request's `system` and `messages` to chat template messages. Their content

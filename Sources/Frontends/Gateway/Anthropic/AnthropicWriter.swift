@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Serializes a response as an Anthropic message, or as the stream of named events that builds one.
@@ -41,11 +42,11 @@ struct AnthropicWriter: AnswerWriter {
     }
 
     mutating func write(_ event: AnswerEvent) -> String {
-        let body = told(event)
+        let body = serialized(event)
         return isStream ? body : ""
     }
 
-    private mutating func told(_ event: AnswerEvent) -> String {
+    private mutating func serialized(_ event: AnswerEvent) -> String {
         switch event {
         case .began(_, let beginning):
             reader = AnswerReader(chat, form, beginning)
@@ -199,12 +200,5 @@ struct AnthropicWriter: AnswerWriter {
         line.add("type", name)
         fill(&line)
         return "event: \(name)\ndata: \(line.text)\n\n"
-    }
-}
-
-extension JSONText {
-    /// Whether `text` is exactly one complete JSON object.
-    static func isObject(_ text: String) -> Bool {
-        (try? JSONValue(parsing: Array(text.utf8)))?.object != nil
     }
 }

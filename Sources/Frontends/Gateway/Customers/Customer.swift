@@ -68,7 +68,8 @@ public struct Customer: Hashable, Sendable {
     private var digestPrefixes: [String] { models.filter(isDigest).map(ModelName.folded) }
     private var allowance: String { "This API key may use: \(models.joined(separator: ", "))." }
 
-    private var refusal: GatewayError {
+    /// The error for a model that a customer may not use.
+    public var refusal: GatewayError {
         GatewayError(
             .forbidden, "That model is not allowed. " + allowance, parameter: "model",
             code: "model_not_allowed")

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Converts between bytes and base64 text (RFC 4648).
 enum Base64 {
     private static let alphabet = Array(

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Parses the content of chat messages in any API's format, and collects their images.

@@ -1,3 +1,4 @@
+import Chats
 import Primitives
 
 /// Keeps the room that request bodies have for images from being used for anything else, because

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 import Primitives
 

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// The Ollama-compatible endpoints that report the API version and list and describe models.

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Serializes a response in Ollama's format: one JSON object, or a stream of newline-delimited

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Parses chat messages in OpenAI's format.

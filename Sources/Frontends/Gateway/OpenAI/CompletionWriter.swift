@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Serializes responses for OpenAI's text completions endpoint. The whole body and the stream's

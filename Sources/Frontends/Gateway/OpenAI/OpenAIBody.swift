@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// The response envelope shared by OpenAI's chat and text completions: one JSON object, or a stream

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Serializes chat responses as a `chat.completion` or a stream of `chat.completion.chunk` objects.

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Parsing of the fields in an OpenAI request that constrain the response to JSON (structured

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Logprobs in OpenAI's format.

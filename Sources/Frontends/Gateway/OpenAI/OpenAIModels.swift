@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// The OpenAI-compatible `/v1/models` endpoints, which list models and retrieve one.

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Converts a Responses API request's `instructions` and `input` to chat messages. `input` is a

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Parses `tools`, `tool_choice` and `parallel_tool_calls` for the Responses API, and serializes

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 import Transformers
 
@@ -51,11 +52,11 @@ struct ResponsesWriter: AnswerWriter {
     }
 
     mutating func write(_ event: AnswerEvent) -> String {
-        let body = told(event)
+        let body = serialized(event)
         return isStream ? body : ""
     }
 
-    private mutating func told(_ event: AnswerEvent) -> String {
+    private mutating func serialized(_ event: AnswerEvent) -> String {
         switch event {
         case .began(_, let beginning):
             reader = AnswerReader(chat, request.form, beginning)

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 import Primitives
 
@@ -103,15 +104,5 @@ enum ToolFields {
             throw fields.wrong(
                 "tool_choice", "'tool_choice' names '\(name)', which is not in 'tools'.")
         }
-    }
-}
-
-extension Tool {
-    /// The JSON Schema for a tool that declares no parameters: an object without properties.
-    static var noParameters: JSONValue {
-        var schema = JSONObject()
-        schema.add(.string("object"), for: "type")
-        schema.add(.object(JSONObject()), for: "properties")
-        return .object(schema)
     }
 }

@@ -1,3 +1,4 @@
+import Chats
 import JSON
 import Primitives
 import Transformers
@@ -125,13 +126,13 @@ extension RequestFields {
         model: String, _ prompts: [AnswerRequest.Prompt], drawnSeed: UInt64
     ) throws(GatewayError) -> AnswerRequest {
         try OtherServersFields.refuse(in: self)
-        let (wishes, format) = (try samplingWishes(), try activations())
+        let (overrides, format) = (try samplingOverrides(), try activations())
         let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
         do throws(GenerationError) {
-            let settings = try wishes.settings(
+            let settings = try overrides.settings(
                 advised: SamplingOverrides(), biases: biases, seed: seed)
             var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
-            request.wishes = wishes
+            request.overrides = overrides
             request.activations = format
             return request
         } catch {
@@ -139,21 +140,22 @@ extension RequestFields {
         }
     }
 
-    private func samplingWishes() throws(GatewayError) -> SamplingOverrides {
+    private func samplingOverrides() throws(GatewayError) -> SamplingOverrides {
         let limit = SamplingSettings.penaltyMaximum
-        var wishes = SamplingOverrides()
-        wishes.temperature = try number("temperature", in: 0...SamplingSettings.temperatureMaximum)
+        var overrides = SamplingOverrides()
+        overrides.temperature = try number(
+            "temperature", in: 0...SamplingSettings.temperatureMaximum)
         // 0 keeps only the top token, and so does any sufficiently small positive value.
-        wishes.topP = try number("top_p", in: 0...1).map { max($0, .leastNormalMagnitude) }
+        overrides.topP = try number("top_p", in: 0...1).map { max($0, .leastNormalMagnitude) }
         // Some servers take -1 for "all".
-        wishes.topK = try integer("top_k", in: -1 ... .max).map { max(0, $0) }
-        wishes.minP = try number("min_p", in: 0...1)
+        overrides.topK = try integer("top_k", in: -1 ... .max).map { max(0, $0) }
+        overrides.minP = try number("min_p", in: 0...1)
         let repeatPenalty = try number("repeat_penalty", in: 0.01...limit)
-        wishes.repetitionPenalty =
+        overrides.repetitionPenalty =
             try number("repetition_penalty", in: 0.01...limit) ?? repeatPenalty
-        wishes.frequencyPenalty = try number("frequency_penalty", in: -limit...limit)
-        wishes.presencePenalty = try number("presence_penalty", in: -limit...limit)
-        return wishes
+        overrides.frequencyPenalty = try number("frequency_penalty", in: -limit...limit)
+        overrides.presencePenalty = try number("presence_penalty", in: -limit...limit)
+        return overrides
     }
 
     /// Parses a request's `activations` field: the number format (f32, bf16 or q8) in which

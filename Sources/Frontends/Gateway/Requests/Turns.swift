@@ -1,3 +1,4 @@
+import Chats
 import JSON
 
 /// Builds chat messages from the fragments that some APIs send. Consecutive fragments of one role
@@ -98,14 +99,5 @@ struct Turns {
             if let name = turn.toolName { message.add(.string(name), for: "name") }
             return .object(message)
         }
-    }
-}
-
-extension JSONValue {
-    /// Builds a JSON object from key-value pairs whose keys are unique.
-    static func members(_ members: KeyValuePairs<String, JSONValue>) -> JSONValue {
-        var object = JSONObject()
-        for (name, value) in members { object.add(value, for: name) }
-        return .object(object)
     }
 }

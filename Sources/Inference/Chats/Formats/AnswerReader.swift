@@ -1,7 +1,7 @@
 /// Splits a model's streaming output into reasoning, text and tool calls.
-struct AnswerReader: Sendable {
+public struct AnswerReader: Sendable {
     /// A fragment of a model's output, classified as reasoning, text or part of a tool call.
-    enum Piece: Hashable, Sendable {
+    public enum Piece: Hashable, Sendable {
         case thoughts(String)
         case text(String)
         /// The start of a tool call. `index` numbers the calls of a response from zero.
@@ -21,7 +21,7 @@ struct AnswerReader: Sendable {
     ///   - form: the requested response format. Constrained output has reasoning only if the
     ///     request asks for it.
     ///   - beginning: provides the model's output format and the end of the prompt.
-    init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
+    public init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
         let traits = beginning.model.template
         let toolForm = chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged
         isHeld = form != .text || chat.mustCall
@@ -35,7 +35,7 @@ struct AnswerReader: Sendable {
         tools = ToolReader(chat, form: toolForm)
     }
 
-    mutating func read(_ text: String) -> [Piece] {
+    public mutating func read(_ text: String) -> [Piece] {
         var (pieces, thoughts) = ([Piece](), thoughts)
         defer { self.thoughts = thoughts }
         thoughts.read(text) { parts in
@@ -46,7 +46,7 @@ struct AnswerReader: Sendable {
     }
 
     /// Returns the model output that the parser was still holding back when the response ended.
-    mutating func finish() -> [Piece] { tools.read(thoughts.finish()) + tools.finish() }
+    public mutating func finish() -> [Piece] { tools.read(thoughts.finish()) + tools.finish() }
 }
 
 extension ToolReader {

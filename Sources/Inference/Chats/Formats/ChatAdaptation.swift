@@ -1,4 +1,4 @@
-import JSON
+public import JSON
 
 /// Rewrites a chat's messages into a form that the model's chat template accepts.
 struct ChatAdaptation {
@@ -218,11 +218,18 @@ struct ChatAdaptation {
 }
 
 extension JSONValue {
-    static func message(_ role: String, _ text: String) -> JSONValue {
+    /// Builds a JSON object from key-value pairs whose keys are unique.
+    public static func members(_ members: KeyValuePairs<String, JSONValue>) -> JSONValue {
+        var object = JSONObject()
+        for (name, value) in members { object.add(value, for: name) }
+        return .object(object)
+    }
+
+    public static func message(_ role: String, _ text: String) -> JSONValue {
         message(role, MessageContent(text))
     }
 
-    static func message(_ role: String, _ content: MessageContent) -> JSONValue {
+    public static func message(_ role: String, _ content: MessageContent) -> JSONValue {
         var object = JSONObject()
         object.add(.string(role), for: "role")
         object.add(content.json, for: "content")
@@ -247,7 +254,7 @@ extension JSONValue {
     }
 
     /// A copy of this JSON object with one member replaced or added.
-    func with(_ name: String, _ value: JSONValue) -> JSONValue {
+    public func with(_ name: String, _ value: JSONValue) -> JSONValue {
         var result = JSONObject()
         for (key, old) in zip(object?.keys ?? [], object?.values ?? []) {
             result.add(key == name ? value : old, for: key)

@@ -53,7 +53,7 @@ extension Chat {
 
     /// Whether a chat ends with a partial response that the model could continue: an assistant
     /// message with text and no tool calls.
-    var hasBegunAnswer: Bool {
+    public var hasBegunAnswer: Bool {
         guard messages.count > 1, let last = messages.last, last["role"]?.string == "assistant"
         else { return false }
         return last["tool_calls"] == nil && !(last["content"]?.string ?? "").isEmpty
@@ -63,7 +63,7 @@ extension Chat {
 extension AnswerRequest {
     /// Returns an error if the prompt's size alone shows that it exceeds the context. This avoids
     /// tokenizing megabytes, which takes seconds.
-    func lengthError(for model: ModelTraits) -> GatewayError? {
+    func lengthError(for model: ModelTraits) -> InvalidRequest? {
         let limit = model.contextLength
         guard !cutsLongChats, byteCount / Limits.meanTokenByteCount > limit else { return nil }
         for case .chat(let chat) in prompts {

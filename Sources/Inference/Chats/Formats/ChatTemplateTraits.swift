@@ -17,11 +17,11 @@ struct ChatTemplateTraits: Hashable, Sendable {
     var wantsSingleCalls = false
     /// Whether the chat template rejects a tool call message that has both text and reasoning.
     var wantsThoughtsAlone = false
-    /// Whether the chat template ignores the tool calls of earlier messages. The gateway then
-    /// writes them into the message text in Python notation.
+    /// Whether the chat template ignores the tool calls of earlier messages. They are then
+    /// written into the message text in Python notation.
     var leavesOutCalls = false
     /// Whether the chat template ignores earlier tool calls that the model wrote as a JSON list.
-    /// The gateway then writes that list into the message text.
+    /// That list is then written into the message text.
     var leavesOutListedCalls = false
     /// Whether the chat template reads the tool definitions from the system message's `tools`
     /// field, as Phi-4 mini's does.

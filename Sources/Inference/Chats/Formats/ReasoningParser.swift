@@ -84,13 +84,13 @@ public struct ReasoningParser: Sendable {
         var parts: [Part] = []
         if state == .thoughts {
             while buffer.last?.isSpace ?? false { buffer.removeLast() }
-            tell(take(buffer.count), &parts)
+            emit(take(buffer.count), &parts)
         } else if !dropsSpace || !buffer.allSatisfy(\.isSpace) {
             // Drop a header that has no message.
             let isHeader = state == .beginning && buffer.starts(with: "<|".utf8)
             if isHeader { buffer = [] }
             state = .text
-            tell(take(buffer.count), &parts)
+            emit(take(buffer.count), &parts)
         }
         buffer = []
         return parts
@@ -113,7 +113,7 @@ public struct ReasoningParser: Sendable {
         case (_, .messages(let marks)):
             guard readBody(upTo: [marks.end], &parts) != nil else { return false }
             if state == .text, isInValue(&parts) {
-                tell(marks.end, &parts)
+                emit(marks.end, &parts)
             } else {
                 state = .beginning
             }
@@ -130,7 +130,7 @@ public struct ReasoningParser: Sendable {
             let ends = isLater ? [marks.start, marks.end] : []
             guard let end = readBody(upTo: ends, &parts) else { return false }
             if isInValue(&parts) {
-                tell(end, &parts)
+                emit(end, &parts)
             } else if end == marks.start {
                 beginThoughts()
             }
@@ -219,7 +219,7 @@ public struct ReasoningParser: Sendable {
         if state == .thoughts {
             while spaceCount < count, buffer[count - spaceCount - 1].isSpace { spaceCount += 1 }
         }
-        tell(take(count - spaceCount), &parts)
+        emit(take(count - spaceCount), &parts)
         guard let found else { return nil }
         buffer.removeFirst(spaceCount + (kept.contains(found.end) ? 0 : found.range.count))
         return found.end
@@ -230,7 +230,7 @@ public struct ReasoningParser: Sendable {
         return String(decoding: buffer[..<count], as: UTF8.self)
     }
 
-    private mutating func tell(_ text: String, _ parts: inout [Part]) {
+    private mutating func emit(_ text: String, _ parts: inout [Part]) {
         guard !text.isEmpty else { return }
         let whole = separator + text
         separator = ""

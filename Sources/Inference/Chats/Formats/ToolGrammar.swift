@@ -19,7 +19,7 @@ struct ToolGrammar {
 
     /// A grammar that constrains a response to between one and `maximum` tool calls, with no other
     /// text.
-    func calls(maximum: Int) throws(GatewayError) -> Grammar {
+    func calls(maximum: Int) throws(InvalidRequest) -> Grammar {
         let functions = try functions(isStrict: true)
         func list(_ start: String, _ separator: String, _ end: String) -> Grammar {
             self.list(functions, start, separator, end, maximum: maximum)
@@ -68,7 +68,7 @@ struct ToolGrammar {
 
     /// A grammar that allows free text, but requires a valid tool call after an opening delimiter.
     /// Returns nil if the model's tool call format has no opener that a grammar can match.
-    func textWithCalls(allowsSeveral: Bool) throws(GatewayError) -> Grammar? {
+    func textWithCalls(allowsSeveral: Bool) throws(InvalidRequest) -> Grammar? {
         guard let opening = form.openings.first, !form.needsNoOpening else { return nil }
         if case .python = form { return nil }
         let functions = try functions(isStrict: false)
@@ -115,7 +115,7 @@ struct ToolGrammar {
 
     /// Compiles the schema of each tool's arguments. An unsupported schema throws if `isStrict` (a
     /// forced call), and is otherwise relaxed.
-    private func functions(isStrict: Bool) throws(GatewayError) -> [Function] {
+    private func functions(isStrict: Bool) throws(InvalidRequest) -> [Function] {
         var tags: TagNotation?
         if case .marked(let marks) = form { tags = marks.tags }
         var functions: [Function] = []
@@ -131,14 +131,12 @@ struct ToolGrammar {
         return functions
     }
 
-    private func json(_ tool: Tool, isStrict: Bool) throws(GatewayError) -> Grammar {
+    private func json(_ tool: Tool, isStrict: Bool) throws(InvalidRequest) -> Grammar {
         do throws(GrammarError) {
             return try Grammar(schema: tool.parameters)
         } catch {
             guard isStrict else { return .jsonObject }
-            throw GatewayError(
-                .invalidRequest, "Invalid parameters for the tool '\(tool.name)': \(error)",
-                parameter: "tools")
+            throw .invalidTool(name: tool.name, reason: "\(error)")
         }
     }
 

@@ -1,4 +1,4 @@
-import JSON
+public import JSON
 import Primitives
 
 /// The parsed start of a tool call, up to its arguments.
@@ -198,5 +198,12 @@ struct ToolHead {
         try scanner.expect("(")
         let names = tools[name]?.parameters["properties"]?.object?.keys ?? []
         return ToolHead(name: name, rest: .notation(.python(PythonArguments(names: names))))
+    }
+}
+
+extension JSONText {
+    /// Whether `text` is exactly one complete JSON object.
+    public static func isObject(_ text: String) -> Bool {
+        (try? JSONValue(parsing: Array(text.utf8)))?.object != nil
     }
 }

@@ -1,5 +1,5 @@
 import Grammars
-import JSON
+public import JSON
 
 /// Converts a tool argument written as plain text between tags to JSON, according to its schema.
 struct ToolParameter: Sendable {
@@ -132,5 +132,5 @@ extension JSONValue {
 
     /// This value serialized as JSON with spaces after separators, the style that models have seen
     /// most.
-    var text: String { JSONText.of(self, isSpaced: true) }
+    public var text: String { JSONText.of(self, isSpaced: true) }
 }

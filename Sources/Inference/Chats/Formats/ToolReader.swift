@@ -161,12 +161,12 @@ struct ToolReader: Sendable {
         case .parameters: state = .parameters(count: 0)
         case .notation(let notation): state = .notation(notation)
         case .nothing(let arguments):
-            tell(arguments, &pieces)
+            emit(arguments, &pieces)
             endCall()
         }
     }
 
-    private func tell(_ text: String, _ pieces: inout [Piece]) {
+    private func emit(_ text: String, _ pieces: inout [Piece]) {
         if !text.isEmpty { pieces.append(.arguments(index: callCount - 1, text)) }
     }
 
@@ -178,7 +178,7 @@ struct ToolReader: Sendable {
         _ span: JSONSpan, isInObject: Bool, _ pieces: inout [Piece]
     ) {
         let (span, count) = advance(span)
-        tell(take(count), &pieces)
+        emit(take(count), &pieces)
         state = .arguments(span, isInObject: isInObject)
         guard span.isWhole else { return }
         if isInObject { state = .ending(JSONSpan(depth: 1)) } else { endCall() }
@@ -206,7 +206,7 @@ struct ToolReader: Sendable {
     ) throws(ToolScanner.Stop) {
         var arguments = arguments
         let count = buffer.count
-        tell(arguments.read(&buffer), &pieces)
+        emit(arguments.read(&buffer), &pieces)
         state = .notation(arguments)
         if arguments.isWhole {
             endCall()
@@ -227,7 +227,7 @@ struct ToolReader: Sendable {
         var scanner = ToolScanner(buffer)
         scanner.skipSpace()
         guard try scanner.skip(marks.name.start) else {
-            tell(count == 0 ? "{}" : "}", &pieces)
+            emit(count == 0 ? "{}" : "}", &pieces)
             return endCall()
         }
         let written = try scanner.text(upTo: marks.name.end.trimmed)
@@ -237,7 +237,7 @@ struct ToolReader: Sendable {
         if marks.hasOwnLines, try scanner.next == UInt8(ascii: "\n") { scanner.index += 1 }
         let parameter = ToolParameter(written, of: tools[name], attributes: attributes)
         let start = (count == 0 ? "{" : ", ") + JSONText.quoted(written) + ": "
-        tell(parameter.isText ? start + "\"" : start, &pieces)
+        emit(parameter.isText ? start + "\"" : start, &pieces)
         buffer.removeFirst(scanner.index)
         state = .parameter(parameter, count: count)
     }
@@ -248,11 +248,11 @@ struct ToolReader: Sendable {
         let end = parameter.end(in: buffer, tags)
         guard let next = end.next else {
             guard parameter.isText, end.count > 0 else { throw .incomplete }
-            return tell(ToolParameter.escaped(take(end.count)), &pieces)
+            return emit(ToolParameter.escaped(take(end.count)), &pieces)
         }
         let value = take(end.count)
         buffer.removeFirst(next - end.count)
-        tell(
+        emit(
             parameter.isText ? ToolParameter.escaped(value) + "\"" : parameter.json(value), &pieces)
         state = .parameters(count: count + 1)
     }

@@ -1,5 +1,3 @@
-import JSON
-
 /// How far the vision encoder has come with those images of a request that were not cached.
 public struct ImageProgress: Hashable, Sendable {
     /// The name of the model whose vision encoder is running.
@@ -14,15 +12,5 @@ public struct ImageProgress: Hashable, Sendable {
         self.doneTileCount = doneTileCount
         self.tileCount = tileCount
         self.share = share
-    }
-
-    /// The progress of image encoding as a comment in a stream of server-sent events. The web UI
-    /// displays it, and for other clients it is a keepalive.
-    var comment: String {
-        var line = JSONLine()
-        line.add("tilesDone", doneTileCount)
-        line.add("tiles", tileCount)
-        line.add("share", (share * 100).rounded(.down) / 100)
-        return ": encoding \(line.text)\n\n"
     }
 }

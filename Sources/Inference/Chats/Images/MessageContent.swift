@@ -1,24 +1,24 @@
-import JSON
+public import JSON
 
 /// The text and images of a chat message, in order.
 ///
 /// As JSON it is a string if it has no image, and otherwise the list of typed parts that chat
 /// templates expect. An image's part has its index in `Chat.images`.
-struct MessageContent: Hashable, Sendable {
-    enum Part: Hashable, Sendable {
+public struct MessageContent: Hashable, Sendable {
+    public enum Part: Hashable, Sendable {
         case text(String)
         case image(index: Int)
         /// An image from a tool that no model could see, and the sentence that says why.
         case unusableImage(String)
 
-        var text: String? { if case .text(let text) = self { text } else { nil } }
+        public var text: String? { if case .text(let text) = self { text } else { nil } }
     }
 
     /// The parts of a chat message. No text among them is empty.
-    let parts: [Part]
+    public let parts: [Part]
 
-    init(_ parts: [Part]) { self.parts = parts.filter { $0.text?.isEmpty != true } }
-    init(_ text: String) { self.init([.text(text)]) }
+    public init(_ parts: [Part]) { self.parts = parts.filter { $0.text?.isEmpty != true } }
+    public init(_ text: String) { self.init([.text(text)]) }
 
     /// Reads the `content` field of a message in the form that chat templates expect.
     init(of message: JSONValue) {
@@ -33,10 +33,10 @@ struct MessageContent: Hashable, Sendable {
             })
     }
 
-    var isEmpty: Bool { parts.isEmpty }
-    var hasImages: Bool { parts.contains { $0.text == nil } }
+    public var isEmpty: Bool { parts.isEmpty }
+    public var hasImages: Bool { parts.contains { $0.text == nil } }
 
-    var json: JSONValue {
+    public var json: JSONValue {
         guard hasImages else { return .string(parts.compactMap(\.text).joined()) }
         var (list, text): ([JSONValue], String) = ([], "")
         func endText() {
@@ -61,13 +61,13 @@ struct MessageContent: Hashable, Sendable {
 
 extension [MessageContent] {
     /// Concatenates the contents of chat messages, with a separator between each two.
-    func merged(with separator: String) -> MessageContent {
+    public func merged(with separator: String) -> MessageContent {
         MessageContent(map(\.parts).joined(separator: [.text(separator)]).map { $0 })
     }
 
     /// Concatenates the fragments of one chat message, with a line break between texts. Chat
     /// templates put their own separators around an image.
-    var lines: MessageContent {
+    public var lines: MessageContent {
         var parts: [MessageContent.Part] = []
         for (index, content) in enumerated() {
             let neighbors = [parts.last, content.parts.first].compactMap { $0 }

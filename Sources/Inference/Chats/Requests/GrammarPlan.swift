@@ -4,7 +4,7 @@ import Primitives
 
 /// An LRU cache of compiled grammars. Clients tend to resend the same tools and schemas.
 public struct GrammarCache: Sendable {
-    public typealias Outcome = Result<Grammar?, GatewayError>
+    public typealias Outcome = Result<Grammar?, InvalidRequest>
 
     private var known: [(plan: GrammarPlan, outcome: Outcome)] = []
 
@@ -54,7 +54,7 @@ public struct GrammarPlan: Hashable, Sendable {
 
     /// Compiles the grammar that constrains a response to the request's tools and response format.
     /// Throws if a schema uses an unsupported feature.
-    public func grammar() throws(GatewayError) -> Grammar? {
+    public func grammar() throws(InvalidRequest) -> Grammar? {
         let maximum = allowsSeveralCalls ? Limits.callsPerAnswer : 1
         let calls = ToolGrammar(form: toolForm, thoughts: thoughts, tools: tools)
         switch choice {
@@ -86,7 +86,7 @@ public struct GrammarPlan: Hashable, Sendable {
 
     /// The grammar that enforces a request's JSON response format, without tool calls. Nil for free
     /// text.
-    private func answer() throws(GatewayError) -> Grammar? {
+    private func answer() throws(InvalidRequest) -> Grammar? {
         var header = ""
         if case .messages(let marks) = thoughts { header = marks.answer }
         switch form {
@@ -98,7 +98,7 @@ public struct GrammarPlan: Hashable, Sendable {
                 let grammar = try Grammar(schema: schema)
                 return header.isEmpty ? grammar : .sequence([.literal(header), grammar])
             } catch {
-                throw GatewayError(.invalidRequest, "\(error)", parameter: "response_format")
+                throw .invalidSchema("\(error)")
             }
         }
     }

@@ -22,14 +22,12 @@ extension AnswerRequest {
     ///   Building the grammar for a coding agent's tools takes longer than generating a token.
     public func prepared(
         for model: ModelTraits,
-        grammar: (GrammarPlan) throws(GatewayError) -> Grammar? = { plan throws(GatewayError) in
+        grammar: (GrammarPlan) throws(InvalidRequest) -> Grammar? = { plan throws(InvalidRequest) in
             try plan.grammar()
         }
-    ) throws(GatewayError) -> PreparedRequest {
-        guard !model.isReranker else { throw .makesNoText(reranker: model.name) }
-        guard !model.isEncoder else {
-            throw .makesNoText(model: model.name)
-        }
+    ) throws(InvalidRequest) -> PreparedRequest {
+        guard !model.isReranker else { throw .reranker(model.name) }
+        guard !model.isEncoder else { throw .embeddingModel(model.name) }
         if let error = lengthError(for: model) { throw error }
         if model.acceptsImages {
             let count = images.count
@@ -42,7 +40,7 @@ extension AnswerRequest {
         for prompt in prompts {
             if case .chat(var chat) = prompt {
                 guard !chat.continuesAnswer || form == .text && !chat.mustCall else {
-                    throw .heldAndBegun
+                    throw .constrainedContinuation
                 }
                 chat.messages = chat.messagesWithNotes(for: model)
                 prepared.prompts.append(.chat(prepare(chat, traits, &prepared)))

@@ -22,17 +22,6 @@ public struct SamplingOverrides: Hashable, Sendable {
         repetitionPenalty = advised.repetitionPenalty
     }
 
-    /// The sampling settings as the text of Ollama's `parameters` field: one name and value per
-    /// line.
-    var lines: String {
-        let values: [(String, (any CustomStringConvertible)?)] = [
-            ("temperature", temperature), ("top_k", topK), ("top_p", topP), ("min_p", minP),
-            ("repeat_penalty", repetitionPenalty),
-        ]
-        return values.compactMap { name, value in value.map { "\(name) \($0.description)" } }
-            .joined(separator: "\n")
-    }
-
     /// Creates sampling overrides in which every value is set, copied from `settings`.
     init(_ settings: SamplingSettings) {
         temperature = settings.temperature
@@ -45,15 +34,15 @@ public struct SamplingOverrides: Hashable, Sendable {
     }
 
     /// Resolves a request's final sampling settings. This is the only place where unset values are
-    /// filled in: first from the model's recommendation, then from the defaults of `bored prompt`.
+    /// filled in: first from the model's recommendation, then from the standard values.
     /// Throws if a value is out of range.
-    func settings(
+    public func settings(
         advised: SamplingOverrides, biases: [SamplingSettings.Bias], seed: UInt64
     ) throws(GenerationError) -> SamplingSettings {
         try SamplingSettings(
-            temperature: temperature ?? advised.temperature ?? AnswerRequest.standardTemperature,
+            temperature: temperature ?? advised.temperature ?? SamplingDefaults.standardTemperature,
             topK: topK ?? advised.topK ?? 0,
-            topP: topP ?? advised.topP ?? AnswerRequest.standardTopP,
+            topP: topP ?? advised.topP ?? SamplingDefaults.standardTopP,
             minP: minP ?? advised.minP ?? 0,
             repetitionPenalty: repetitionPenalty ?? advised.repetitionPenalty ?? 1,
             frequencyPenalty: frequencyPenalty ?? advised.frequencyPenalty ?? 0,
@@ -66,7 +55,7 @@ extension AnswerRequest {
     /// The effective sampling settings for `model`.
     public func sampling(for model: ModelTraits) -> SamplingSettings {
         // A model's recommendation is ignored if it is out of range.
-        let advised = try? wishes.settings(
+        let advised = try? overrides.settings(
             advised: model.advisedSampling, biases: sampling.biases, seed: sampling.seed)
         return advised ?? sampling
     }

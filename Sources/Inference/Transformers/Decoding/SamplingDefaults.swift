@@ -6,6 +6,11 @@ public import Checkpoints
 /// The defaults are not part of the model's identity: they affect neither its digest nor its output
 /// for given settings.
 public struct SamplingDefaults: Hashable, Sendable {
+    /// The values for a model that recommends none. The commands, the HTTP APIs and the libraries
+    /// share them, so that all give the same response to the same prompt.
+    public static let standardTemperature: Float = 0.7
+    public static let standardTopP: Float = 0.9
+
     public let temperature: Float?
     public let topK: Int?
     public let topP: Float?

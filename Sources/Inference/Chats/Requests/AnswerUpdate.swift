@@ -1,7 +1,7 @@
 /// A progress event of a generation request, independent of the API that serializes it. A request
 /// can have several responses: `answer` numbers them from zero, with all responses to the first
 /// prompt first.
-public enum AnswerEvent: Hashable, Sendable {
+public enum AnswerUpdate<Failure: Error>: Sendable {
     /// The vision encoder is working on a request's images, before any response begins.
     case encoding(ImageProgress)
     /// The chain of nodes for a response is ready, and prefill has started.
@@ -19,7 +19,21 @@ public enum AnswerEvent: Hashable, Sendable {
     case notice(String)
     case ended(answer: Int, AnswerEnd)
     /// An error that ends the whole request.
-    case failed(GatewayError)
+    case failed(Failure)
+
+    /// The same event, with its error, if any, in a frontend's own terms.
+    public func mapFailure<Other>(_ convert: (Failure) -> Other) -> AnswerUpdate<Other> {
+        switch self {
+        case .encoding(let progress): .encoding(progress)
+        case .began(let answer, let beginning): .began(answer: answer, beginning)
+        case .prompt(let answer, let tokens): .prompt(answer: answer, tokens)
+        case .text(let answer, let text, let tokens): .text(answer: answer, text, tokens)
+        case .repaired(let answer): .repaired(answer: answer)
+        case .notice(let text): .notice(text)
+        case .ended(let answer, let end): .ended(answer: answer, end)
+        case .failed(let error): .failed(convert(error))
+        }
+    }
 }
 
 /// The facts about a response that are known before its first token.

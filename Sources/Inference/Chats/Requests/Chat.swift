@@ -1,0 +1,61 @@
+public import JSON
+
+/// A conversation and its tools: the input to a chat template.
+public struct Chat: Hashable, Sendable {
+    /// A chat's messages in the form that chat templates expect: `role` (`system`, `user`,
+    /// `assistant`, `tool`), `content` (a string, a list of text and image parts, or null with
+    /// `tool_calls`), and `tool_calls` in OpenAI's format.
+    public var messages: [JSONValue]
+    /// The images to which the parts of a chat's messages refer by index.
+    public var images: [ChatImage]
+    public var tools: [Tool] = []
+    public var toolChoice = ToolChoice.automatic
+    /// Whether the last message is a partial assistant response for the model to continue.
+    public var continuesAnswer = false
+    /// Whether one response may contain several tool calls.
+    public var allowsSeveralCalls = true
+    /// Extra variables to pass to the chat template, such as `enable_thinking`.
+    public var variables = JSONObject()
+
+    public init(messages: [JSONValue], images: [ChatImage] = []) {
+        self.messages = messages
+        self.images = images
+    }
+}
+
+/// A function that the model may call.
+public struct Tool: Hashable, Sendable {
+    public var name: String
+    public var description: String?
+    /// The JSON Schema that a tool call's arguments object must match.
+    public var parameters: JSONValue
+    /// The namespace that the client declared a tool in, with the tool's name there. Nil for a
+    /// top-level tool.
+    public var origin: ToolNamespace.Member?
+
+    public init(name: String, description: String?, parameters: JSONValue) {
+        self.name = name
+        self.description = description
+        self.parameters = parameters
+    }
+}
+
+/// Controls whether the model may or must call a tool.
+public enum ToolChoice: Hashable, Sendable {
+    /// The model decides whether to call a tool or respond with text.
+    case automatic
+    case never
+    /// The model must call at least one tool.
+    case required
+    case named(String)
+}
+
+extension Tool {
+    /// The JSON Schema for a tool that declares no parameters: an object without properties.
+    public static var noParameters: JSONValue {
+        var schema = JSONObject()
+        schema.add(.string("object"), for: "type")
+        schema.add(.object(JSONObject()), for: "properties")
+        return .object(schema)
+    }
+}

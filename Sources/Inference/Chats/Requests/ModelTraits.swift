@@ -1,0 +1,64 @@
+import Primitives
+import Transformers
+public import Wire
+
+/// The model metadata that is needed to list a model and prepare requests for it.
+public struct ModelTraits: Hashable, Sendable {
+    public var name: String
+    /// The hash of the model's manifest, in hexadecimal. It identifies the model whatever it is
+    /// named.
+    public var digest: String
+    /// The model's context length: the maximum number of tokens in the prompt and response
+    /// together.
+    public var contextLength: Int
+    /// Whether the model only produces embeddings.
+    public var isEncoder: Bool
+    /// Whether the model only scores the relevance of documents to a query.
+    public var isReranker = false
+    /// Whether the model has a vision encoder, so that its prompts may contain images.
+    public var acceptsImages = false
+    public var byteCount: Int
+    /// The chat template's source. Nil if the model has none or it has not been loaded.
+    public let chatTemplate: String?
+    /// The capabilities and restrictions of the model's chat template, cached because detecting
+    /// them is slow.
+    let template: ChatTemplateTraits
+    /// The sampling settings that the model's publisher recommends, used unless the client
+    /// overrides them.
+    public var advisedSampling = SamplingOverrides()
+
+    public init(
+        name: String, digest: String, contextLength: Int, isEncoder: Bool, byteCount: Int,
+        chatTemplate: String?
+    ) {
+        self.name = name
+        self.digest = digest
+        self.contextLength = contextLength
+        self.isEncoder = isEncoder
+        self.byteCount = byteCount
+        self.chatTemplate = chatTemplate
+        template = ChatTemplateTraits(chatTemplate)
+    }
+
+    public var generatesText: Bool { !isEncoder && !isReranker }
+
+    /// What a model is for, as model lists show it: `text`, `embedding` or `reranker`.
+    public var kind: String { isReranker ? "reranker" : isEncoder ? "embedding" : "text" }
+
+    /// Whether the chat template supports reasoning.
+    public var thinks: Bool { template.thoughts != nil }
+}
+
+extension ModelTraits {
+    public init(_ manifest: ModelManifest, chatTemplate: String?) {
+        let shape = try? ModelShape(decoding: manifest.shape)
+        self.init(
+            name: manifest.name, digest: manifest.digest.description,
+            contextLength: min(shape?.contextLength ?? 0, Limits.longCachePositionCount),
+            isEncoder: shape.map { $0.isEncoder && !$0.isReranker } ?? false,
+            byteCount: manifest.pieces.reduce(0) { $0 + Int(clamping: $1.byteCount) },
+            chatTemplate: chatTemplate)
+        isReranker = shape?.isReranker ?? false
+        acceptsImages = manifest.visionIndex != nil
+    }
+}
