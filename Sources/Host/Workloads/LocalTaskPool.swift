@@ -71,6 +71,6 @@ extension FinishedTask {
             case .stopped: .failure(.gaveUp("the task was stopped"))
             case .gaveUp(let reason): .failure(.gaveUp(reason))
             }
-        self.init(number: number, result: result, worker: "this computer")
+        self.init(number: number, result: result, worker: Self.thisComputer)
     }
 }

@@ -51,43 +51,17 @@ public struct JobReport: Hashable, Sendable {
 extension World {
     /// Simulates a mesh that has settled, and then a job on it from start to finish.
     public static func job(_ scenario: JobScenario) -> JobReport {
-        var settings = WorldSettings(nodeCount: scenario.workerCount + 1, seed: scenario.seed)
-        (settings.isCalm, settings.promptInterval) = (true, .hours(1_000_000))
-        (settings.layerCount, settings.layersPerNode, settings.trust.check) = (1, 1, scenario.check)
-        let world = World(settings)
+        let world = World(
+            WorldSettings(
+                workerCount: scenario.workerCount, seed: scenario.seed, check: scenario.check))
         world.plan.link.lossPerMillion = scenario.lossPerMillion
         world.taskTime = scenario.taskTime
         world.run(for: .seconds(20))
         for liar in world.nodes.suffix(scenario.workerCount * scenario.liarPercent / 100) {
             liar.liesPerMillion = 100_000
         }
-        world.stop(0)
-        world.nodes[0].isClient = true
-        world.start(0)
         var job = SimulatedJob(scenario, in: world)
         return job.run()
-    }
-
-    /// Performs a simulated node's work as a worker for tasks.
-    func perform(_ work: TaskWork, for index: Int) {
-        let simulated = nodes[index]
-        switch work {
-        case .inquire(let inquiry, let client):
-            simulated.machine?.node.answerInquiry(
-                inquiry, of: client, refusal: nil, at: now, into: &outbox)
-        case .run(let token, let task):
-            var result = SimulatedJob.result(of: task)
-            if random.chance(perMillion: simulated.liesPerMillion) {
-                result = TaskResult(work: random.next(), output: result.output)
-            }
-            simulated.runningTask = token
-            add(
-                .taskEnded(token, TaskEnding(.finished(result))), for: index,
-                after: SimulatedJob.time(of: task, mean: taskTime ?? .zero))
-        case .stop(let token):
-            add(.taskEnded(token, .stopped), for: index, after: .milliseconds(50))
-        case .setPaused: break
-        }
     }
 }
 
@@ -117,27 +91,13 @@ private struct SimulatedJob {
         }
     }
 
-    /// The correct result of a simulated task. It depends on the task's parameters and its input.
-    static func result(of task: TaskBundle) -> TaskResult {
-        let mask = task.description.id.bytes[0]
-        return TaskResult(
-            work: task.description.id.raw.first, output: task.inputs[0].bytes.map { $0 ^ mask })
-    }
-
-    static func time(of task: TaskBundle, mean: Interval) -> Interval {
-        mean / 2 + mean * Int(task.description.id.bytes[1]) / 255
-    }
-
     private func task(_ number: Int) -> TaskBundle {
         TaskBundle(program: program, parameters: Array("\(number)".utf8), inputs: [input])
     }
 
     mutating func run() -> JobReport {
-        guard let client = world.nodes[0].machine,
-            let id = client.node.openJob(
-                program, scope: WorkerScope(includesSelf: false), patience: .seconds(60),
-                at: world.now)
-        else { return report }
+        guard let pool = SimulatedTaskPool(program, in: world) else { return report }
+        var feed = TaskFeed<TaskBundle, TaskResult>(pool, retry: .never) { $1 }
         var convicted: Set<NodeID> = []
         world.watch = { effect, _ in
             if case .keepTaskEvidence(let evidence) = effect {
@@ -148,19 +108,17 @@ private struct SimulatedJob {
         let limit = start + scenario.taskTime * (20 * scenario.tasksPerWorker) + .minutes(10)
         var (submitted, ended, needed, available) = (0, 0, Interval.zero, Interval.zero)
         while ended < total, world.now < limit, world.verdict == nil {
-            let wanted = min(total, ended + client.node.demand(of: id))
-            while submitted < wanted {
-                client.node.submit(
-                    task(submitted), number: submitted, to: id, at: world.now, into: &world.outbox)
-                world.performEffects(of: 0)
+            while submitted < total, feed.hasRoom {
+                let task = task(submitted)
+                feed.add(task, for: task)
                 submitted += 1
             }
             world.run(for: Self.slice)
             commute()
             available = available + Self.slice * (world.nodes.count(where: \.isAlive) - 1)
-            for finished in client.node.takeReports(of: id) {
+            while let (task, outcome, _) = feed.next(within: .zero) {
                 ended += 1
-                needed = needed + count(finished)
+                needed = needed + count(outcome, of: task)
             }
         }
         let liars = world.nodes.filter { $0.liesPerMillion > 0 }.map(\.keys.id)
@@ -172,14 +130,15 @@ private struct SimulatedJob {
     }
 
     /// Counts a task that has ended, and returns the time that its result is worth.
-    private mutating func count(_ finished: TaskReport) -> Interval {
-        let task = task(finished.number)
-        switch finished.result {
-        case .success(Self.result(of: task)):
+    private mutating func count(
+        _ outcome: TaskFeed<TaskBundle, TaskResult>.Outcome, of task: TaskBundle
+    ) -> Interval {
+        switch outcome {
+        case .done(let result) where result == .simulated(for: task):
             report.rightCount += 1
-            return Self.time(of: task, mean: scenario.taskTime)
-        case .success: report.wrongCount += 1
-        case .failure: report.failedCount += 1
+            return world.time(of: task)
+        case .done: report.wrongCount += 1
+        case .failed, .retryLocally: report.failedCount += 1
         }
         return .zero
     }

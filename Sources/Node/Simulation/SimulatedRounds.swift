@@ -40,9 +40,8 @@ public struct RoundReport: Hashable, Sendable {
 extension World {
     /// Simulates a mesh that has settled, and then a job's rounds. Tasks take 10 to 30 s.
     public static func rounds(_ scenario: RoundScenario) -> [RoundReport] {
-        var settings = WorldSettings(nodeCount: scenario.workerCount + 1, seed: scenario.seed)
-        (settings.isCalm, settings.promptInterval) = (true, .hours(1_000_000))
-        (settings.layerCount, settings.layersPerNode, settings.trust.check) = (1, 1, .none)
+        var settings = WorldSettings(
+            workerCount: scenario.workerCount, seed: scenario.seed, check: .none)
         settings.isInternet = scenario.isInternet
         let (world, client) = (World(settings), scenario.workerCount)
         world.taskTime = .seconds(20)
@@ -55,14 +54,10 @@ extension World {
                 isSpared: true, at: world.now, into: &world.outbox)
             world.performEffects(of: index)
         }
-        world.stop(client)
-        world.nodes[client].isClient = true
-        world.start(client)
         let program = TaskProgram(kind: TaskKind(0), digest: Blob([]).reference.digest)
-        let job = world.nodes[client].machine?.node.openJob(
-            program, scope: WorkerScope(includesSelf: false), patience: .seconds(60), at: world.now)
-        guard let job else { return [] }
-        return (0..<scenario.roundCount).map { _ in world.runRound(of: job, program, scenario) }
+        guard let pool = SimulatedTaskPool(program, in: world, client: client) else { return [] }
+        var feed = TaskFeed<Void, TaskResult>(pool, retry: .never) { $1 }
+        return (0..<scenario.roundCount).map { _ in world.runRound(&feed, program, scenario) }
     }
 
     private func connectByCable(_ index: Int) {
@@ -73,9 +68,9 @@ extension World {
         nodes[index].link = link
     }
 
-    private func runRound(of job: JobID, _ program: TaskProgram, _ scenario: RoundScenario)
-        -> RoundReport
-    {
+    private func runRound(
+        _ feed: inout TaskFeed<Void, TaskResult>, _ program: TaskProgram, _ scenario: RoundScenario
+    ) -> RoundReport {
         var report = RoundReport()
         guard let client = nodes[scenario.workerCount].machine else { return report }
         var writer = ByteWriter(reserving: scenario.blobByteCount)
@@ -99,16 +94,10 @@ extension World {
         for number in 0..<scenario.workerCount {
             let task = TaskBundle(
                 program: program, parameters: Array("\(number)".utf8), inputs: [input])
-            client.node.submit(task, number: number, to: job, at: now, into: &outbox)
-            performEffects(of: scenario.workerCount)
+            feed.add(task, for: ())
         }
-        var endedCount = 0
-        _ = run(atMost: .minutes(30)) {
-            for ended in client.node.takeReports(of: job) {
-                endedCount += 1
-                if case .success = ended.result { report.resultCount += 1 }
-            }
-            return endedCount == scenario.workerCount
+        while !feed.isEmpty, now < start + .minutes(30), verdict == nil {
+            if case .done = feed.next(within: .seconds(1))?.outcome { report.resultCount += 1 }
         }
         let after = counts()
         report.clientByteCount = after.bytes - before.bytes

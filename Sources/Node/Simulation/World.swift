@@ -88,6 +88,8 @@ public final class World {
     var accounts = SimulatedAccounts()
     /// The mean time that a simulated task takes, or nil if the nodes run no tasks.
     var taskTime: Interval?
+    /// Computes the result of a task for an honest simulated worker.
+    var runTask: (TaskBundle) -> TaskResult = TaskResult.simulated
     /// An observer that is called with each effect and its node's index, before the effect is
     /// performed.
     var watch: ((NodeEffect, Int) -> Void)?

@@ -1,8 +1,8 @@
 public import Primitives
-public import Tasks
 
-/// Runs the tasks of one job, on this computer or on the mesh. One thread uses a pool at a time.
-public protocol TaskPool: Sendable {
+/// Runs the tasks of one job, on this computer, on the mesh or in the simulator. One thread uses a
+/// pool at a time, through a `TaskFeed`.
+public protocol TaskPool {
     /// How many unfinished tasks keep all of a job's workers busy. It grows as workers are found.
     var demand: Int { get }
 
@@ -19,6 +19,9 @@ public protocol TaskPool: Sendable {
 
 /// A submitted task's result, or the reason why there is none.
 public struct FinishedTask: Sendable {
+    /// The name of the client's own computer as a worker.
+    public static let thisComputer = "this computer"
+
     public var number: Int
     public var result: Result<TaskResult, TaskFailure>
     /// The name or short ID of the node that computed a task's result.
