@@ -1,43 +1,25 @@
-import Identity
-import Platform
+import Glibc
+public import Identity
+public import Platform
 import Primitives
-import Store
+public import Store
 
 /// The keys that a client signs its requests with. By default each command gets new keys, so
 /// that nodes cannot link a user's commands. With `--as NAME` the keys persist, so nodes can reuse
 /// the KV caches of the previous command.
-struct ClientIdentity: ~Copyable {
-    let keys: NodeKeys
-    let firstSequence: UInt64
+public struct ClientIdentity: ~Copyable {
+    public let keys: NodeKeys
+    public let firstSequence: UInt64
     private let directory: DataDirectory?
     private let lock: DataLock?
     private let startedAt = SystemClock.now()
 
     /// Whether a client's keys persist between commands, which lets nodes keep KV caches for its
     /// next prompt.
-    var isLasting: Bool { directory != nil }
-
-    /// The client identity (signing keys) named by `--as`, or else an ephemeral one.
-    static func of(_ settings: Settings) throws -> ClientIdentity {
-        guard let name = settings.string("as"), !settings.flag("alone") else {
-            return ClientIdentity()
-        }
-        guard DataDirectory.isIdentityName(name) else {
-            throw UsageError(
-                "--as takes 1 to \(Limits.clientNameByteCount) letters, digits, - and _.")
-        }
-        let data = try settings.dataDirectory()
-        do throws(DataError) { return try ClientIdentity(named: name, in: data) } catch {
-            // A name from the environment or a configuration file applies to every command, and a
-            // server holds it for as long as it runs.
-            guard !settings.typedNames.contains("as") else { throw error }
-            Console.note("(using a new key. \(error))")
-            return ClientIdentity()
-        }
-    }
+    public var isLasting: Bool { directory != nil }
 
     /// Creates an ephemeral client identity with new random keys.
-    init() {
+    public init() {
         keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
         firstSequence = wallMilliseconds()
         directory = nil
@@ -46,7 +28,7 @@ struct ClientIdentity: ~Copyable {
 
     /// Loads a named client identity's keys from the data directory, creating them on first use.
     /// Throws if another command is using them.
-    init(named name: String, in data: DataDirectory) throws(DataError) {
+    public init(named name: String, in data: DataDirectory) throws(DataError) {
         let directory = try data.clientIdentity(named: name)
         let held = try directory.lock(
             otherwise:
@@ -62,9 +44,17 @@ struct ClientIdentity: ~Copyable {
 
     /// Saves the highest sequence number that a persistent client identity may have signed, so that
     /// the next command starts above it.
-    func leave() {
+    public func leave() {
         // If the write fails, the clock alone keeps later sequence numbers increasing.
         try? directory?.noteSequence(
             firstSequence + SystemClock.now().since(startedAt).milliseconds)
     }
+}
+
+/// Unix time in milliseconds, the starting point for the sequence numbers that a node signs.
+public func wallMilliseconds() -> UInt64 {
+    var time = timespec()
+    // The pointer refers to a local variable.
+    unsafe clock_gettime(CLOCK_REALTIME, &time)
+    return UInt64(max(0, time.tv_sec)) * 1_000 + UInt64(time.tv_nsec / 1_000_000)
 }

@@ -149,3 +149,22 @@ public struct HealthReport: Sendable {
 extension NodeState {
     public var isWorking: Bool { presence == .idle }
 }
+
+extension Node {
+    /// The names of all models that neighboring nodes serve, whether or not those nodes are idle.
+    public var namedModels: [String] {
+        HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
+    }
+
+    /// Whether neighbors have announced models and all their manifests are known.
+    public var knowsItsModels: Bool {
+        let models = HealthReport(self).models
+        return !models.isEmpty && models.allSatisfy { manifest($0.digest) != nil }
+    }
+
+    /// The names of the models on the mesh whose layers all have an idle holder.
+    public var answeringModels: [String] {
+        HealthReport(self, states: workingStates).models
+            .filter { $0.missing.isEmpty && manifest($0.digest) != nil }.map(\.name)
+    }
+}

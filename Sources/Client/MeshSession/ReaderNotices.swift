@@ -12,7 +12,7 @@ struct ReaderNotices {
     /// The nodes that need no notice, oldest first.
     private var known: [NodeID]
 
-    init(_ settings: ServiceSettings) {
+    init(_ settings: ClientSettings) {
         directory = settings.announcesReaders ? settings.loop.directory : nil
         warn = settings.loop.warn
         known = directory?.announcedNodes() ?? []
@@ -24,7 +24,7 @@ struct ReaderNotices {
     ///   - subject: what the nodes get to see.
     ///   - disk: the thread that saves them for later runs.
     mutating func announce(
-        _ nodes: [NodeID], as subject: String = "prompt", _ labels: NodeNames,
+        _ nodes: [NodeID], as subject: String, _ labels: NodeNames,
         savingOn disk: WorkerThread
     ) {
         let new = nodes.filter { !known.contains($0) }

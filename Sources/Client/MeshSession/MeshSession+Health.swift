@@ -1,0 +1,79 @@
+public import MeshNode
+public import Platform
+public import Primitives
+import Runtime
+import Wire
+
+/// Finds out which nodes and models a mesh has.
+extension MeshSession {
+    /// Asks peers for the node states that they know, then measures the round-trip time to each
+    /// node. Returns nil if no peer responds in time.
+    ///
+    /// - Parameter isSurvey: Whether to query the whole swarm instead of one neighborhood.
+    public mutating func health(within timeout: Interval, isSurvey: Bool = false)
+        throws(SystemError) -> HealthReport?
+    {
+        let deadline = SystemClock.now() + timeout
+        var answered: [NodeID] = []
+        askForStates()
+        while answered.isEmpty {
+            guard SystemClock.now() < deadline, !isInterrupted else { return nil }
+            for event in try turn(until: deadline) {
+                if case .statesArrived(let peer, _) = event { answered.append(peer) }
+            }
+        }
+        let states = isSurvey ? try survey(answered: answered) : nil
+        let ids = loop.node.knownStates.map(\.state.id)
+        for id in ids.prefix(Limits.healthReachCount) {
+            loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
+        }
+        // Model names and round-trip times that miss this deadline are shown as unknown.
+        let end = SystemClock.now() + Limits.healthReachTime
+        while SystemClock.now() < end, !isInterrupted {
+            _ = try turn(until: end)
+            let isMeasured = ids.allSatisfy { loop.node.roundTrip(to: $0) != nil }
+            let models = loop.node.knownStates.flatMap { $0.state.holdings.map(\.model) }
+            if isMeasured, models.allSatisfy({ loop.node.manifest($0) != nil }) { break }
+        }
+        return HealthReport(loop.node, states: states)
+    }
+
+    /// Joins a swarm and takes a census of it. Returns nil if no bootstrap peer responds in time.
+    public mutating func census(through addresses: [PeerAddress], startingWithin timeout: Interval)
+        throws(SystemError) -> Census?
+    {
+        var census = loop.with { node, now, _ in node.beginCensus(at: now) }
+        join(through: addresses)
+        let deadline = SystemClock.now() + timeout
+        while !census.isDone, !isInterrupted {
+            if !census.hasBegun, SystemClock.now() >= deadline { return nil }
+            _ = try turn(until: SystemClock.now() + Survey.pollInterval)
+            let byteCount = Int(clamping: loop.trafficByteCount)
+            loop.with { node, now, outbox in
+                node.advance(&census, byteCount: byteCount, at: now, into: &outbox)
+            }
+        }
+        return census
+    }
+
+    /// Surveys the whole swarm, and returns the node states found.
+    private mutating func survey(answered: [NodeID]) throws(SystemError) -> [SignedState] {
+        var survey = Survey(answered: answered, at: SystemClock.now())
+        while true {
+            for query in loop.node.queries(for: &survey, at: SystemClock.now()) {
+                loop.with { node, now, outbox in node.send(query, at: now, into: &outbox) }
+            }
+            if survey.isDone || isInterrupted { return survey.states }
+            for case .statesArrived(let peer, _) in try turn(until: survey.nextDeadline) {
+                survey.statesArrived(from: peer)
+            }
+        }
+    }
+
+    private mutating func askForStates() {
+        let peers = loop.node.knownStates.map(\.state.id).filter { loop.node.hasPeer($0) }
+        for peer in peers.prefix(NodeSettings.stateAskCount) {
+            loop.with { node, now, outbox in node.askStates(of: peer, at: now, into: &outbox) }
+        }
+    }
+}

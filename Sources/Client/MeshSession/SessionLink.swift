@@ -1,0 +1,42 @@
+public import Identity
+import Mailboxes
+import MeshNode
+import Store
+public import Tasks
+
+/// Lets any thread run tasks on the mesh through a `SessionThread`.
+public struct SessionLink: Sendable {
+    /// Which computers run a job's tasks, besides the other nodes of the mesh.
+    public enum LocalWorker: Sendable {
+        /// This process runs tasks too, so that the job needs no peers.
+        case thisProcess
+        /// The node on this computer is a worker like any other.
+        case localNode
+        /// This computer's cores are left to the caller.
+        case none
+    }
+
+    public let settings: ClientSettings
+    let messages: Mailbox<SessionLoop.Message>
+
+    /// Starts a job whose tasks run on the mesh. Returns nil if their `Audience` is not the mesh.
+    /// It may read files.
+    ///
+    /// - Parameters:
+    ///   - publisher: The keys that vouch for the program to nodes that trust them.
+    ///   - subject: What the workers get to see, for the notice about new nodes.
+    public func openPool(
+        for program: TaskProgram, localWorker: LocalWorker, signedBy publisher: NodeKeys? = nil,
+        subject: String = "job"
+    ) -> (any TaskPool)? {
+        guard settings.audience(of: .task) == .mesh else { return nil }
+        let (pool, localNode) = (MeshTaskPool(messages), settings.findNode()?.id)
+        var scope = WorkerScope(includesSelf: localWorker == .thisProcess)
+        if localWorker == .none { scope.excluded = localNode }
+        let job = OpenJobs.Request(
+            pool: pool, program: program, scope: scope, publisher: publisher, localNode: localNode,
+            subject: subject)
+        messages.require { $0.open(job) }
+        return pool
+    }
+}
