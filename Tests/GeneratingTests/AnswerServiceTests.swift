@@ -1,11 +1,11 @@
+import Chats
 import Foundation
-import Gateway
+import Generating
 import Identity
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
-import Runtime
-import Service
 import Store
 import Synchronization
 import Tensors
@@ -46,11 +46,11 @@ import Wire
         defer { fixture.finish() }
         let whole = try fixture.ask("Who are you?", seed: 1, tokenCount: 40).wait().text
         let word = try #require(whole.split(separator: " ").dropFirst(2).first)
-        let told = try fixture.ask(
+        let events = try fixture.ask(
             "Who are you?", seed: 1, tokenCount: 40, stopStrings: ["never said", String(word)]
         ).wait()
-        #expect(told.stopString == String(word))
-        #expect(whole.hasPrefix(told.text) && !told.text.contains(word))
+        #expect(events.stopString == String(word))
+        #expect(whole.hasPrefix(events.text) && !events.text.contains(word))
     }
 
     @Test func `who wants many answers at once leaves a place for others`() throws {
@@ -68,7 +68,10 @@ import Wire
         let fixture = try ServiceFixture()
         defer { fixture.finish() }
         let error = try fixture.ask("Hi", seed: 1, tokenCount: 3, model: "gpt-unknown").failure()
-        #expect(error?.kind == .notFound)
+        guard case .unknownModel("gpt-unknown", _, _) = error else {
+            Issue.record("not the error for an unknown model: \(String(describing: error))")
+            return
+        }
     }
 
     @Test func whoIsCancelledHearsNoEnd() throws {
@@ -99,7 +102,7 @@ final class ServiceFixture {
         store = ModelStore(in: data)
         keys = try data.keys()
         try EmbeddedModel.add(to: store, keys: keys)
-        service = try AnswerService(ServiceSettings(alone: store))
+        service = try AnswerService(AnswerSettings(ClientSettings(alone: store)))
     }
 
     func finish() {
@@ -145,7 +148,7 @@ final class ServiceFixture {
         return try LocalGeneration.run(
             model, try LocalGeneration.load(model, store: store),
             promptIDs: try model.promptIDs(for: text, isRaw: false), settings: settings,
-            kernels: Kernels(level: .detected), pool: SerialFor(), tell: { _ in }
+            kernels: Kernels(level: .detected), pool: SerialFor(), onText: { _ in }
         ).text
     }
 }
@@ -153,55 +156,55 @@ final class ServiceFixture {
 /// Collects the events of a request.
 final class Asked: Sendable {
     /// The events of a request, accumulated.
-    struct Told {
+    struct Events {
         var texts: [Int: String] = [:]
         var endedCount = 0
         var answerCount = 0
-        var failure: GatewayError?
+        var failure: RequestError?
         var stopString: String?
         var text: String { texts[0] ?? "" }
     }
 
-    private let told = Mutex(Told())
+    private let events = Mutex(Events())
     let id: ClientRequestID
 
     init(id: ClientRequestID) { self.id = id }
 
-    func take(_ event: AnswerEvent) {
-        told.withLock { told in
+    func take(_ event: AnswerUpdate<RequestError>) {
+        events.withLock { events in
             switch event {
-            case .began: told.answerCount += 1
-            case .text(let answer, let text, _): told.texts[answer, default: ""] += text
+            case .began: events.answerCount += 1
+            case .text(let answer, let text, _): events.texts[answer, default: ""] += text
             case .ended(_, let end):
-                told.endedCount += 1
-                if case .stopString(let text) = end.reason { told.stopString = text }
-            case .failed(let error): told.failure = error
+                events.endedCount += 1
+                if case .stopString(let text) = end.reason { events.stopString = text }
+            case .failed(let error): events.failure = error
             case .prompt, .repaired, .notice, .encoding: break
             }
         }
     }
 
-    var endedCount: Int { told.withLock { $0.endedCount } }
+    var endedCount: Int { events.withLock { $0.endedCount } }
     var hasEnded: Bool { endedCount > 0 }
 
     func waitForText() { wait { !$0.texts.isEmpty } }
 
-    func wait() throws -> Told {
+    func wait() throws -> Events {
         wait { $0.failure != nil || ($0.answerCount > 0 && $0.endedCount == $0.answerCount) }
-        let told = told.withLock { $0 }
-        if let failure = told.failure { throw failure }
-        return told
+        let events = events.withLock { $0 }
+        if let failure = events.failure { throw failure }
+        return events
     }
 
-    func failure() throws -> GatewayError? {
+    func failure() throws -> RequestError? {
         wait { $0.failure != nil || $0.endedCount > 0 }
-        return told.withLock { $0.failure }
+        return events.withLock { $0.failure }
     }
 
     /// The timeout is generous, because it only guards against hangs.
-    private func wait(_ isDone: (Told) -> Bool) {
+    private func wait(_ isDone: (Events) -> Bool) {
         let limit = SystemClock.now() + .seconds(60)
-        while SystemClock.now() < limit, !told.withLock({ isDone($0) }) {
+        while SystemClock.now() < limit, !events.withLock({ isDone($0) }) {
             Thread.sleep(forTimeInterval: 0.002)
         }
     }

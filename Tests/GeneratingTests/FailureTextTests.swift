@@ -1,6 +1,6 @@
+import Generating
 import MeshNode
 import Primitives
-import Service
 import Testing
 
 /// Tests the messages for a model that is too large for the nodes that serve it.

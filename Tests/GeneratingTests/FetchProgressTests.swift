@@ -1,6 +1,6 @@
+import Generating
 import Identity
 import Primitives
-import Service
 import Testing
 import Wire
 
@@ -10,7 +10,7 @@ struct FetchProgressTests {
         byteCount: UInt64(10 * Limits.chunkByteCount), root: Digest.of([], for: .chunk))
 
     @Test func `a piece that takes long is waited for as long as chunks come`() {
-        var progress = FetchProgress([piece], patience: .seconds(2), at: .origin)
+        var progress = FetchProgress([piece], timeout: .seconds(2), at: .origin)
         var lines: [String] = []
         for (second, missing) in zip(1..., (1...9).reversed()) {
             let now = Instant.origin + .seconds(second)
@@ -22,8 +22,8 @@ struct FetchProgressTests {
         #expect(progress.summary == "2.3 MiB of 2.5 MiB")
     }
 
-    @Test func `patience ends where nothing comes`() {
-        var progress = FetchProgress([piece], patience: .seconds(2), at: .origin)
+    @Test func `timeout ends where nothing comes`() {
+        var progress = FetchProgress([piece], timeout: .seconds(2), at: .origin)
         #expect(progress.note(missingChunkCount: 9, at: .origin + .seconds(1)) == nil)
         #expect(progress.note(missingChunkCount: 9, at: .origin + .seconds(2)) == nil)
         #expect(progress.note(missingChunkCount: nil, at: .origin + .seconds(2)) == nil)

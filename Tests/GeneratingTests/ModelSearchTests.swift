@@ -1,8 +1,8 @@
+import Generating
 import Identity
 import MeshNode
 import Pieces
 import Primitives
-import Service
 import Testing
 import Wire
 
@@ -22,7 +22,7 @@ struct ModelSearchTests {
     private func search(_ name: String = "tiny", isAlone: Bool = false) -> ModelSearch {
         ModelSearch(
             name, isAlone: isAlone,
-            patience: .init(name: .seconds(3), peer: .seconds(15), part: .seconds(20)), at: at(0))
+            timeouts: .init(name: .seconds(3), peer: .seconds(15), part: .seconds(20)), at: at(0))
     }
 
     private var ready: NodeEvent { .pieceReady(model: signed.manifest.digest, pieceIndex: 0) }

@@ -1,9 +1,9 @@
-public import Gateway
+public import Chats
 import Mailboxes
+public import MeshSession
 public import Platform
 public import Primitives
 import Runtime
-import Synchronization
 
 /// The client behind `bored prompt`, `chat`, `serve` and `batch`. It runs many generation requests
 /// concurrently, over one connection to the mesh or locally.
@@ -14,33 +14,30 @@ import Synchronization
 public final class AnswerService: Sendable {
     /// A callback that receives the progress of an API request, such as generated text. It runs on
     /// the client's event loop, so it must be fast and must not block.
-    public typealias Tell = @Sendable (AnswerEvent) -> Void
+    public typealias UpdateHandler = @Sendable (AnswerUpdate<RequestError>) -> Void
     /// A callback that receives the progress of opening a model, or of generating from a tokenized
     /// prompt. It runs on the client's event loop, so it must be fast and must not block.
     public typealias Watch = @Sendable (GenerationEvent) -> Void
 
-    let settings: ServiceSettings
-    let messages: Mailbox<AnswerLoop.Message>
-    private let thread: PlainThread
+    private let messages: Mailbox<AnswerLoop.Message>
+    private let thread: SessionThread
+
+    /// The service's session, which can also run tasks.
+    public var session: SessionLink { thread.link }
 
     /// Starts a mesh client: binds its node's UDP socket, and starts its event loop and worker
     /// threads. Throws if the system can't provide them.
-    public init(_ settings: ServiceSettings) throws(SystemError) {
-        var loop = try NodeLoop(
-            keys: settings.keys, settings: settings.loop, store: settings.store)
-        if settings.signalled != nil { try loop.watchSignals() }
+    public init(_ settings: AnswerSettings) throws(SystemError) {
+        let session = try SessionLoop(settings.session)
         let messages = Mailbox<AnswerLoop.Message>(
-            capacity: Limits.answerMessageCount, doorbell: loop.doorbell)
-        let handover = LoopHandover(loop)
-        let reader = try WorkerThread(name: "bored-reader")
-        let longReader = try CallReader()
-        thread = try PlainThread(name: "bored-answers") {
-            guard let loop = handover.take() else { return }
-            var answers = AnswerLoop(settings, loop, messages, reader, longReader)
+            capacity: Limits.answerMessageCount, doorbell: session.loop.doorbell)
+        let longReader = try FairWorker(
+            jobLimit: Limits.longRequestCount, byteLimit: Limits.longRequestsByteCount)
+        thread = try SessionThread(session) { session in
+            var answers = AnswerLoop(settings, session, messages, longReader)
             answers.run()
             answers.finish()
         }
-        self.settings = settings
         self.messages = messages
     }
 
@@ -75,31 +72,28 @@ public final class AnswerService: Sendable {
 
     /// Starts generating the responses to an API request. The callback's events end with one
     /// `ended` per response, or with `failed`.
-    public func ask(_ request: AnswerRequest, id: ClientRequestID, tell: @escaping Tell) {
-        begin(RunningRequest(id, .answer(request, tell)))
-    }
-
-    /// Starts generating the responses to an API request, and charges them to a customer's quota if
-    /// a meter is given.
-    func ask(
-        _ request: AnswerRequest, id: ClientRequestID, meter: UsageMeter?, tell: @escaping Tell
+    ///
+    /// - Parameter account: The customer to charge, or nil for the owner.
+    public func ask(
+        _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
+        onUpdate: @escaping UpdateHandler
     ) {
-        begin(RunningRequest(id, .answer(request, tell), customer: meter?.customer, meter: meter))
+        begin(RunningRequest(id, .answer(request, onUpdate), account: account))
     }
 
     /// Counts the tokens in an API request's prompt after the chat template is applied, and passes
-    /// the result to the callback once.
+    /// the result to the callback once. Nothing is charged.
     public func countTokens(
-        _ request: AnswerRequest, id: ClientRequestID, for customer: Customer? = nil,
-        tell: @escaping @Sendable (Result<Int, GatewayError>) -> Void
+        _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
+        completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
     ) {
-        begin(RunningRequest(id, .count(request, tell), customer: customer))
+        begin(RunningRequest(id, .count(request, completion), account: account))
     }
 
     private func begin(_ request: RunningRequest) {
         let isTaken = messages.post(
             { $0.begin(request) }, leaving: Limits.answerMessageCount / 2)
-        if !isTaken { request.fail(.rejected(.tooManyRequests)) }
+        if !isTaken { request.fail(.overloaded(.requests)) }
     }
 
     /// Cancels a generation request and frees its state on the stages. Its callback may still
@@ -113,8 +107,8 @@ public final class AnswerService: Sendable {
 
     /// Takes a snapshot of the mesh's nodes and models as this client sees them, and passes it to
     /// the callback once.
-    public func look(tell: @escaping @Sendable (MeshView) -> Void) {
-        messages.require { $0.look(tell) }
+    public func look(completion: @escaping @Sendable (MeshView) -> Void) {
+        messages.require { $0.look(completion) }
     }
 
     /// Shuts the client down: fails all active requests and leaves the mesh gracefully.
@@ -122,26 +116,6 @@ public final class AnswerService: Sendable {
     /// - Parameter waitsForWorkers: false in a process that is about to exit, which need not wait
     ///   for threads that are loading a model or computing a step.
     public func finish(waitsForWorkers: Bool = true) {
-        messages.require { $0.leave(waitsForWorkers: waitsForWorkers) }
-        thread.join()
+        thread.finish(waitsForWorkers: waitsForWorkers)
     }
-}
-
-/// A snapshot of the mesh's health and of the models that a service can use.
-public struct MeshView: Sendable {
-    public var health: HealthReport
-    /// The models that a client can use now, on the mesh or from its own store.
-    public var models: [ModelTraits]
-    /// The names of the models that this computer can run by itself.
-    public var ownModels: [String] = []
-    var images = ImageCounters()
-}
-
-/// Transfers a node's noncopyable event loop to the thread that will run it.
-private final class LoopHandover: Sendable {
-    private let loop: Mutex<NodeLoop?>
-
-    init(_ loop: consuming sending NodeLoop) { self.loop = Mutex(loop) }
-
-    func take() -> NodeLoop? { loop.withLock { $0.take() } }
 }

@@ -1,14 +1,14 @@
-import Identity
 public import MeshNode
 import Pipelines
 import Presence
 import Primitives
+import Transformers
 import Wire
 
 /// User-facing messages that explain why a generation request failed on the mesh.
 public enum FailureText {
     /// The advice in the error message of a request that timed out while waiting for nodes.
-    public enum Patience: String {
+    public enum Advice: String {
         /// Advises a command-line user whose request timed out to raise `--wait`.
         case option = "wait longer with --wait SECONDS"
         /// Advises an API client whose request timed out to retry, as it can't change the server's
@@ -17,10 +17,10 @@ public enum FailureText {
     }
 
     public static func sentence(
-        for end: RequestEnd, model: String, patience: Patience = .option,
+        for end: RequestEnd, model: String, advice: Advice = .option,
         names: NodeNames = NodeNames()
     ) -> String {
-        let cause = cause(of: end, model: model, patience: patience, names: names)
+        let cause = cause(of: end, model: model, advice: advice, names: names)
         return absences(behind: end, names).map { "\(cause) (\($0).)" } ?? cause
     }
 
@@ -39,9 +39,9 @@ public enum FailureText {
     }
 
     private static func cause(
-        of end: RequestEnd, model: String, patience: Patience, names: NodeNames
+        of end: RequestEnd, model: String, advice: Advice, names: NodeNames
     ) -> String {
-        let waiting = patience.rawValue
+        let waiting = advice.rawValue
         switch end {
         case .layersMissing(let missing):
             let layers = layerList(missing)
@@ -92,7 +92,7 @@ public enum FailureText {
                 "\(model) is pinned to \(pinned) on this computer, but the reachable nodes serve "
                 + "a different model with that name, \(served). To use theirs, request it by "
                 + "digest or run bored model remove \(pinned.short)."
-        case .failed(.stageLost(let loss)): return sentence(for: loss, patience, names)
+        case .failed(.stageLost(let loss)): return sentence(for: loss, advice, names)
         case .failed(.abandoned):
             return "The request was abandoned: its stages had no work for too long."
         }
@@ -132,7 +132,7 @@ public enum FailureText {
     }
 
     /// The error message for a request whose chain lost a stage that could not be replaced.
-    private static func sentence(for loss: StageLoss, _ patience: Patience, _ names: NodeNames)
+    private static func sentence(for loss: StageLoss, _ advice: Advice, _ names: NodeNames)
         -> String
     {
         let layers = loss.layers.inclusiveText
@@ -140,7 +140,7 @@ public enum FailureText {
         return switch loss.cause {
         case .refused(.busy):
             "Every node with layers \(layers) is busy with other prompts: "
-                + "\(patience.rawValue)."
+                + "\(advice.rawValue)."
         case .refused(.memory), .failed(.memory):
             "No node with layers \(layers) has enough free memory for this prompt. Try again "
                 + "later, shorten the prompt, or start nodes with a larger --cache."

@@ -1,29 +1,25 @@
-import Gateway
+import Chats
 public import Primitives
 
 /// Limits on the requests and responses that one client process handles at once.
 extension Limits {
-    /// The maximum number of requests that the API server handles at once. Further clients are told
+    /// The maximum number of requests that a client handles at once. Further clients are told
     /// to retry.
     public static let openRequestCount = 256
     /// The maximum number of queued completions across all open API requests. A client whose
     /// request would exceed this is told to retry.
     public static let waitingAnswerCount = 4 * answersPerRequest
-    /// The maximum number of messages queued for the API server's text generation thread. New
+    /// The maximum number of messages queued for the thread that generates responses. New
     /// requests may use only half, which reserves the rest for messages that end or pause a
     /// request.
     public static let answerMessageCount = 65_536
     /// The capacity of the queue of response events for the thread that delivers them to API
     /// clients. Each open request has at most one per token, so the queue cannot overflow.
     public static let answerEventCount = openRequestCount * longCachePositionCount
-    /// An embedding or reranking request with more text than this counts as large, and is tokenized
-    /// on a thread that small requests don't wait for.
-    static let smallSequenceCallByteCount = 128 * 1_024
-    /// The number of large embedding and reranking requests that the API server computes at once.
-    static let largeSequenceCallCount = 4
-    /// The maximum number of large embedding and reranking requests that wait for their turn.
+    /// The maximum number of large requests that wait to be tokenized, and their total size.
     /// Further clients are told to retry.
-    static let waitingSequenceCallCount = 64
+    static let longRequestCount = 512
+    static let longRequestsByteCount = 128 * 1_024 * 1_024
     /// The memory for the image files and embeddings of a client's open requests. Beyond it, a
     /// request with images is told to retry, unless it is the only one.
     static let openImageByteCount = 1_024 * 1_024 * 1_024
@@ -42,17 +38,6 @@ extension Limits {
     /// The maximum number of grammars per model whose matcher states are cached for later
     /// constrained responses. The least recently used is evicted.
     public static let keptGrammarCount = 16
-    /// The maximum number of concurrent API requests that are timed for Prometheus metrics. Further
-    /// ones are served but not measured.
-    public static let metricsRequestCount = 4_096
-    /// The maximum number of models with their own Prometheus metrics. The rest are aggregated as
-    /// `other`.
-    public static let metricsModelCount = 64
-    /// The maximum number of customers with their own Prometheus metrics. The rest are aggregated
-    /// as `other`.
-    public static let metricsCustomerCount = 256
-    /// The maximum number of connections to the Prometheus metrics server. Further clients wait.
-    public static let metricsConnectionCount = 16
     /// The maximum number of tokens per batch in a model's output head. With a vocabulary of
     /// 150,000, their logits take 19 MB.
     public static let endsBatchRowCount = 32

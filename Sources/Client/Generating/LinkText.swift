@@ -18,7 +18,7 @@ public enum LinkText {
     /// long wait for the first token.
     public static func uploadAdvice(for answer: Answer) -> String? {
         let waited = Interval.microseconds(Int(answer.stats.firstTokenMicroseconds))
-        guard waited >= ServiceSettings.slowPromptTime, answer.stats.uploadTime * 2 > waited else {
+        guard waited >= AnswerSettings.slowPromptTime, answer.stats.uploadTime * 2 > waited else {
             return nil
         }
         let remedy: String

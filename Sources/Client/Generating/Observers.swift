@@ -4,7 +4,7 @@ import Primitives
 import Runtime
 import Wire
 
-extension ServiceSettings {
+extension AnswerSettings {
     /// How long a newly started client waits for its first peer before it reports on the mesh.
     fileprivate static let firstLookTime = Interval.seconds(2)
 }
@@ -17,18 +17,19 @@ struct Observers {
     private var hasAnswer = false
     /// The end of a client's startup period, during which a mesh snapshot waits longer for the
     /// first peer.
-    private let startEnd = SystemClock.now() + ServiceSettings.firstLookTime
+    private let startEnd = SystemClock.now() + AnswerSettings.firstLookTime
     /// The time at which waiting callers get a snapshot of the mesh even if peers have not replied.
     private(set) var deadline = Instant.never
 
-    mutating func add(_ tell: @escaping @Sendable (MeshView) -> Void, on loop: inout NodeLoop) {
+    mutating func add(_ completion: @escaping @Sendable (MeshView) -> Void, on loop: inout NodeLoop)
+    {
         let now = SystemClock.now()
         if waiting.isEmpty {
             let isNew = loop.node.isTransient && loop.node.peerCount == 0
-            deadline = max(now + ServiceSettings.lookTime, isNew ? startEnd : .origin)
+            deadline = max(now + AnswerSettings.lookTime, isNew ? startEnd : .origin)
         }
-        waiting.append(tell)
-        if let askedAt, now < askedAt + ServiceSettings.lookInterval { return }
+        waiting.append(completion)
+        if let askedAt, now < askedAt + AnswerSettings.lookInterval { return }
         askedAt = now
         hasAnswer = false
         loop.with { node, now, outbox in node.askStates(at: now, into: &outbox) }

@@ -1,12 +1,21 @@
-public import Gateway
+public import Chats
 public import MeshNode
+public import Platform
 import Primitives
 public import TextGeneration
 import Transformers
 
 /// The reason why a client failed to open a model or generate a response. Its description is worded
-/// for command-line users, and `GatewayError` words it for API clients.
-public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
+/// for command-line users; the API server has its own words.
+public enum RequestError: Error, CustomStringConvertible {
+    /// Which of a client's own limits a request has run into.
+    public enum Overload: Hashable, Sendable {
+        case requests
+        /// Too many prompts wait to be tokenized.
+        case prompts
+        case models(inUse: Int)
+    }
+
     /// The requested model is not in the local store and, unless the client runs without a mesh, no
     /// peer has it either.
     case unknownModel(String, available: [String], isAlone: Bool)
@@ -24,11 +33,15 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The model opened, but generating the response failed. `hasPeers` is false if no peer was
     /// connected at that time.
     case generation(AnswerError, model: String, hasPeers: Bool, names: NodeNames = NodeNames())
-    /// A generation request was rejected because it is invalid, or because the process is
-    /// overloaded or shutting down.
-    case rejected(GatewayError)
+    case invalid(InvalidRequest)
+    /// The client has too much work, so the request may succeed later.
+    case overloaded(Overload)
+    /// The request's `RequestAccount` has refused it with this error.
+    case refused(any Error)
+    case connectionFailed(SystemError)
+    case shuttingDown
 
-    fileprivate static let privateCacheAdvice =
+    private static let privateCacheAdvice =
         "The prompt does not fit in the memory for the private layers' KV caches. Shorten it, use "
         + "fewer --private-layers, or raise --cache."
 
@@ -58,7 +71,24 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
         case .generation(.cancelled, _, _, _): return "Interrupted before the first token."
         case .generation(.request(let end), let model, _, let names):
             return FailureText.sentence(for: end, model: model, names: names)
-        case .rejected(let error): return error.message
+        case .invalid(let problem): return problem.description
+        case .overloaded(.requests): return "Too many requests are queued. Try again shortly."
+        case .overloaded(.prompts): return "Too many prompts are queued."
+        case .overloaded(.models(let count)):
+            return "\(count) other models are in use. Try again later."
+        case .refused(let error): return "\(error)"
+        case .connectionFailed(let error): return "The connection to the mesh failed: \(error)"
+        case .shuttingDown: return "The client is shutting down."
+        }
+    }
+
+    /// Whether a prompt leaves no room for a response, in the model's context or on its nodes.
+    public var isPromptTooLong: Bool {
+        switch self {
+        case .invalid(.contextLengthExceeded), .generation(.generation(.promptTooLong), _, _, _),
+            .generation(.promptTooLongForNodes, _, _, _):
+            true
+        default: false
         }
     }
 
@@ -67,50 +97,6 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .noPeers, .generation(.request(.layersMissing), _, hasPeers: false, _): true
         default: false
-        }
-    }
-}
-
-extension GatewayError {
-    static let tooManyRequests = GatewayError(
-        .busy(retryAfter: 5), "Too many requests are queued. Try again shortly.")
-
-    init(_ error: RequestError) {
-        switch error {
-        case .unknownModel(let name, let available, _):
-            self = .modelNotFound(name: name, available: Set(available).sorted())
-        case .noPeers:
-            self.init(
-                .unavailable,
-                "No node in the mesh is responding. Start one with bored node, or run this server "
-                    + "with --peer ADDR:PORT or --alone.")
-        case .download(let sentence): self.init(.unavailable, sentence)
-        case .encoder(let model): self = .makesNoText(model: model)
-        case .reranker(let model): self = .makesNoText(reranker: model)
-        case .unusable(let sentence): self.init(.failed, sentence)
-        case .generation(let error, let model, _, let names):
-            self.init(error, model: model, names: names)
-        case .rejected(let error): self = error
-        }
-    }
-
-    private init(_ error: AnswerError, model: String, names: NodeNames) {
-        switch error {
-        case .generation(.promptTooLong(let tokenCount, let limit)),
-            .promptTooLongForNodes(let tokenCount, let limit):
-            self = .contextLengthExceeded(tokenCount: tokenCount, limit: limit)
-        case .generation(.notFinite(let nodes)):
-            self.init(.failed, "\(GenerationError.notFinite(nodes: nodes))")
-        case .generation(let error): self.init(.invalidRequest, "\(error)")
-        case .privateCacheFull: self.init(.failed, RequestError.privateCacheAdvice)
-        case .cancelled: self.init(.failed, "The request was canceled.")
-        case .request(.tooMany):
-            self.init(.busy(retryAfter: 5), "Too many requests are running. Try again shortly.")
-        case .request(let end):
-            self.init(
-                .unavailable,
-                FailureText.sentence(for: end, model: model, patience: .later, names: names))
-            isDisputed = end == .disputed
         }
     }
 }

@@ -1,11 +1,9 @@
-import Gateway
+import Chats
 import Images
 import MeshNode
 import Pipelines
 import Primitives
 import TextGeneration
-import Tokenizers
-import Transformers
 
 /// An active request to the mesh client, and its responses. After it is submitted, only the thread
 /// of the client's event loop accesses it.
@@ -14,9 +12,9 @@ final class RunningRequest: @unchecked Sendable {
     /// results.
     enum Task {
         /// A task for the mesh client: tokenize an API request and generate its responses.
-        case answer(AnswerRequest, AnswerService.Tell)
+        case answer(AnswerRequest, AnswerService.UpdateHandler)
         /// A task for the mesh client: tokenize an API request and report the number of its tokens.
-        case count(AnswerRequest, @Sendable (Result<Int, GatewayError>) -> Void)
+        case count(AnswerRequest, @Sendable (Result<Int, RequestError>) -> Void)
         /// A task for the mesh client: open the named model, optionally with its vision encoder,
         /// and hand it to the caller.
         case open(model: String, withVision: Bool, AnswerService.Watch)
@@ -27,9 +25,8 @@ final class RunningRequest: @unchecked Sendable {
 
     let id: ClientRequestID
     let task: Task
-    /// The customer whose API key came with a request; nil for the owner's requests.
-    let customer: Customer?
-    let meter: UsageMeter?
+    /// The account of the customer that a request is for; nil for the owner's requests.
+    let account: (any RequestAccount)?
     var model: OpenedModel?
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.
@@ -40,14 +37,15 @@ final class RunningRequest: @unchecked Sendable {
     /// The memory that a request holds in image files and, once its prompt is known, embeddings.
     var imageByteCount = 0
 
-    init(_ id: ClientRequestID, _ task: Task, customer: Customer? = nil, meter: UsageMeter? = nil) {
-        self.customer = customer
-        self.meter = meter
+    init(_ id: ClientRequestID, _ task: Task, account: (any RequestAccount)? = nil) {
+        self.account = account
         self.id = id
         self.task = task
         guard case .chat(let chat) = asked?.prompts.first else { return }
         imageByteCount = chat.images.reduce(0) { $0 + $1.file.bytes.count }
     }
+
+    var customer: CustomerID { account?.customerID ?? .owner }
 
     /// The API request to tokenize; nil if the caller tokenizes its prompt itself.
     var asked: AnswerRequest? {
@@ -82,8 +80,8 @@ final class RunningRequest: @unchecked Sendable {
     /// delay other requests.
     var isLong: Bool { asked?.byteCount ?? 0 > Limits.briefBodyByteCount }
 
-    private func tell(_ event: AnswerEvent) {
-        if case .answer(_, let tell) = task { tell(event) }
+    private func emit(_ event: AnswerUpdate<RequestError>) {
+        if case .answer(_, let onUpdate) = task { onUpdate(event) }
     }
 
     private func report(_ event: GenerationEvent) {
@@ -95,41 +93,41 @@ final class RunningRequest: @unchecked Sendable {
 
     func fail(_ error: RequestError) {
         switch task {
-        case .answer(_, let tell): tell(.failed(GatewayError(error)))
-        case .count(_, let tell): tell(.failure(GatewayError(error)))
+        case .answer(_, let onUpdate): onUpdate(.failed(error))
+        case .count(_, let completion): completion(.failure(error))
         case .open(_, _, let watch), .generate(_, _, let watch): watch(.failed(error))
         }
     }
 
-    func tellNotice(_ text: String) {
-        tell(.notice(text))
+    func reportNotice(_ text: String) {
+        emit(.notice(text))
         report(.notice(text))
     }
 
-    func tellProgress(_ progress: ImageProgress) {
-        tell(.encoding(progress))
+    func reportProgress(_ progress: ImageProgress) {
+        emit(.encoding(progress))
         report(.encoding(progress))
     }
 
-    func tellWaiting(for missing: [LayerRange], because reason: String) {
-        tell(.notice(reason))
+    func reportWaiting(for missing: [LayerRange], because reason: String) {
+        emit(.notice(reason))
         report(.waiting(missing: missing, reason: reason))
     }
 
-    func tellNames(_ names: NodeNames) { report(.nodesNamed(names)) }
+    func reportNames(_ names: NodeNames) { report(.nodesNamed(names)) }
 
-    func tellRepair(of index: Int, _ chain: [StageAssignment]) {
-        tell(.repaired(answer: index))
+    func reportRepair(of index: Int, _ chain: [StageAssignment]) {
+        emit(.repaired(answer: index))
         if !answers[index].generation.isLocal { report(.chainRepaired(chain)) }
     }
 
-    func tellBeginning(of index: Int, _ chain: [StageAssignment], _ model: OpenedModel) {
+    func reportBeginning(of index: Int, _ chain: [StageAssignment], _ model: OpenedModel) {
         if !answers[index].generation.isLocal { report(.chainOpened(chain)) }
         guard !answers[index].hasBegun else { return }
         answers[index].hasBegun = true
-        meter?.begin(prompt: index / (asked?.answerCount ?? 1))
+        account?.begin(prompt: index / (asked?.answerCount ?? 1))
         let answer = answers[index].generation.answer
-        tell(
+        emit(
             .began(
                 answer: index,
                 AnswerBeginning(
@@ -138,57 +136,59 @@ final class RunningRequest: @unchecked Sendable {
     }
 
     /// Emits the logprobs of a prompt's tokens, which are known before the first output.
-    private func tellPrompt(of index: Int) {
-        guard asked?.wantsPromptLikelihoods == true, !answers[index].hasToldPrompt else { return }
-        answers[index].hasToldPrompt = true
-        tell(.prompt(answer: index, answers[index].promptReports))
+    private func reportPrompt(of index: Int) {
+        guard asked?.wantsPromptLikelihoods == true, !answers[index].hasReportedPrompt else {
+            return
+        }
+        answers[index].hasReportedPrompt = true
+        emit(.prompt(answer: index, answers[index].promptReports))
     }
 
     private var wantsText: Bool { asked?.maximumTokenCount != 0 }
 
     /// Sets aside a customer's quota for a request, given the prompt of each of its responses.
-    func reserveQuota(for prompts: [TokenPrompt]) throws(GatewayError) {
-        guard let meter, let step = asked?.answerCount else { return }
+    func reserveQuota(for prompts: [TokenPrompt]) throws {
+        guard let account, let step = asked?.answerCount else { return }
         let counts = stride(from: 0, to: prompts.count, by: step).map { prompts[$0].ids.count }
-        try meter.reserve(prompts: counts, responseCount: prompts.count)
+        try account.reserve(prompts: counts, responseCount: prompts.count)
     }
 
     /// Charges a response's new tokens to its customer, and ends the response if the customer may
     /// have no more.
     func chargeTokens(of index: Int) {
-        guard let meter, wantsText else { return }
+        guard let account, wantsText else { return }
         let answer = answers[index]
         let count = answer.generation.generatedTokenCount - answer.chargedCount
         guard count > 0 else { return }
         answer.chargedCount += count
-        if !meter.charge(responseTokenCount: count) { answer.generation.cut() }
+        if !account.charge(responseTokenCount: count) { answer.generation.cut() }
     }
 
-    func tellText(of index: Int) {
+    func reportText(of index: Int) {
         guard wantsText else { return }
         let parts = answers[index].collector.take()
         guard case .answer = task else { return parts.forEach { report(.text($0)) } }
         guard !parts.isEmpty else { return }
-        tellPrompt(of: index)
-        tell(.text(answer: index, parts.joined(), answers[index].takeReports()))
+        reportPrompt(of: index)
+        emit(.text(answer: index, parts.joined(), answers[index].takeReports()))
     }
 
     /// Emits the rest of a finished response's text and, for an API request, a final event with its
     /// finish reason and token count.
-    func tellEnd(of index: Int, _ answer: Answer) {
+    func reportEnd(of index: Int, _ answer: Answer) {
         answers[index].hasEnded = true
-        guard case .answer = task else { return tellText(of: index) }
-        tellPrompt(of: index)
+        guard case .answer = task else { return reportText(of: index) }
+        reportPrompt(of: index)
         let text = answers[index].collector.take().joined()
         let reports = answers[index].takeReports()
         if wantsText, !text.isEmpty || !reports.isEmpty {
-            tell(.text(answer: index, text, reports))
+            emit(.text(answer: index, text, reports))
         }
-        if let advice = LinkText.uploadAdvice(for: answer) { tell(.notice(advice)) }
+        if let advice = LinkText.uploadAdvice(for: answer) { emit(.notice(advice)) }
         let stopString = answers[index].generation.stopString
         let reason: AnswerEnd.Reason =
             answer.finish == .stop ? stopString.map { .stopString($0) } ?? .stop : .length
-        tell(
+        emit(
             .ended(
                 answer: index,
                 AnswerEnd(
@@ -196,74 +196,5 @@ final class RunningRequest: @unchecked Sendable {
                     firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
                     decodeMicroseconds: answer.stats.decodeMicroseconds,
                     computers: answers[index].computers)))
-    }
-}
-
-/// The state of one response being generated. The event loop's thread owns it, except during
-/// sampling, when one thread of the compute pool does.
-final class RunningAnswer: @unchecked Sendable {
-    /// Buffers generated text that has not been sent to the requester yet.
-    final class Collector {
-        private var parts: [String] = []
-
-        func add(_ more: String) { parts.append(more) }
-
-        func take() -> [String] { exchange(&parts, with: []) }
-    }
-
-    var generation: DistributedGeneration
-    let collector: Collector
-    private let model: TextModel
-    /// The number of a response's tokens whose logprobs have been sent to the API client.
-    private var reportedCount = 0
-    /// The names of the computers that have run layers of the response, as the user sees them.
-    var computers: [String] = []
-    /// The number of a response's tokens that have been charged to its customer's quota.
-    var chargedCount = 0
-    var hasBegun = false
-    var hasToldPrompt = false
-    var hasEnded = false
-    /// Whether a response has left the queue and is being generated: it has an open request on the
-    /// node.
-    var isUnderWay: Bool { generation.request != nil && !hasEnded }
-
-    init(
-        _ model: OpenedModel, _ prompt: TokenPrompt, draftedBy drafter: (any Drafter)?,
-        patience: Interval
-    ) throws(AnswerError) {
-        let collector = Collector()
-        self.collector = collector
-        self.model = model.text
-        generation = try DistributedGeneration(
-            model.text, promptIDs: prompt.ids, settings: prompt.settings, draftedBy: drafter,
-            localLayers: model.localLayers, patience: patience, pace: prompt.pace,
-            tell: collector.add)
-    }
-
-    var promptReports: [TokenReport] {
-        let first = generation.answer.promptIDs.prefix(1).map { id in
-            TokenReport(
-                chosen: .init(
-                    bytes: model.tokenizer.bytes(of: id, skipSpecial: false), logProbability: nil),
-                best: [])
-        }
-        return first + generation.promptLikelihoods.map { TokenReport($0, model) }
-    }
-
-    func takeReports() -> [TokenReport] {
-        let new = generation.likelihoods.dropFirst(reportedCount)
-        reportedCount += new.count
-        return new.map { TokenReport($0, model) }
-    }
-}
-
-extension TokenReport {
-    init(_ likelihood: LogProbabilities, _ model: TextModel) {
-        func candidate(_ entry: LogProbabilities.Entry) -> Candidate {
-            Candidate(
-                bytes: model.tokenizer.bytes(of: entry.id, skipSpecial: false),
-                logProbability: entry.value)
-        }
-        self.init(chosen: candidate(likelihood.chosen), best: likelihood.best.map(candidate))
     }
 }

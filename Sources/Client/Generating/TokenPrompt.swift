@@ -1,4 +1,4 @@
-import Gateway
+import Chats
 import JSON
 public import Primitives
 import Templates
@@ -27,7 +27,7 @@ public struct TokenPrompt: Sendable {
 extension OpenedModel {
     /// Applies the model's chat template to an API request and tokenizes it, producing one prompt
     /// for each response that the request asks for.
-    func prompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
+    func prompts(of request: AnswerRequest) throws(InvalidRequest) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
         var prompts: [TokenPrompt] = []
         for prompt in prepared.prompts {
@@ -59,7 +59,7 @@ extension OpenedModel {
 
     private func ids(
         of prompt: AnswerRequest.Prompt, _ images: [PlannedImage], tools: JSONValue
-    ) throws(GatewayError) -> [Int] {
+    ) throws(InvalidRequest) -> [Int] {
         switch prompt {
         case .tokens(let ids): return ids
         case .text(let words):
@@ -73,7 +73,7 @@ extension OpenedModel {
                 if case .raised(let reason) = error {
                     message = "The model's chat template rejected the messages: \(reason)"
                 }
-                throw GatewayError(.invalidRequest, message, parameter: "messages")
+                throw .template(message)
             }
         }
     }
@@ -82,7 +82,7 @@ extension OpenedModel {
 extension OpenedModel {
     /// Tokenizes a request's prompts, dropping old messages from an overlong chat if the request
     /// allows it.
-    func readyPrompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
+    func readyPrompts(of request: AnswerRequest) throws(InvalidRequest) -> [TokenPrompt] {
         guard request.cutsLongChats, case .chat(var chat) = request.prompts.first else {
             return try continuedPrompts(of: request)
         }
@@ -116,7 +116,7 @@ extension OpenedModel {
     /// message, that message's end-of-turn tokens are removed.
     private func continuedPrompts(
         of request: AnswerRequest
-    ) throws(GatewayError) -> [TokenPrompt] {
+    ) throws(InvalidRequest) -> [TokenPrompt] {
         var prompts = try prompts(of: request)
         guard case .chat(var chat) = request.prompts.first, chat.continuesAnswer,
             let answer = chat.messages.popLast()?["content"]?.string, let whole = prompts.first?.ids

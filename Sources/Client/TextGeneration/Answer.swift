@@ -115,7 +115,7 @@ struct AnswerText {
     /// A response's stop conditions, boxed because the compiler cannot prove exclusive access to a
     /// property of unknown size while its neighbors are mutated during sampling.
     private let box: Box
-    private let tell: (String) -> Void
+    private let onText: (String) -> Void
     private(set) var text = ""
     var stops: any TextStops {
         get { box.stops }
@@ -129,7 +129,7 @@ struct AnswerText {
 
     init(
         _ model: TextModel, promptIDs: [Int], stopStrings: [String],
-        tell: @escaping (String) -> Void
+        onText: @escaping (String) -> Void
     ) {
         // Decode only up to the prompt's first text, because prompts can be long.
         var reader = StreamingDecoder(model.tokenizer, startsText: true, skipSpecial: true)
@@ -137,7 +137,7 @@ struct AnswerText {
             promptIDs.contains { !reader.append($0).isEmpty } || !reader.finish().isEmpty
         decoder = StreamingDecoder(model.tokenizer, startsText: !hasText)
         box = Box(StopStrings(stopStrings))
-        self.tell = tell
+        self.onText = onText
     }
 
     /// Decodes a generated token and streams the text that it adds. Returns false if a stop string
@@ -155,6 +155,6 @@ struct AnswerText {
     private mutating func show(_ more: String) {
         guard !more.isEmpty else { return }
         text += more
-        tell(more)
+        onText(more)
     }
 }

@@ -26,7 +26,7 @@ public enum AnswerError: Error, Hashable, Sendable {
 ///
 /// The value is driven by the node's events, so one loop can serve many responses. `begin` opens
 /// the chain, `take` handles each event, the hidden states that it returns go to `accept` with
-/// their logits, and `goOn` sends the next tokens.
+/// their logits, and `sendNext` sends the next tokens.
 public struct DistributedGeneration {
     /// Hidden states returned by the chain, from whose logits the next tokens are sampled.
     public struct ReturnedRows: Sendable {
@@ -49,7 +49,7 @@ public struct DistributedGeneration {
     /// The ID under which the client's node tracks a response's chain; nil before the chain is
     /// requested.
     public private(set) var request: RequestID?
-    private let patience: Interval
+    private let timeout: Interval
     /// The floats that each token carries after its activations to tell stages about images; 0 for
     /// a prompt without images.
     private let imageValueCount: Int
@@ -89,12 +89,12 @@ public struct DistributedGeneration {
     /// invalid or too long.
     ///
     /// - Parameters:
-    ///   - patience: how long to wait, each time, for layers that no node holds.
+    ///   - timeout: how long to wait, each time, for layers that no node holds.
     ///   - pace: the minimum time between tokens, for demos.
     public init(
         _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
-        draftedBy drafter: (any Drafter)?, localLayers: LocalLayers, patience: Interval,
-        pace: Interval, tell: @escaping (String) -> Void
+        draftedBy drafter: (any Drafter)?, localLayers: LocalLayers, timeout: Interval,
+        pace: Interval, onText: @escaping (String) -> Void
     ) throws(AnswerError) {
         var settings = settings
         imageValueCount = settings.images.isEmpty ? 0 : model.shape.imageValueCount
@@ -119,12 +119,12 @@ public struct DistributedGeneration {
         }
         self.model = model
         writer = AnswerText(
-            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, tell: tell)
+            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
         answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
         self.drafter = drafter
         self.localLayers = localLayers
-        self.patience = patience
+        self.timeout = timeout
         self.pace = pace
     }
 
@@ -167,7 +167,7 @@ public struct DistributedGeneration {
     /// chain, if any.
     public mutating func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
-        let (digest, old, patience) = (model.manifest.digest, request, patience)
+        let (digest, old, timeout) = (model.manifest.digest, request, timeout)
         let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
@@ -180,7 +180,7 @@ public struct DistributedGeneration {
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }
             return node.openRequest(
-                model: digest, layers: layers, positionLimit: limit, load: load, patience: patience,
+                model: digest, layers: layers, positionLimit: limit, load: load, patience: timeout,
                 isLocal: isLocal, allowed: allowed, at: now, into: &outbox)
         }
     }
@@ -208,10 +208,10 @@ public struct DistributedGeneration {
         on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
         if let failure = generation.failure { throw .generation(failure) }
-        if isResting { goOn(on: &loop, &buffers) }
+        if isResting { sendNext(on: &loop, &buffers) }
         while let step = try privateSequence?.advance(on: &loop) {
             if let returned = receive(step) { return returned }
-            goOn(on: &loop, &buffers)
+            sendNext(on: &loop, &buffers)
         }
         return nil
     }
@@ -225,7 +225,7 @@ public struct DistributedGeneration {
         case .requestOpened(request, let stages):
             take(stages)
             packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
-            goOn(on: &loop, &buffers)
+            sendNext(on: &loop, &buffers)
         case .requestRepaired(request, let stages):
             take(stages)
             answer.stats.repairCount += 1
@@ -235,7 +235,7 @@ public struct DistributedGeneration {
             waiting = nil
             generation.rewind()
             restartPrivateSequence(on: loop)
-            goOn(on: &loop, &buffers)
+            sendNext(on: &loop, &buffers)
         case .stepDone(let step) where step.request == request:
             if let failure = generation.failure { throw .generation(failure) }
             // Stages check their own output, but older or dishonest ones may not.
@@ -247,7 +247,7 @@ public struct DistributedGeneration {
                 return nil
             }
             if let returned = receive(step) { return returned }
-            goOn(on: &loop, &buffers)
+            sendNext(on: &loop, &buffers)
         case .requestFailed(request, let end):
             if let failure = generation.failure { throw .generation(failure) }
             if end.isComputeFailure(at: loop.node.id) { throw .generation(.notFinite(nodes: [])) }
@@ -314,7 +314,7 @@ public struct DistributedGeneration {
 
     /// Sends as many of a response's steps as its chain accepts, so that a long prompt keeps all
     /// stages busy.
-    public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
+    public mutating func sendNext(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         if generation.failure != nil, let request { return loop.abandon(request) }
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {

@@ -66,7 +66,7 @@ public struct HeadBuffers: ~Copyable {
     /// logits to a callback, in parallel if the pool has several threads.
     public mutating func computeLogits(
         of returned: [DistributedGeneration.ReturnedRows], pool: some ParallelFor,
-        tell: @Sendable (Int, Span<Float>) -> Void
+        body: @Sendable (Int, Span<Float>) -> Void
     ) {
         var first = 0
         while first < returned.count {
@@ -87,7 +87,7 @@ public struct HeadBuffers: ~Copyable {
             scratch.logits.withSpan { [first, firstRows] logits in
                 pool.run(partCount: firstRows.count - 1, work: rowCount * width, isLocal: false) {
                     let rows = firstRows[$0]..<firstRows[$0 + 1]
-                    tell(
+                    body(
                         first + $0,
                         logits.extracting(rows.lowerBound * width..<rows.upperBound * width))
                 }

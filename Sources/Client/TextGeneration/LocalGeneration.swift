@@ -28,14 +28,14 @@ public enum LocalGeneration {
         _ model: TextModel, _ local: LocalModel, promptIDs: [Int], settings: GenerationSettings,
         draftedBy drafter: (any Drafter)? = PromptLookup(), kernels: Kernels,
         pool: some ParallelFor,
-        tell: @escaping (String) -> Void
+        onText: @escaping (String) -> Void
     ) throws(GenerationError) -> Answer {
         var generation = try Generation(
             promptIDs: promptIDs, settings: settings, vocabularySize: model.shape.vocabularySize,
             contextLength: model.shape.contextLength,
             originalContextLength: model.shape.rotation.originalContextLength, shape: model.shape)
         var writer = AnswerText(
-            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, tell: tell)
+            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
         var answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
         var run = LocalRun(

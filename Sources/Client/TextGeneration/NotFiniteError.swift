@@ -1,10 +1,10 @@
 /// The error for an embedding, logits or a perplexity that contains NaN or infinity.
-package struct NotFiniteError: Error, CustomStringConvertible {
+public struct NotFiniteError: Error, CustomStringConvertible {
     private let model: String
 
-    package init(model: String) { self.model = model }
+    public init(model: String) { self.model = model }
 
-    package var description: String {
+    public var description: String {
         "\(model) produced NaN or infinity on this computer. Its weights may be damaged, or it "
             + "overflows on this input. Get another copy or another quantization of the model."
     }

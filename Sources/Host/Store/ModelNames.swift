@@ -97,6 +97,13 @@ extension ModelStore {
             ModelName.find(plain, among: imported) { $0.name }.map(\.model))
     }
 
+    /// The stored models that match a name or digest, or else those imported from the file at that
+    /// path.
+    public func models(meantBy name: String) -> [StoredModel] {
+        let found = models(matching: name)
+        return found.isEmpty ? models(fromFile: name) : found
+    }
+
     /// The canonical spelling of a typed model name if it matches a stored or embedded model;
     /// otherwise the typed name with surrounding spaces trimmed.
     public func writtenName(of typed: String) -> String {

@@ -1,10 +1,10 @@
 import Mailboxes
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
 import Store
-import TextGeneration
 import Transformers
 import Vision
 import Wire
@@ -28,16 +28,16 @@ struct EncoderCache {
         var search: ModelSearch
         var waiting: [ClientRequestID] = []
         /// When the waiting requests fail if their vision encoder is still downloading.
-        var patienceEnd = Instant.never
+        var waitDeadline = Instant.never
     }
 
-    private let settings: ServiceSettings
+    private let settings: AnswerSettings
     private let messages: Mailbox<AnswerLoop.Message>
     private var pending: [Digest: Pending] = [:]
     /// The loaded vision encoders, most recently used last.
     private var loaded: [OpenedEncoder] = []
 
-    init(_ settings: ServiceSettings, _ messages: Mailbox<AnswerLoop.Message>) {
+    init(_ settings: AnswerSettings, _ messages: Mailbox<AnswerLoop.Message>) {
         self.settings = settings
         self.messages = messages
     }
@@ -45,8 +45,8 @@ struct EncoderCache {
     /// The earliest timeout of a vision encoder's download, or of the requests that wait for it.
     var nextDeadline: Instant {
         pending.values.reduce(.never) { earliest, entry in
-            let isTold = entry.waiting.isEmpty || entry.search.fetched == nil
-            return min(earliest, entry.search.deadline, isTold ? .never : entry.patienceEnd)
+            let isSettled = entry.waiting.isEmpty || entry.search.fetched == nil
+            return min(earliest, entry.search.deadline, isSettled ? .never : entry.waitDeadline)
         }
     }
 
@@ -61,13 +61,13 @@ struct EncoderCache {
         }
         let now = SystemClock.now()
         let search = ModelSearch(
-            model.digest.description, patience: settings.searchPatience, at: now)
+            model.digest.description, timeouts: settings.searchTimeouts, at: now)
         var entry =
             pending[model.digest]
             ?? Pending(model: model.signed, pieceIndex: pieceIndex, thread: thread, search: search)
         if pending[model.digest] == nil { open(entry) }
         if entry.waiting.isEmpty, !settings.waitsForDownloads {
-            entry.patienceEnd = now + settings.patience
+            entry.waitDeadline = now + settings.session.timeout
         }
         entry.waiting.append(id)
         pending[model.digest] = entry
@@ -98,26 +98,26 @@ struct EncoderCache {
     mutating func advance(
         _ events: [NodeEvent], _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
-        var told: [(ClientRequestID, Outcome)] = []
+        var outcomes: [(ClientRequestID, Outcome)] = []
         for model in Array(pending.keys) {
             for event in events {
                 let step = pending[model]?.search.take(event, at: SystemClock.now())
-                if let step { told += take(step, of: model, &loop) }
+                if let step { outcomes += take(step, of: model, &loop) }
             }
             guard var search = pending[model]?.search else { continue }
             let step = loop.look(after: &search)
             pending[model]?.search = search
-            told += take(step, of: model, &loop)
-            guard let entry = pending[model], entry.patienceEnd <= SystemClock.now(),
+            outcomes += take(step, of: model, &loop)
+            guard let entry = pending[model], entry.waitDeadline <= SystemClock.now(),
                 let (manifest, summary) = search.fetched
             else { continue }
             let error = RequestError.download(
                 "Still downloading the vision encoder of \(manifest.name) from peers (\(summary)). "
                     + "Try again shortly.")
-            told += entry.waiting.map { ($0, .failure(error)) }
+            outcomes += entry.waiting.map { ($0, .failure(error)) }
             pending[model]?.waiting = []
         }
-        return told
+        return outcomes
     }
 
     private mutating func take(
@@ -168,14 +168,15 @@ struct EncoderCache {
     }
 }
 
-extension ServiceSettings {
+extension AnswerSettings {
     /// Loads a model's vision encoder from the store. Throws if it has to be downloaded first.
     fileprivate func openEncoder(
         at index: Int, of model: SignedManifest
     ) throws(OpenFailure) -> OpenedEncoder {
         let (manifest, piece) = (model.manifest, model.manifest.pieces[index])
+        let store = session.store
         guard store.isComplete(piece) else {
-            guard isAlone else {
+            guard session.isAlone else {
                 throw .layersMissing(model, store.statuses(of: manifest), indices: [index])
             }
             throw .unusable(

@@ -1,25 +1,25 @@
-import Primitives
-package import Transformers
+public import Primitives
+public import Transformers
 
 /// The vision encoder's recent outputs, within a limit in bytes. The least recently used is
 /// evicted.
-package struct ImageCache<Key: Hashable> {
+public struct ImageCache<Key: Hashable> {
     private let byteLimit: Int
     private var entries: [Key: (embedding: ImageEmbedding, use: Int)] = [:]
     private var useCount = 0
-    package private(set) var byteCount = 0
+    public private(set) var byteCount = 0
 
-    package init(byteLimit: Int = Limits.imageCacheByteCount) { self.byteLimit = byteLimit }
+    public init(byteLimit: Int = Limits.imageCacheByteCount) { self.byteLimit = byteLimit }
 
     /// Looks up a cached image embedding, and marks it as the most recently used.
-    package mutating func embedding(for key: Key) -> ImageEmbedding? {
+    public mutating func embedding(for key: Key) -> ImageEmbedding? {
         useCount += 1
         entries[key]?.use = useCount
         return entries[key]?.embedding
     }
 
     /// Caches an image's embedding, unless it alone exceeds the cache's limit.
-    package mutating func add(_ embedding: ImageEmbedding, for key: Key) {
+    public mutating func add(_ embedding: ImageEmbedding, for key: Key) {
         let size = 4 * embedding.values.count
         guard size <= byteLimit, entries[key] == nil else { return }
         while byteCount + size > byteLimit || entries.count >= Limits.cachedImageCount,

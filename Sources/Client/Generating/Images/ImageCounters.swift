@@ -1,38 +1,14 @@
 /// Counts what a mesh client has done with the images in its requests.
 public struct ImageCounters: Hashable, Sendable {
-    var encodedCount = 0
+    public var encodedCount = 0
     /// The number of images that were cached, or already being encoded for another request.
-    var reusedCount = 0
-    var localTileCount = 0
+    public var reusedCount = 0
+    public var localTileCount = 0
     /// The number of tiles that other nodes encoded as tasks.
-    var remoteTileCount = 0
+    public var remoteTileCount = 0
     /// The number of images that are queued, being decoded or being encoded.
-    var waitingCount = 0
-    var cacheByteCount = 0
+    public var waitingCount = 0
+    public var cacheByteCount = 0
 
     public init() {}
-}
-
-extension MetricsText {
-    /// Appends the API server's counters of encoded and cached images to a Prometheus exposition.
-    public mutating func add(images: ImageCounters) {
-        add(
-            "images_encoded_total", .counter, "Images that the vision encoder has processed.",
-            [.init(Double(images.encodedCount))])
-        add(
-            "image_cache_hits_total", .counter, "Images that did not have to be encoded again.",
-            [.init(Double(images.reusedCount))])
-        add(
-            "image_tiles_total", .counter, "Tiles encoded, by where that happened.",
-            [
-                .init(Double(images.localTileCount), [.init("place", "local")]),
-                .init(Double(images.remoteTileCount), [.init("place", "mesh")]),
-            ])
-        add(
-            "images_waiting", .gauge, "Images that are queued or being encoded.",
-            [.init(Double(images.waitingCount))])
-        add(
-            "image_cache_bytes", .gauge, "Memory used by the embeddings of recent images.",
-            [.init(Double(images.cacheByteCount))])
-    }
 }

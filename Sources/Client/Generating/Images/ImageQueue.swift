@@ -1,7 +1,5 @@
-import Gateway
+import Chats
 import Images
-import Mailboxes
-import Platform
 import Primitives
 import Transformers
 import Vision
@@ -17,7 +15,7 @@ struct ImageQueue {
         case progress(ImageProgress)
         /// The embeddings of a request's images, in order.
         case success([ImageEmbedding])
-        case failure(GatewayError)
+        case failure(RequestError)
     }
 
     /// A request that waits for the embeddings of its images.
@@ -64,10 +62,10 @@ struct ImageQueue {
     mutating func add(_ images: [PlannedImage], of request: RunningRequest, _ vision: OpenedEncoder)
     {
         let jobs = images.map {
-            ImageJob($0, vision, customer: request.customer?.id ?? .owner, client: request.client)
+            ImageJob($0, vision, customer: request.customer, client: request.client)
         }
         guard entries.count + jobs.count <= Limits.waitingImageCount else {
-            return outcomes.append((request.id, .failure(.tooManyRequests)))
+            return outcomes.append((request.id, .failure(.overloaded(.requests))))
         }
         var waiter = Waiter(
             model: vision.manifest.name, images: jobs.map { ($0.key, $0.image.name) })
@@ -108,7 +106,7 @@ struct ImageQueue {
             entries[job.key]?.isDecoded = true
             decoded.add((job, tiles), of: job.client, cost: job.key.plan.tokenCount)
             for id in requests(awaiting: job) { report(to: id) }
-        case .failure(let error): fail(job) { GatewayError(error, ofImage: $0) }
+        case .failure(let error): fail(job) { .invalid(.image(error, name: $0)) }
         }
     }
 
@@ -118,7 +116,7 @@ struct ImageQueue {
         for id in requests(awaiting: job) { report(to: id) }
     }
 
-    mutating func take(_ result: Result<EncodedImage, GatewayError>, of job: ImageJob) {
+    mutating func take(_ result: Result<EncodedImage, RequestError>, of job: ImageJob) {
         isEncoding = false
         defer { dispatch() }
         guard !job.isCanceled else { return }
@@ -142,7 +140,7 @@ struct ImageQueue {
     }
 
     /// Fails the requests that wait for an image, each with the error for its own name of it.
-    private mutating func fail(_ job: ImageJob, _ error: (String) -> GatewayError) {
+    private mutating func fail(_ job: ImageJob, _ error: (String) -> RequestError) {
         for id in requests(awaiting: job) {
             let name = waiters[id]?.images.first { $0.key == job.key }?.name ?? ""
             outcomes.append((id, .failure(error(name))))

@@ -1,13 +1,13 @@
-import Gateway
+import Chats
 import ImageDecoding
 import Images
 import Mailboxes
+import MeshSession
 import Platform
 import Primitives
 import Runtime
 import Synchronization
 import Tasks
-import Tensors
 import Transformers
 import Vision
 import Wire
@@ -56,12 +56,12 @@ struct ImageWorkers: Sendable {
     /// The thread that loads vision encoders, and decodes and resizes images.
     let decoder: WorkerThread
     private let encoder: WorkerThread
-    private let settings: ServiceSettings
+    private let session: SessionLink
     private let messages: Mailbox<AnswerLoop.Message>
     private let pool: ThreadPool
 
     init(
-        _ settings: ServiceSettings, _ messages: Mailbox<AnswerLoop.Message>, pool: ThreadPool
+        _ session: SessionLink, _ messages: Mailbox<AnswerLoop.Message>, pool: ThreadPool
     ) throws(SystemError) {
         let decoder = try WorkerThread(name: "bored-images")
         do { encoder = try WorkerThread(name: "bored-vision") } catch {
@@ -69,7 +69,7 @@ struct ImageWorkers: Sendable {
             throw error
         }
         self.decoder = decoder
-        self.settings = settings
+        self.session = session
         self.messages = messages
         self.pool = pool
     }
@@ -90,27 +90,28 @@ struct ImageWorkers: Sendable {
 
     func encode(_ tiles: [Bitmap], of job: ImageJob) {
         encoder.require {
-            let result = Result { () throws(GatewayError) in try encoded(tiles, of: job) }
+            let result = Result { () throws(RequestError) in try encoded(tiles, of: job) }
             messages.require { $0.withImages { $0.take(result, of: job) } }
         }
     }
 
-    private func encoded(_ tiles: [Bitmap], of job: ImageJob) throws(GatewayError) -> EncodedImage {
-        let (manifest, isShared) = (job.vision.manifest, tiles.count > 1 && settings.sharesInputs)
-        let program = TaskProgram(kind: TileWorkload.kind, digest: manifest.digest)
-        var feed = TileFeed(
-            tiles, job.vision.encoder, program: program,
-            pool: isShared ? settings.openPoolElsewhere(for: program, messages) : nil)
+    private func encoded(_ tiles: [Bitmap], of job: ImageJob) throws(RequestError) -> EncodedImage {
+        let program = TaskProgram(kind: TileWorkload.kind, digest: job.vision.manifest.digest)
+        // This computer's cores are already working on the image.
+        let others =
+            tiles.count > 1
+            ? session.openPool(for: program, localWorker: .none, subject: "image") : nil
+        var feed = TileFeed(tiles, job.vision.encoder, program: program, pool: others)
         var reportedAt = SystemClock.now()
         let outputs = feed.outputs(
-            kernels: settings.loop.kernels, threads: pool, isCanceled: { job.isCanceled },
+            kernels: session.settings.loop.kernels, threads: pool, isCanceled: { job.isCanceled },
             progress: { progress in
                 let now = SystemClock.now()
-                guard now.since(reportedAt) >= ServiceSettings.imageProgressInterval else { return }
+                guard now.since(reportedAt) >= AnswerSettings.imageProgressInterval else { return }
                 reportedAt = now
                 messages.require { $0.withImages { $0.take(progress: progress, of: job) } }
             })
-        guard let outputs else { throw GatewayError(.failed, "The request was canceled.") }
+        guard let outputs else { throw .unusable("The request was canceled.") }
         return EncodedImage(
             embedding: job.vision.encoder.embedding(job.key.plan, tiles: outputs),
             remoteTileCount: feed.remoteCount)

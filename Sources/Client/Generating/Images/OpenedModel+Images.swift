@@ -1,4 +1,4 @@
-public import Gateway
+public import Chats
 import Images
 public import JSON
 import Primitives
@@ -44,7 +44,7 @@ extension OpenedModel {
     ) throws -> TokenPrompt {
         let images = planned(chat)
         guard images.count <= Limits.imageCount else {
-            throw RequestError.rejected(.tooManyImages(images.count))
+            throw RequestError.invalid(.tooManyImages(images.count))
         }
         var prompt = TokenPrompt(
             ids: try ids(of: chat, images, tools: tools, documents: documents), settings: settings)
@@ -78,11 +78,10 @@ extension OpenedModel {
         var limit = traits.contextLength
         if case .all = localLayers { limit = min(text.shape.contextLength, Limits.positionCount) }
         guard prompt.ids.count < limit else {
-            var error = GatewayError.contextLengthExceeded(
-                tokenCount: prompt.ids.count, limit: limit)
-            error.message +=
-                " Its images take \(prompt.imageTokenCount) tokens, which --image-tokens reduces."
-            throw .rejected(error)
+            throw .invalid(
+                .contextLengthExceeded(
+                    tokenCount: prompt.ids.count, limit: limit,
+                    imageTokenCount: prompt.imageTokenCount))
         }
         let token = vision?.encoder.imageToken ?? ""
         let ids = text.tokenizer.encode(token, addSpecial: false, parseSpecial: true)

@@ -1,38 +1,42 @@
-package import Images
+public import Images
 import Primitives
 import Synchronization
-package import Tasks
-package import Tensors
-package import Vision
-package import Workloads
+public import Tasks
+public import Tensors
+public import Vision
+import Workloads
 
 /// Encodes the tiles of one image. This process works through them from the first with all of its
 /// threads, while other nodes get them as tasks from the last.
 ///
 /// The process never waits for a node: it also computes tiles that it has handed out, and takes
 /// whichever result comes first. So slow links, failed tasks and absent workers cost no time.
-package struct TileFeed {
+public struct TileFeed {
     private let tiles: [Bitmap]
     private let encoder: VisionEncoder
     private let program: TaskProgram
-    private let pool: (any TaskPool)?
+    /// The tasks on other nodes, each for the tile with that index.
+    private var feed: TaskFeed<Int, [Float]>?
     private var results: [[Float]?]
     /// The number of an image's first tiles that have not been submitted as tasks.
     private var unsentCount: Int
-    private var runningCount = 0
     /// The number of an image's tiles whose results came from other nodes.
-    package private(set) var remoteCount = 0
+    public private(set) var remoteCount = 0
 
     /// Prepares to encode an image's tiles.
     ///
     /// - Parameter pool: runs tiles on other nodes, and is then closed. Nil to keep them here.
-    package init(
+    public init(
         _ tiles: [Bitmap], _ encoder: VisionEncoder, program: TaskProgram, pool: (any TaskPool)?
     ) {
         self.tiles = tiles
         self.encoder = encoder
         self.program = program
-        self.pool = pool
+        feed = pool.map { pool in
+            TaskFeed(pool, retry: .never) {
+                TileWorkload.output(in: $1, of: tiles[$0].size, encoder)
+            }
+        }
         results = tiles.map { _ in nil }
         unsentCount = tiles.count
     }
@@ -41,11 +45,11 @@ package struct TileFeed {
     ///
     /// - Parameter progress: called often, with the number of finished tiles and the fraction of
     ///   the current one.
-    package mutating func outputs(
+    public mutating func outputs(
         kernels: Kernels, threads: any ParallelFor, isCanceled: @escaping @Sendable () -> Bool,
         progress: (Double) -> Void
     ) -> [[Float]]? {
-        defer { pool?.close() }
+        defer { feed?.pool.close() }
         let encoder = encoder
         for (index, tile) in tiles.enumerated() {
             exchangeTasks(after: index)
@@ -66,23 +70,16 @@ package struct TileFeed {
     /// Collects the tiles that other nodes have finished, and hands out more of those that follow
     /// the tile which this process is computing.
     private mutating func exchangeTasks(after current: Int) {
-        guard let pool else { return }
-        while runningCount > 0, let finished = pool.next(within: .zero) {
-            runningCount -= 1
-            let index = finished.number
-            guard results[index] == nil, case .success(let result) = finished.result else {
-                continue
-            }
-            results[index] = TileWorkload.output(in: result, of: tiles[index].size, encoder)
-            if results[index] != nil { remoteCount += 1 }
+        while let (index, outcome, _) = feed?.next(within: .zero) {
+            guard results[index] == nil, case .done(let output) = outcome else { continue }
+            results[index] = output
+            remoteCount += 1
         }
-        while runningCount < pool.demand, unsentCount > current + 1 {
+        while feed?.hasRoom == true, unsentCount > current + 1 {
             unsentCount -= 1
-            guard let task = TileWorkload.task(tiles[unsentCount], program: program, encoder) else {
-                continue
+            if let task = TileWorkload.task(tiles[unsentCount], program: program, encoder) {
+                feed?.add(task, for: unsentCount)
             }
-            runningCount += 1
-            pool.submit(task, number: unsentCount)
         }
     }
 }

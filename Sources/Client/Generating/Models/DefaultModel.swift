@@ -1,4 +1,5 @@
-package import MeshNode
+import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -35,14 +36,14 @@ public struct DefaultModel: Sendable {
     }
 }
 
-extension ServiceSettings {
+extension AnswerSettings {
     /// The name or digest of the model for requests that don't name one, or nil if that depends on
     /// which models the peers have. It may read files.
-    package var settledDefaultModel: String? {
+    public var settledDefaultModel: String? {
         if let modelName { return modelName }
-        if isAlone { return DefaultModel().name }
-        guard loop.node.runsOwnLayers else { return nil }
-        let candidates = DefaultModel(here: store, node: findNode())
+        if session.isAlone { return DefaultModel().name }
+        guard session.loop.node.runsOwnLayers else { return nil }
+        let candidates = DefaultModel(here: session.store, node: session.findNode())
         return candidates.isSettled ? candidates.name : nil
     }
 }
@@ -51,7 +52,7 @@ extension ServiceSettings {
 /// their models, so that a default can be chosen.
 struct DefaultModelQueue {
     private var waiting: [(id: ClientRequestID?, candidates: DefaultModel)] = []
-    private let end = SystemClock.now() + ServiceSettings.defaultModelTime
+    private let end = SystemClock.now() + AnswerSettings.defaultModelTime
 
     /// The time at which requests that named no model get a default, even if no peer has reported
     /// its models.
@@ -94,23 +95,4 @@ extension ModelStore {
 extension StoredModel {
     /// Whether a stored model has all its pieces and can generate text.
     public var writesText: Bool { hasAllPieces && isReadable && generatesText }
-}
-
-extension Node {
-    /// The names of all models that neighboring nodes serve, whether or not those nodes are idle.
-    package var namedModels: [String] {
-        HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
-    }
-
-    /// Whether neighbors have announced models and all their manifests are known.
-    package var knowsItsModels: Bool {
-        let models = HealthReport(self).models
-        return !models.isEmpty && models.allSatisfy { manifest($0.digest) != nil }
-    }
-
-    /// The names of the models on the mesh whose layers all have an idle holder.
-    var answeringModels: [String] {
-        HealthReport(self, states: workingStates).models
-            .filter { $0.missing.isEmpty && manifest($0.digest) != nil }.map(\.name)
-    }
 }

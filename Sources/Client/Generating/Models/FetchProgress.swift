@@ -7,16 +7,16 @@ public struct FetchProgress: Sendable {
     /// The time at which a download of model pieces counts as stalled, unless more data arrives.
     public private(set) var deadline: Instant
     private let byteCount: UInt64
-    private let patience: Interval
+    private let timeout: Interval
     private var missingChunkCount: Int
     private var nextLine: Instant
     private static let lineInterval = Interval.seconds(5)
 
-    public init(_ pieces: [PieceEntry], patience: Interval, at now: Instant) {
+    public init(_ pieces: [PieceEntry], timeout: Interval, at now: Instant) {
         byteCount = pieces.reduce(0) { $0 + $1.byteCount }
-        self.patience = patience
+        self.timeout = timeout
         missingChunkCount = pieces.reduce(0) { $0 + $1.chunkCount }
-        deadline = now + patience
+        deadline = now + timeout
         nextLine = now + Self.lineInterval
     }
 
@@ -36,7 +36,7 @@ public struct FetchProgress: Sendable {
         guard let count, count < missingChunkCount else { return nil }
         missingChunkCount = count
         // After the last chunk arrives, allow time for writing it to disk.
-        deadline = now + (count == 0 ? max(patience, .seconds(30)) : patience)
+        deadline = now + (count == 0 ? max(timeout, .seconds(30)) : timeout)
         guard now >= nextLine else { return nil }
         nextLine = now + Self.lineInterval
         return "\(summary) downloaded"

@@ -1,13 +1,13 @@
-import Gateway
+import Chats
 import Mailboxes
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
 import Store
 import Tensors
 import TextGeneration
-import Transformers
 import Wire
 import Workloads
 
@@ -42,10 +42,10 @@ struct ModelCache {
     /// A cached model and the requests that wait for it.
     private struct Entry {
         var state: State
-        /// The requests that wait for a model to be opened. They fail at `patienceEnd` if it is
+        /// The requests that wait for a model to be opened. They fail at `waitDeadline` if it is
         /// still downloading.
         var waiting: [ClientRequestID] = []
-        var patienceEnd: Instant
+        var waitDeadline: Instant
         var usedAt: Instant
         /// Whether a search for a model has already waited once for the names of the peers' models.
         var hasAwaitedNames = false
@@ -56,10 +56,10 @@ struct ModelCache {
     }
 
     private let opener: ModelOpener
-    private var settings: ServiceSettings { opener.settings }
+    private var settings: AnswerSettings { opener.settings }
     private let messages: Mailbox<AnswerLoop.Message>
-    /// The worker thread that reads the store and tokenizes requests.
-    let reader: WorkerThread
+    /// The worker thread that reads the store.
+    private let reader: WorkerThread
     private var entries: [String: Entry] = [:]
 
     init(_ opener: ModelOpener, _ messages: Mailbox<AnswerLoop.Message>, _ reader: WorkerThread) {
@@ -68,15 +68,13 @@ struct ModelCache {
         self.reader = reader
     }
 
-    func finish() { reader.finish() }
-
     /// The earliest timeout of any search for a model, or of a request that waits for a model's
     /// download.
     var nextDeadline: Instant {
         entries.values.reduce(.never) { earliest, entry in
             guard case .searching(let search) = entry.state else { return earliest }
-            let isTold = entry.waiting.isEmpty || search.fetched == nil
-            return min(earliest, search.deadline, isTold ? .never : entry.patienceEnd)
+            let isSettled = entry.waiting.isEmpty || search.fetched == nil
+            return min(earliest, search.deadline, isSettled ? .never : entry.waitDeadline)
         }
     }
 
@@ -94,18 +92,17 @@ struct ModelCache {
         }
         if entries[name] == nil {
             guard makeRoom(isInUse, &loop) else {
-                let message = "\(entries.count) other models are in use. Try again later."
-                return .failure(.rejected(GatewayError(.busy(retryAfter: 30), message)))
+                return .failure(.overloaded(.models(inUse: entries.count)))
             }
             let search = newSearch(for: name, loop.node)
-            entries[name] = Entry(state: .searching(search), patienceEnd: .never, usedAt: now)
+            entries[name] = Entry(state: .searching(search), waitDeadline: .never, usedAt: now)
             open(name)
         }
         if let id {
             // Later requests don't extend the first one's timeout.
             if entries[name]?.waiting.isEmpty == true {
-                let end = settings.waitsForDownloads ? .never : now + settings.patience
-                entries[name]?.patienceEnd = end
+                let end = settings.waitsForDownloads ? .never : now + settings.session.timeout
+                entries[name]?.waitDeadline = end
                 if case .searching(var search) = entries[name]?.state {
                     search.hurry(at: now)
                     entries[name]?.state = .searching(search)
@@ -120,8 +117,9 @@ struct ModelCache {
     /// Starts a search for a model, spelling its name as the known peers do.
     private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
         ModelSearch(
-            ModelName.find(name, among: node.namedModels) ?? name, isAlone: settings.isAlone,
-            patience: settings.searchPatience, at: SystemClock.now())
+            ModelName.find(name, among: node.namedModels) ?? name,
+            isAlone: settings.session.isAlone,
+            timeouts: settings.searchTimeouts, at: SystemClock.now())
     }
 
     /// The buffers for a model's embedding and output head, allocated on first use.
@@ -217,7 +215,7 @@ struct ModelCache {
                 if index == model.text.manifest.mtpIndex { open(name) }
             }
         }
-        var told: [(ClientRequestID, Outcome)] = []
+        var outcomes: [(ClientRequestID, Outcome)] = []
         for (name, entry) in entries {
             guard case .searching(var search) = entry.state else { continue }
             if case .manifestMissing = event, !entry.hasAwaitedNames, !loop.node.knowsItsModels {
@@ -227,27 +225,27 @@ struct ModelCache {
                 continue
             }
             let step = search.take(event, at: SystemClock.now())
-            told += take(step, of: search, for: name, &loop)
+            outcomes += take(step, of: search, for: name, &loop)
         }
-        return told
+        return outcomes
     }
 
     /// Checks the timeouts of all searches for models. Requests that have waited too long fail, but
     /// their model's download continues.
     mutating func advance(_ loop: inout NodeLoop) -> [(ClientRequestID, Outcome)] {
-        var told: [(ClientRequestID, Outcome)] = []
+        var outcomes: [(ClientRequestID, Outcome)] = []
         for (name, entry) in entries {
             guard case .searching(var search) = entry.state else { continue }
             let step = loop.look(after: &search)
-            told += take(step, of: search, for: name, &loop)
-            guard entry.patienceEnd <= SystemClock.now(), let (model, summary) = search.fetched
+            outcomes += take(step, of: search, for: name, &loop)
+            guard entry.waitDeadline <= SystemClock.now(), let (model, summary) = search.fetched
             else { continue }
             let error = RequestError.download(
                 "Still downloading \(search.subject) of \(model.name) from peers (\(summary)). Try "
                     + "again shortly.")
-            told += takeWaiting(name).map { ($0, .failure(error)) }
+            outcomes += takeWaiting(name).map { ($0, .failure(error)) }
         }
-        return told
+        return outcomes
     }
 
     /// Performs the next action of a search for a model, such as opening or downloading it. Returns
@@ -261,8 +259,8 @@ struct ModelCache {
         case .open: open(name)
         case .fetch:
             guard let notice = search.notice else { break }
-            return tellWaiting(name, notice)
-        case .report(let line): return tellWaiting(name, line)
+            return notifyWaiting(name, notice)
+        case .report(let line): return notifyWaiting(name, line)
         case .fail(let failure):
             // Peers that joined during the search may spell the name differently.
             let retry = newSearch(for: name, loop.node)
@@ -284,7 +282,7 @@ struct ModelCache {
         }
     }
 
-    private func tellWaiting(_ name: String, _ notice: String) -> [(ClientRequestID, Outcome)] {
+    private func notifyWaiting(_ name: String, _ notice: String) -> [(ClientRequestID, Outcome)] {
         (entries[name]?.waiting ?? []).map { ($0, .notice(notice)) }
     }
 
@@ -300,7 +298,7 @@ struct ModelCache {
         of model: OpenedModel, _ name: String, _ loop: inout NodeLoop
     ) {
         guard let index = model.text.manifest.mtpIndex, model.text.mtpLayer == nil,
-            case .automatic = model.draft, settings.fetchesMTPLayers, !settings.isAlone,
+            case .automatic = model.draft, settings.fetchesMTPLayers, !settings.session.isAlone,
             entries[name]?.hasWantedMTPLayer == false
         else { return }
         entries[name]?.hasWantedMTPLayer = true
@@ -317,7 +315,7 @@ struct ModelCache {
         case .unknown(let stored):
             let own = settings.computesText ? [EmbeddedModel.name] : []
             let others = own + stored + ready.map(\.traits.name) + node.namedModels
-            return .unknownModel(name, available: others, isAlone: settings.isAlone)
+            return .unknownModel(name, available: others, isAlone: settings.session.isAlone)
         case .noPeers: return .noPeers
         case .noSource(let model):
             return .download(
@@ -337,11 +335,11 @@ struct ModelCache {
 
     /// Lists the models that a client can use: those on the mesh, and those that it can run from
     /// its store. The callback runs on a worker thread, and the built-in model comes last.
-    func look(_ loop: inout NodeLoop, _ tell: @escaping @Sendable (MeshView) -> Void) {
+    func look(_ loop: inout NodeLoop, _ completion: @escaping @Sendable (MeshView) -> Void) {
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
             models: loop.node.askableModels)
-        reader.require { [store = settings.store, computesText = settings.computesText] in
+        reader.require { [store = settings.session.store, computesText = settings.computesText] in
             var view = view
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
                 guard computesText || stored.sequencePurpose != nil else { continue }
@@ -356,7 +354,7 @@ struct ModelCache {
             }
             let builtIn = view.models.partition { $0.name == EmbeddedModel.name }
             view.models[..<builtIn].sort { $0.name < $1.name }
-            tell(view)
+            completion(view)
         }
     }
 }

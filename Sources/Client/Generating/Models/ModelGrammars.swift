@@ -1,4 +1,4 @@
-import Gateway
+import Chats
 import Grammars
 import Platform
 import Primitives
@@ -46,13 +46,13 @@ final class ModelGrammars: Sendable {
     /// reusing cached grammars.
     func prepare(
         _ request: AnswerRequest, for traits: ModelTraits
-    ) throws(GatewayError) -> PreparedRequest {
+    ) throws(InvalidRequest) -> PreparedRequest {
         try request.prepared(for: traits, grammar: grammar)
     }
 
-    private func grammar(for plan: GrammarPlan) throws(GatewayError) -> Grammar? {
+    private func grammar(for plan: GrammarPlan) throws(InvalidRequest) -> Grammar? {
         if let known = cache.withLock({ $0.outcome(of: plan) }) { return try known.get() }
-        let outcome = Result { () throws(GatewayError) in try plan.grammar() }
+        let outcome = Result { () throws(InvalidRequest) in try plan.grammar() }
         cache.withLock { $0.add(outcome, of: plan) }
         return try outcome.get()
     }

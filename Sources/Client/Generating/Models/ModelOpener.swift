@@ -1,41 +1,29 @@
-import Identity
 import MeshNode
+import MeshSession
 import Platform
-import Primitives
 import Runtime
 import Store
 import TextGeneration
 import Transformers
 import Wire
 
-/// How many layers at each end of a model a client keeps away from untrusted nodes.
-public enum PrivateLayerCount: Hashable, Sendable {
-    case none
-    /// A privacy setting that runs this many layers at each end of a model in the client's process.
-    case local(Int)
-    /// A privacy setting that runs as many of a model's first and last layers in the client's
-    /// process as fit in half of the machine's memory.
-    case fitting
-    /// A privacy setting that runs this many layers at each end of a model on nodes that the user
-    /// trusts.
-    case trusted(Int)
-}
-
 /// Opens stored models for a client, together with their source of draft tokens and any layers that
 /// must run in this process. It reads from disk, so it runs on a worker thread.
 struct ModelOpener: Sendable {
-    let settings: ServiceSettings
+    let settings: AnswerSettings
     let pool: ThreadPool
 
     func open(_ name: String) throws(OpenFailure) -> OpenedModel {
-        if settings.isAlone, EmbeddedModel.isMeant(by: name) {
+        if settings.session.isAlone, EmbeddedModel.isMeant(by: name) {
             // No peer can supply a missing piece, but the program contains them all.
-            try usable { try EmbeddedModel.add(to: settings.store, keys: settings.storeKeys) }
+            try usable {
+                try EmbeddedModel.add(to: settings.session.store, keys: settings.session.storeKeys)
+            }
         }
-        var model = try settings.store.open(name, keys: settings.storeKeys)
+        var model = try settings.session.store.open(name, keys: settings.session.storeKeys)
         model.draft = try draft(for: model.text)
         model.localLayers = try localLayers(of: model)
-        model.residence = Residence(of: model.text.manifest, settings)
+        model.residence = Residence(of: model.text.manifest, settings.session)
         return model
     }
 
@@ -47,7 +35,7 @@ struct ModelOpener: Sendable {
             "\(small.text.manifest.name) cannot draft for \(model.manifest.name) because their "
             + "vocabularies differ"
         guard !small.isRequired else { throw .unusable(problem + ". Choose another --draft.") }
-        settings.loop.warn(problem + "; using --draft auto for that model")
+        settings.session.loop.warn(problem + "; using --draft auto for that model")
         return .automatic
     }
 
@@ -60,29 +48,30 @@ struct ModelOpener: Sendable {
         let missing = (0..<all).filter { $0 < count || $0 >= all - count }.map { $0 + 1 }
             .filter { model.pieces[$0] != .complete }
         guard missing.isEmpty else {
-            throw settings.isAlone
-                ? .notStored(others: settings.store.textModelNames)
+            throw settings.session.isAlone
+                ? .notStored(others: settings.session.store.textModelNames)
                 : .layersMissing(model.signed, model.pieces, indices: missing)
         }
         return try usable {
             guard 2 * count < all else {
                 // The node loads them again, but would not say why a piece is unusable.
-                _ = try LocalGeneration.load(model.text, store: settings.store)
+                _ = try LocalGeneration.load(model.text, store: settings.session.store)
                 return .all
             }
             return .ends(
                 try PrivateLayers(
-                    count: count, of: manifest, in: settings.store, kernels: settings.loop.kernels,
-                    pool: pool, cacheByteLimit: settings.loop.cacheByteLimit))
+                    count: count, of: manifest, in: settings.session.store,
+                    kernels: settings.session.loop.kernels,
+                    pool: pool, cacheByteLimit: settings.session.loop.cacheByteLimit))
         }
     }
 
     /// The number of layers at each end of a model that run in this process.
     private func localLayerCount(of model: TextModel) throws(OpenFailure) -> Int {
         let all = model.manifest.layerCount
-        guard !settings.isAlone else { return all }
+        guard !settings.session.isAlone else { return all }
         let count: Int
-        switch settings.privateLayerCount {
+        switch settings.session.privateLayerCount {
         case .none: return 0
         case .local(let wanted), .trusted(let wanted): count = wanted
         case .fitting:
@@ -94,7 +83,7 @@ struct ModelOpener: Sendable {
                 "Every layer of \(model.manifest.name) receives the tokens, so all layers must be "
                     + "private. Use --private-layers \(all).")
         }
-        return settings.privateLayerCount == .trusted(count) ? 0 : count
+        return settings.session.audience(of: .privateLayers) == .thisComputer ? count : 0
     }
 
     private func usable<Value>(_ body: () throws -> Value) throws(OpenFailure) -> Value {

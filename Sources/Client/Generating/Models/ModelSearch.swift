@@ -50,7 +50,7 @@ public struct ModelSearch: Sendable {
     }
 
     /// The timeouts for finding a model on the mesh and downloading its pieces.
-    public struct Patience: Hashable, Sendable {
+    public struct Timeouts: Hashable, Sendable {
         /// How long to wait for a peer that knows a model's name, before the model counts as
         /// unknown.
         public var name: Interval
@@ -81,7 +81,7 @@ public struct ModelSearch: Sendable {
     /// The indices of the model pieces whose download has not finished yet.
     private(set) var awaitedPieces: [Int] = []
     private let isAlone: Bool
-    private let patience: Patience
+    private let timeouts: Timeouts
     private var wantedAt: Instant
     private var state = State.opening
     /// The names of the models in the store, which the error lists if the requested one is not
@@ -91,10 +91,10 @@ public struct ModelSearch: Sendable {
     /// Starts a search for a model by name or digest, first in the store and then on the mesh.
     ///
     /// - Parameter isAlone: whether the client runs without peers.
-    public init(_ name: String, isAlone: Bool = false, patience: Patience, at now: Instant) {
+    public init(_ name: String, isAlone: Bool = false, timeouts: Timeouts, at now: Instant) {
         self.name = name
         self.isAlone = isAlone
-        self.patience = patience
+        self.timeouts = timeouts
         wantedAt = now
     }
 
@@ -114,7 +114,7 @@ public struct ModelSearch: Sendable {
     /// model.
     public mutating func hurry(at now: Instant) {
         wantedAt = now
-        if case .asking = state { deadline = now + patience.name }
+        if case .asking = state { deadline = now + timeouts.name }
     }
 
     /// Decides how a search continues after its model could not be opened from the store: ask
@@ -129,7 +129,7 @@ public struct ModelSearch: Sendable {
         case .notStored(let others):
             stored = others
             state = .asking
-            deadline = now + patience.name
+            deadline = now + timeouts.name
             return .ask
         case .endsMissing(let signed, let pieces): return fetch(signed, stored: pieces, at: now)
         case .layersMissing(let signed, let pieces, let indices):
@@ -174,7 +174,7 @@ public struct ModelSearch: Sendable {
             guard deadline <= now else { return .wait }
             guard peerCount == 0 else { return .fail(.unknown(stored: stored)) }
             // A peer that knows the name may still appear.
-            deadline = wantedAt + patience.peer
+            deadline = wantedAt + timeouts.peer
             return deadline <= now ? .fail(.noPeers) : .wait
         case .fetching(let model, var progress):
             let line = progress.note(missingChunkCount: missingPartCount, at: now)
@@ -191,7 +191,7 @@ public struct ModelSearch: Sendable {
     ) -> Step {
         awaitedPieces = indices
         let progress = FetchProgress(
-            indices.map { signed.manifest.pieces[$0] }, patience: patience.part, at: now)
+            indices.map { signed.manifest.pieces[$0] }, timeout: timeouts.part, at: now)
         state = .fetching(signed.manifest, progress)
         deadline = progress.deadline
         return .fetch(signed, stored: stored)

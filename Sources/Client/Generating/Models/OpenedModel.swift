@@ -1,4 +1,4 @@
-package import Gateway
+import Chats
 import Identity
 public import MeshNode
 import Platform
@@ -58,20 +58,6 @@ public enum OpenFailure: Error, Hashable, Sendable {
     case unusable(String)
 }
 
-extension ModelTraits {
-    package init(_ manifest: ModelManifest, chatTemplate: String?) {
-        let shape = try? ModelShape(decoding: manifest.shape)
-        self.init(
-            name: manifest.name, digest: manifest.digest.description,
-            contextLength: min(shape?.contextLength ?? 0, Limits.longCachePositionCount),
-            isEncoder: shape.map { $0.isEncoder && !$0.isReranker } ?? false,
-            byteCount: manifest.pieces.reduce(0) { $0 + Int(clamping: $1.byteCount) },
-            chatTemplate: chatTemplate)
-        isReranker = shape?.isReranker ?? false
-        acceptsImages = manifest.visionIndex != nil
-    }
-}
-
 extension ModelStore {
     /// Opens a stored model for text generation, by its name, its digest or the file it was
     /// imported from.
@@ -101,13 +87,6 @@ extension ModelStore {
         throw .endsMissing(stored.signed, statuses(of: stored.manifest))
     }
 
-    /// The stored models that match a name or digest, or else those imported from the file at that
-    /// path.
-    func models(meantBy name: String) -> [StoredModel] {
-        let found = models(matching: name)
-        return found.isEmpty ? models(fromFile: name) : found
-    }
-
     /// The names of the stored text generation models that have all their pieces.
     public var textModelNames: [String] {
         models().filter { $0.writesText && $0.supersededBy == nil }.map(\.manifest.name)
@@ -116,5 +95,7 @@ extension ModelStore {
 
 extension StoredModel {
     /// False for a stored model that only produces embeddings or reranks documents.
-    var generatesText: Bool { (try? ModelShape(decoding: manifest.shape))?.generatesText ?? true }
+    public var generatesText: Bool {
+        (try? ModelShape(decoding: manifest.shape))?.generatesText ?? true
+    }
 }

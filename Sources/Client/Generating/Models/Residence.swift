@@ -1,4 +1,5 @@
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -11,23 +12,20 @@ struct Residence: Sendable {
     let pieces: [PieceStatus]
     /// The ID of the node that runs on this computer, if there is one.
     let localNode: NodeID?
-    /// Whether prompts stay on this computer, because it can run the model by itself and its owner
-    /// has not chosen a mesh.
-    let staysHere: Bool
+    private let audience: Audience
 
     /// Reads the state of a model's pieces and of the local node from disk.
-    init(of model: ModelManifest, _ settings: ServiceSettings) {
+    init(of model: ModelManifest, _ settings: ClientSettings) {
         pieces = settings.store.statuses(of: model)
-        let node = settings.findNode()
-        localNode = node?.id
+        localNode = settings.findNode()?.id
         let byteCount = model.layerPieces.reduce(0) { $0 + $1.byteCount }
         // Layers that nearly fill the memory would be read from disk for every token.
-        let canAnswer =
+        let canRunHere =
             settings.loop.node.runsOwnLayers && byteCount <= MachineMemory.byteCount / 4 * 3
             && pieces[1...model.layerCount].allSatisfy { $0 == .complete }
-        staysHere = canAnswer && node?.hasChosenMesh != true && !settings.hasChosenMesh()
+        audience = settings.audience(of: .prompt(canRunHere: canRunHere))
     }
 
     /// The only peers that may run layers of a prompt for the model, or nil for any peer.
-    var allowedPeers: [NodeID]? { staysHere ? localNode.map { [$0] } ?? [] : nil }
+    var allowedPeers: [NodeID]? { audience.peers(localNode: localNode) }
 }

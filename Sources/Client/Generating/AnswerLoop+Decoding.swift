@@ -1,0 +1,188 @@
+import Chats
+import Engine
+import MeshNode
+import MeshSession
+import Pipelines
+import Platform
+import Primitives
+import Runtime
+import TextGeneration
+
+/// Generates the running responses, one step of their chains at a time.
+extension AnswerLoop {
+    /// A response's final activations, waiting for the output head to compute their logits.
+    private struct Returned {
+        var place: AnswerPlace
+        var rows: DistributedGeneration.ReturnedRows
+    }
+
+    /// Dispatches a node's events to the responses that they concern, then computes the logits for
+    /// all activations that the chains returned, in batches.
+    mutating func advance(_ events: [NodeEvent]) {
+        var returned: [Returned] = []
+        for event in events {
+            for (id, outcome) in models.take(event, &session.loop) { read(id, outcome) }
+            // A later event for the same response depends on the tokens before it.
+            if let id = event.request, let place = scheduler.running[id],
+                let index = returned.firstIndex(where: { $0.place == place })
+            {
+                choose([returned.remove(at: index)])
+            }
+            guard let id = event.request, let place = scheduler.running[id],
+                let request = requests[place.request], let model = request.model
+            else { continue }
+            let buffers = models.buffers(for: model, session.loop.engine.kernels)
+            do throws(AnswerError) {
+                let rows = try request.answers[place.answer].generation.take(
+                    event, on: &session.loop, &buffers.ends)
+                note(place, id)
+                if let rows { returned.append(Returned(place: place, rows: rows)) }
+                report(event, place, request, model)
+                if request.answers[place.answer].generation.isFinished { end(place) }
+            } catch {
+                fail(place.request, error)
+            }
+        }
+        for place in scheduler.polled { returned += poll(place) }
+        while let first = returned.first {
+            let digest = requests[first.place.request]?.model?.digest
+            let same = returned.filter { requests[$0.place.request]?.model?.digest == digest }
+            returned.removeAll { requests[$0.place.request]?.model?.digest == digest }
+            // If all responses return at once, the stages sit idle. Sending half back before
+            // computing the other half's logits keeps them busy.
+            let isInStep =
+                same.count >= scheduler.running.count && same.count >= Limits.halvedAnswerCount
+            let firstCount = isInStep ? same.count / 2 : same.count
+            choose(Array(same[..<firstCount]))
+            choose(Array(same[firstCount...]))
+        }
+    }
+
+    /// Advances a response that has private layers or a minimum time between tokens. Returns its
+    /// activations if they are ready for the output head.
+    private mutating func poll(_ place: AnswerPlace) -> [Returned] {
+        guard let answer = requests[place.request]?.answers[place.answer], !answer.hasEnded,
+            let model = requests[place.request]?.model, let old = answer.generation.request
+        else { return [] }
+        let buffers = models.buffers(for: model, session.loop.engine.kernels)
+        do throws(AnswerError) {
+            let rows = try answer.generation.poll(on: &session.loop, &buffers.ends)
+            note(place, old)
+            return rows.map { [Returned(place: place, rows: $0)] } ?? []
+        } catch .privateCacheFull where scheduler.polled.count > 1 {
+            // The memory is shared, so this response resumes when another one has ended.
+            answer.generation.suspend(on: &session.loop)
+            scheduler.suspend(place, releasing: old)
+        } catch {
+            fail(place.request, error)
+        }
+        return []
+    }
+
+    /// Updates which chain request ID belongs to a response. A response that outgrew its KV caches
+    /// has a new request on the node, or none if it ended at that point.
+    private mutating func note(_ place: AnswerPlace, _ old: RequestID) {
+        let now = requests[place.request]?.answers[place.answer].generation.request
+        scheduler.move(place, from: old, to: now)
+    }
+
+    /// Samples the next tokens for responses that share a model, skipping requests that have
+    /// already ended.
+    private mutating func choose(_ returned: [Returned]) {
+        let returned = returned.filter { requests[$0.place.request] != nil }
+        guard let first = returned.first, let model = requests[first.place.request]?.model else {
+            return
+        }
+        let buffers = models.buffers(for: model, session.loop.engine.kernels)
+        let answers = returned.map { requests[$0.place.request]?.answers[$0.place.answer] }
+        let rows = returned.map(\.rows)
+        buffers.ends.computeLogits(of: rows, pool: session.loop.engine.pool) { index, logits in
+            answers[index]?.generation.accept(rows[index], logits: logits)
+        }
+        for place in returned.map(\.place) {
+            requests[place.request]?.chargeTokens(of: place.answer)
+            sendNext(place)
+        }
+        for place in returned.map(\.place) {
+            guard let request = requests[place.request] else { continue }
+            request.reportText(of: place.answer)
+            if request.answers[place.answer].generation.isFinished { end(place) }
+        }
+    }
+
+    mutating func sendNext(_ place: AnswerPlace) {
+        guard let request = requests[place.request], let model = request.model,
+            let old = request.answers[place.answer].generation.request
+        else { return }
+        let buffers = models.buffers(for: model, session.loop.engine.kernels)
+        request.answers[place.answer].generation.sendNext(on: &session.loop, &buffers.ends)
+        note(place, old)
+    }
+
+    private mutating func report(
+        _ event: NodeEvent, _ place: AnswerPlace, _ request: RunningRequest, _ model: OpenedModel
+    ) {
+        switch event {
+        case .requestOpened(_, let chain):
+            note(chain, of: place, request)
+            request.reportBeginning(of: place.answer, chain, model)
+        case .requestRepaired(_, let chain):
+            note(chain, of: place, request)
+            request.reportRepair(of: place.answer, chain)
+        case .requestWaiting(let id, let missing):
+            guard let obstacle = session.loop.node.obstacle(to: id, at: SystemClock.now()) else {
+                return
+            }
+            let reason = WaitText.words(
+                for: obstacle, model: model.traits.name, names: session.loop.node.names)
+            request.reportWaiting(for: missing, because: reason)
+        default: break
+        }
+    }
+
+    /// Records which computers take part in a response, and names unknown ones to the user.
+    private mutating func note(
+        _ chain: [StageAssignment], of place: AnswerPlace, _ request: RunningRequest
+    ) {
+        let (own, answer) = (session.loop.node.id, request.answers[place.answer])
+        let others = chain.map(\.node).filter { $0 != own && $0 != request.localNode }
+        let names = session.loop.node.names
+        for node in chain.map(\.node) {
+            let name = others.contains(node) ? names.label(of: node) : "this computer"
+            if !answer.computers.contains(name) { answer.computers.append(name) }
+        }
+        request.reportNames(names)
+        session.announce(others, asReadersOf: "prompt")
+    }
+
+    mutating func end(_ place: AnswerPlace) {
+        guard let request = requests[place.request] else { return }
+        let id = request.answers[place.answer].generation.request
+        scheduler.end(place, releasing: id)
+        let answer = request.answers[place.answer].generation.close(on: &session.loop)
+        request.reportEnd(of: place.answer, answer)
+        if case .generate(_, _, let watch) = request.task {
+            closing.append(ClosingAnswer(answer, request: id, watch: watch))
+        }
+        if let matcher = request.answers[place.answer].generation.matcher {
+            request.model?.grammars.keep(matcher)
+        }
+        guard request.answers.allSatisfy(\.hasEnded) else { return }
+        requests[place.request] = nil
+        request.account?.settle()
+        release(request)
+    }
+}
+
+extension NodeEvent {
+    /// The ID of the request whose chain or step a node event concerns; nil for other events.
+    fileprivate var request: RequestID? {
+        switch self {
+        case .requestOpened(let id, _), .requestRepaired(let id, _), .requestRewound(let id),
+            .requestFailed(let id, _), .requestWaiting(let id, _):
+            id
+        case .stepDone(let step): step.request
+        default: nil
+        }
+    }
+}

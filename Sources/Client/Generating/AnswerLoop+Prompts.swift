@@ -1,0 +1,151 @@
+import Chats
+import Engine
+import Mailboxes
+import MeshNode
+import MeshSession
+import Platform
+import Primitives
+import Runtime
+import TextGeneration
+
+/// Takes a request from the name of its model to tokenized prompts that wait for their turn.
+extension AnswerLoop {
+    /// Starts finding and opening the model that a request needs, or only preloads it if `id` is
+    /// nil. An empty name selects the default model.
+    mutating func want(_ name: String, for id: ClientRequestID?) {
+        guard let name = name.isEmpty ? settings.modelName : name else {
+            guard !settings.session.isAlone else { return want(DefaultModel().name, for: id) }
+            return session.reader.require { [messages, settings] in
+                // With explicit peers, the default comes from that mesh and not from this machine.
+                let candidates =
+                    settings.session.loop.node.runsOwnLayers
+                    ? DefaultModel(here: settings.session.store, node: settings.session.findNode())
+                    : DefaultModel()
+                messages.require { $0.defaults.add(candidates, for: id) }
+            }
+        }
+        let used = Set(requests.values.compactMap { $0.model?.digest })
+        let outcome = models.want(name, for: id, isInUse: { used.contains($0) }, &session.loop)
+        if let id, let outcome { read(id, outcome) }
+    }
+
+    /// Takes the result of opening a model from the store, and continues or fails the requests that
+    /// wait for that model.
+    mutating func opened(_ name: String, _ result: Result<OpenedModel, OpenFailure>) {
+        for (id, outcome) in models.take(result, for: name, &session.loop) { read(id, outcome) }
+    }
+
+    /// Continues a request whose model has been opened, fails it if opening failed, or passes on a
+    /// status line about the model's download.
+    mutating func read(_ id: ClientRequestID, _ outcome: ModelCache.Outcome) {
+        guard let request = requests[id] else { return }
+        switch outcome {
+        case .notice(let text): request.reportNotice(text)
+        case .failure(let error): fail(id, error)
+        case .success(let model):
+            do { try request.account?.checkAccess(to: model.traits) } catch {
+                return fail(id, .refused(error))
+            }
+            request.model = model
+            if request.hasImages { wantEncoder(for: request, model) } else { use(model, request) }
+        }
+    }
+
+    /// Continues a request whose model is ready, with its vision encoder if that is needed.
+    mutating func use(_ model: OpenedModel, _ request: RunningRequest) {
+        switch request.task {
+        case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
+        case .generate(_, let prompt, _): enqueue(request.id, .success([prompt]), model.residence)
+        case .open(_, _, let watch):
+            requests[request.id] = nil
+            watch(.modelOpened(model))
+        }
+    }
+
+    /// Hands an API request to a worker thread for tokenization.
+    private mutating func tokenize(
+        _ asked: AnswerRequest, of request: RunningRequest, _ model: OpenedModel
+    ) {
+        var completed = asked
+        completed.activations = completed.activations ?? settings.activations
+        let (asked, id) = (completed, request.id)
+        let job: @Sendable () -> Void = { [messages, settings] in
+            let residence = Residence(of: model.text.manifest, settings.session)
+            model.grammars.whenReady(for: asked, model.traits) {
+                let result = Result { () throws(InvalidRequest) in
+                    try model.readyPrompts(of: asked)
+                }
+                messages.require { $0.enqueue(id, result, residence) }
+            }
+        }
+        let isTaken =
+            request.isLong
+            ? longReader.submit(id, of: asked.client, byteCount: asked.byteCount, job)
+            : session.reader.submit(job)
+        guard !isTaken else { return }
+        fail(id, .overloaded(.prompts))
+    }
+
+    private mutating func enqueue(
+        _ id: ClientRequestID, _ result: Result<[TokenPrompt], InvalidRequest>,
+        _ residence: Residence?
+    ) {
+        guard let request = requests[id], let model = request.model else { return }
+        let prompts: [TokenPrompt]
+        do throws(InvalidRequest) { prompts = try result.get() } catch {
+            return fail(id, .invalid(error))
+        }
+        if case .count(_, let completion) = request.task {
+            requests[id] = nil
+            completion(.success(prompts.reduce(0) { $0 + $1.ids.count }))
+            return release(request)
+        }
+        guard scheduler.hasRoom(for: prompts.count) else {
+            return fail(id, .overloaded(.requests))
+        }
+        do { try request.reserveQuota(for: prompts) } catch { return fail(id, .refused(error)) }
+        if let count = prompts.first?.droppedMessageCount, count > 0 {
+            let left = count == 1 ? "message" : "\(count) messages"
+            request.reportNotice(
+                "leaving out the oldest \(left) to fit \(model.traits.name)'s context")
+        }
+        guard prompts.first?.images.isEmpty == false else {
+            return queue(prompts, of: request, model, residence)
+        }
+        do throws(RequestError) { try encode(prompts, of: request, model, residence) } catch {
+            fail(id, error)
+        }
+    }
+
+    /// Puts a request's responses in the queue of those that wait to start.
+    mutating func queue(
+        _ prompts: [TokenPrompt], of request: RunningRequest, _ model: OpenedModel,
+        _ residence: Residence?
+    ) {
+        let id = request.id
+        request.localNode = residence?.localNode
+        if let residence { models.update(model, pieces: residence.pieces, &session.loop) }
+        for (number, prompt) in prompts.enumerated() {
+            let drafter = model.drafter(
+                for: prompt, isBusy: scheduler.count >= Limits.mtpAnswerCount,
+                kernels: session.loop.engine.kernels, pool: session.loop.engine.pool)
+            do throws(AnswerError) {
+                let added = try RunningAnswer(
+                    model, prompt, draftedBy: drafter, timeout: settings.session.timeout)
+                added.generation.allowedPeers = residence?.allowedPeers
+                added.generation.customer = request.customer
+                if let asked = request.asked, case .chat = asked.prompts.first,
+                    !asked.stopStrings.isEmpty
+                {
+                    added.generation.stops = ResponseStops(
+                        asked.stopStrings, model.traits,
+                        promptEnd: model.text.end(ofPrompt: prompt.ids))
+                }
+                request.answers.append(added)
+            } catch {
+                return fail(id, error)
+            }
+            scheduler.add(AnswerPlace(request: id, answer: number))
+        }
+    }
+}

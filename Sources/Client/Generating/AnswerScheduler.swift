@@ -1,0 +1,100 @@
+import Pipelines
+import Primitives
+import Runtime
+import TextGeneration
+
+/// Identifies one of the responses to a request, which may ask for several.
+struct AnswerPlace: Hashable {
+    var request: ClientRequestID
+    var answer: Int
+}
+
+/// Decides which of a client's responses run and which wait.
+struct AnswerScheduler {
+    /// Maps the ID of each chain request that is open on the node to the response that it
+    /// generates.
+    private(set) var running: [RequestID: AnswerPlace] = [:]
+    /// The running responses that need work in every iteration of the event loop, not just on node
+    /// events: those with private layers or a minimum time between tokens.
+    private(set) var polled: [AnswerPlace] = []
+    /// The responses that have not started because too many others are running, in order of
+    /// arrival.
+    private var waiting: [AnswerPlace] = []
+    /// Whether a queued response may be able to start, because a running one ended or a new one was
+    /// queued.
+    private var isDue = false
+    /// The most responses that may run private layers at once. It is lowered when their KV caches
+    /// run out of memory, until the queue is empty.
+    private var privateSlotCount = Int.max
+
+    /// The number of responses that run or wait.
+    var count: Int { running.count + waiting.count }
+
+    func hasRoom(for count: Int) -> Bool { waiting.count + count <= Limits.waitingAnswerCount }
+
+    mutating func add(_ place: AnswerPlace) {
+        waiting.append(place)
+        isDue = true
+    }
+
+    /// Starts queued responses in order of arrival, up to the concurrency limit. The last slots are
+    /// reserved for light users: an API client gets one only while it holds fewer than remain free.
+    mutating func startWaiting(
+        of requests: [ClientRequestID: RunningRequest], on loop: inout NodeLoop
+    ) {
+        guard isDue else { return }
+        isDue = false
+        var underWay: [String: Int] = [:]
+        for place in running.values {
+            if let request = requests[place.request] { underWay[request.client, default: 0] += 1 }
+        }
+        for place in exchange(&waiting, with: []) {
+            guard let request = requests[place.request] else { continue }
+            let answer = request.answers[place.answer]
+            let count = underWay[request.client, default: 0]
+            let free = Limits.entryRequestCount - running.count
+            guard free > AnswerSettings.reservedSlotCount || count < free,
+                !answer.generation.hasPrivateLayers || polled.count < privateSlotCount
+            else {
+                waiting.append(place)
+                continue
+            }
+            answer.generation.begin(on: &loop)
+            if let id = answer.generation.request { running[id] = place }
+            if answer.generation.needsPolling { polled.append(place) }
+            underWay[request.client] = count + 1
+        }
+        if waiting.isEmpty { privateSlotCount = .max }
+    }
+
+    /// Follows a response to a new chain request, or to none.
+    mutating func move(_ place: AnswerPlace, from old: RequestID, to new: RequestID?) {
+        guard new != old else { return }
+        running[old] = nil
+        if let new { running[new] = place }
+    }
+
+    /// Puts a response whose private layers ran out of memory back at the head of the queue.
+    mutating func suspend(_ place: AnswerPlace, releasing id: RequestID) {
+        release(id)
+        polled.removeAll { $0 == place }
+        privateSlotCount = polled.count
+        waiting.insert(place, at: 0)
+    }
+
+    mutating func end(_ place: AnswerPlace, releasing id: RequestID?) {
+        release(id)
+        polled.removeAll { $0 == place }
+        isDue = true
+    }
+
+    /// Forgets a request's responses. The caller releases their chain requests.
+    mutating func remove(_ request: ClientRequestID) {
+        waiting.removeAll { $0.request == request }
+        polled.removeAll { $0.request == request }
+        isDue = true
+    }
+
+    /// Frees the slot of a chain request that is being closed.
+    mutating func release(_ id: RequestID?) { if let id { running[id] = nil } }
+}

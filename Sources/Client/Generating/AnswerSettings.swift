@@ -1,0 +1,64 @@
+import MeshNode
+public import MeshSession
+public import Primitives
+import Runtime
+
+/// The configuration of `AnswerService`.
+public struct AnswerSettings: Sendable {
+    public var session: ClientSettings
+    /// The model for requests that name none. If nil, the client picks one from the local node's,
+    /// the store's or the mesh's models.
+    public var modelName: String?
+    /// The number format of the activations between stages, for requests that don't specify one.
+    public var activations = ActivationFormat.f32
+    /// The most tokens that an image may take in a prompt, or nil for each model's default.
+    public var imageTokenLimit: Int?
+    public var draft = DraftSource.automatic
+    /// How long peers are queried for a model before its name counts as unknown.
+    public var modelSearchTime = Interval.seconds(3)
+    /// How long a download of model pieces from peers may make no progress. A node gives up sooner
+    /// on a piece that no peer has.
+    public var downloadStallTime = Interval.seconds(60)
+    /// Whether a request waits for its model's download for as long as that makes progress. If not,
+    /// the request fails after the timeout for finding nodes (`--wait`), and the download
+    /// continues.
+    public var waitsForDownloads = true
+    /// Whether the client downloads a model's multi-token prediction (MTP) layer in the background,
+    /// so that later requests can use it for speculative decoding.
+    public var fetchesMTPLayers = true
+
+    public init(_ session: ClientSettings) { self.session = session }
+
+    /// Whether this process can generate text with models from its own store.
+    var computesText: Bool { session.isAlone || session.loop.node.runsOwnLayers }
+
+    var searchTimeouts: ModelSearch.Timeouts {
+        .init(
+            name: modelSearchTime, peer: session.timeout,
+            part: max(session.timeout, downloadStallTime))
+    }
+}
+
+/// The intervals of `AnswerService` that are not configurable.
+extension AnswerSettings {
+    /// The minimum time between two reports on the progress of encoding an image.
+    static let imageProgressInterval = Interval.milliseconds(500)
+    /// How long a newly started client waits for peers to name their models before it picks a
+    /// default model.
+    static let defaultModelTime = Interval.seconds(1)
+    /// How long a finished response waits for the signed receipts of its stages.
+    static let receiptTime = Interval.milliseconds(250)
+    /// How many of a client process's slots for concurrent responses are reserved for API clients
+    /// that have few responses running.
+    static let reservedSlotCount = 8
+    /// Rate-limits log lines about waiting requests, because many requests share the same status.
+    public static let noticeRate = TokenBucket(burst: 2, each: .minutes(1), at: .origin)
+    /// The time to first token from which the user gets advice, if uploading activations caused
+    /// most of the delay.
+    static let slowPromptTime = Interval.seconds(3)
+    /// How long a client waits for peers to report their states before it returns a snapshot of the
+    /// mesh.
+    static let lookTime = Interval.milliseconds(500)
+    /// The minimum interval between a client's queries for node states to build mesh snapshots.
+    static let lookInterval = Interval.seconds(1)
+}

@@ -1,0 +1,74 @@
+import Chats
+import Primitives
+import TextGeneration
+import Tokenizers
+import Transformers
+
+/// The state of one response being generated. The event loop's thread owns it, except during
+/// sampling, when one thread of the compute pool does.
+final class RunningAnswer: @unchecked Sendable {
+    /// Buffers generated text that has not been sent to the requester yet.
+    final class Collector {
+        private var parts: [String] = []
+
+        func add(_ more: String) { parts.append(more) }
+
+        func take() -> [String] { exchange(&parts, with: []) }
+    }
+
+    var generation: DistributedGeneration
+    let collector: Collector
+    private let model: TextModel
+    /// The number of a response's tokens whose logprobs have been sent to the API client.
+    private var reportedCount = 0
+    /// The names of the computers that have run layers of the response, as the user sees them.
+    var computers: [String] = []
+    /// The number of a response's tokens that have been charged to its customer's quota.
+    var chargedCount = 0
+    var hasBegun = false
+    var hasReportedPrompt = false
+    var hasEnded = false
+    /// Whether a response has left the queue and is being generated: it has an open request on the
+    /// node.
+    var isUnderWay: Bool { generation.request != nil && !hasEnded }
+
+    init(
+        _ model: OpenedModel, _ prompt: TokenPrompt, draftedBy drafter: (any Drafter)?,
+        timeout: Interval
+    ) throws(AnswerError) {
+        let collector = Collector()
+        self.collector = collector
+        self.model = model.text
+        generation = try DistributedGeneration(
+            model.text, promptIDs: prompt.ids, settings: prompt.settings, draftedBy: drafter,
+            localLayers: model.localLayers, timeout: timeout, pace: prompt.pace,
+            onText: collector.add)
+    }
+
+    var promptReports: [TokenReport] {
+        let first = generation.answer.promptIDs.prefix(1).map { id in
+            TokenReport(
+                chosen: .init(
+                    bytes: model.tokenizer.bytes(of: id, skipSpecial: false), logProbability: nil),
+                best: [])
+        }
+        return first + generation.promptLikelihoods.map { TokenReport($0, model) }
+    }
+
+    func takeReports() -> [TokenReport] {
+        let new = generation.likelihoods.dropFirst(reportedCount)
+        reportedCount += new.count
+        return new.map { TokenReport($0, model) }
+    }
+}
+
+extension TokenReport {
+    init(_ likelihood: LogProbabilities, _ model: TextModel) {
+        func candidate(_ entry: LogProbabilities.Entry) -> Candidate {
+            Candidate(
+                bytes: model.tokenizer.bytes(of: entry.id, skipSpecial: false),
+                logProbability: entry.value)
+        }
+        self.init(chosen: candidate(likelihood.chosen), best: likelihood.best.map(candidate))
+    }
+}
