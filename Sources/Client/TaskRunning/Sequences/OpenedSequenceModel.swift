@@ -1,23 +1,23 @@
+public import Chats
 import Checkpoints
-package import Gateway
 import Platform
 import Primitives
 import Store
 import Synchronization
-package import Tasks
+public import Tasks
 import Tensors
 import TextGeneration
 import Tokenizers
 import Transformers
 import Wire
-package import Workloads
+public import Workloads
 
 /// An embedding model or reranker that is ready for requests: this process has its weights, its
 /// tokenizer and threads to run it on.
-package final class OpenedSequenceModel: Sendable {
-    package let name: String
-    package let program: TaskProgram
-    package let weights: SequenceModel
+public final class OpenedSequenceModel: Sendable {
+    public let name: String
+    public let program: TaskProgram
+    public let weights: SequenceModel
     private let tokenizer: Tokenizer
     /// The tokenizer for pairs of query and document. Nil for an embedding model.
     private let pairs: RerankTokenizer?
@@ -49,23 +49,22 @@ package final class OpenedSequenceModel: Sendable {
     /// - Parameter willStart: is given the indices of each batch before it runs. It throws to
     ///   cancel the rest.
     func compute(
-        _ inputs: [TokenSequence], willStart: (Range<Int>) throws(GatewayError) -> Void = { _ in }
-    ) throws(GatewayError) -> [[Float]] {
-        var cancellation: GatewayError?
+        _ inputs: [TokenSequence], willStart: (Range<Int>) throws(SequenceError) -> Void = { _ in }
+    ) throws(SequenceError) -> [[Float]] {
+        var cancellation: SequenceError?
         func mayStart(_ batch: Range<Int>) -> Bool {
-            do throws(GatewayError) { try willStart(batch) } catch { cancellation = error }
+            do throws(SequenceError) { try willStart(batch) } catch { cancellation = error }
             return cancellation == nil
         }
         let outputs: [[Float]]
         do throws(InputError) {
             outputs = try weights.outputs(for: inputs, pool: threads, mayStart: mayStart)
         } catch {
-            throw cancellation
-                ?? GatewayError(.failed, "The tokenizer of \(name) does not match it: \(error).")
+            throw cancellation ?? .tokenizerMismatch(model: name, reason: "\(error)")
         }
         guard outputs.joined().allSatisfy(\.isFinite) else {
             hasOverflowed.store(true, ordering: .relaxed)
-            throw GatewayError(.failed, "\(NotFiniteError(model: name))")
+            throw .notFinite(model: name)
         }
         return outputs
     }
@@ -73,35 +72,27 @@ package final class OpenedSequenceModel: Sendable {
     // MARK: Embedding
 
     /// Tokenizes a text to embed, without regard to the model's context length.
-    package func ids(of text: String) -> [Int] {
+    public func ids(of text: String) -> [Int] {
         tokenizer.encode(text, addSpecial: true, parseSpecial: true)
     }
 
     /// Truncates a tokenized text to an embedding model's context length, if it is longer.
-    package func input(truncating ids: [Int]) -> TokenSequence {
+    public func input(truncating ids: [Int]) -> TokenSequence {
         TokenSequence(ids: tokenizer.shortened(ids, to: weights.tokenCountMaximum))
     }
 
     /// Tokenizes the texts of an embedding request. Throws if the model can't serve the request.
-    func inputs(for request: EmbeddingRequest) throws(GatewayError) -> [TokenSequence] {
+    public func inputs(for request: EmbeddingRequest) throws(SequenceError) -> [TokenSequence] {
         if let count = request.dimensionCount, count > weights.outputCount {
-            throw GatewayError(
-                .invalidRequest,
-                "'dimensions' is \(count), but the embeddings of \(name) have only "
-                    + "\(weights.outputCount). Ask for at most that many, or choose another model.",
-                parameter: "dimensions")
+            throw .tooManyDimensions(count, model: name, limit: weights.outputCount)
         }
         var inputs: [TokenSequence] = []
         let limit = weights.tokenCountMaximum
         for (number, text) in request.texts.enumerated() {
             let ids = ids(of: text)
-            guard !ids.isEmpty else {
-                throw GatewayError(
-                    .invalidRequest, "Input \(number) has no tokens. Remove it.",
-                    parameter: "input")
-            }
+            guard !ids.isEmpty else { throw .emptyInput(index: number) }
             guard ids.count <= limit || request.cutsLongTexts else {
-                throw GatewayError.contextLengthExceeded(tokenCount: ids.count, limit: limit)
+                throw .invalid(.contextLengthExceeded(tokenCount: ids.count, limit: limit))
             }
             inputs.append(input(truncating: ids))
         }
@@ -111,14 +102,9 @@ package final class OpenedSequenceModel: Sendable {
     // MARK: Reranking
 
     /// Tokenizes each document of a reranking request together with its query.
-    package func inputs(for request: RerankRequest) throws(GatewayError) -> [TokenSequence] {
+    public func inputs(for request: RerankRequest) throws(SequenceError) -> [TokenSequence] {
         guard let pairs else { preconditionFailure("only a reranker gets reranking requests") }
-        guard request.queryByteCount <= Limits.rerankQueryByteCount else {
-            throw GatewayError(
-                .invalidRequest,
-                "The query and instruction exceed \(Limits.rerankQueryByteCount / 1_024) KiB. "
-                    + "Shorten them.", parameter: "query")
-        }
+        guard request.queryByteCount <= Limits.rerankQueryByteCount else { throw .queryTooLong }
         var inputs: [TokenSequence] = []
         for (number, document) in request.documents.enumerated() {
             let text = request.documentTokenLimit.map { start(of: document, tokenCount: $0) }
@@ -128,22 +114,16 @@ package final class OpenedSequenceModel: Sendable {
                     instruction: request.instruction, truncates: request.cutsLongTexts)
                 inputs.append(TokenSequence(ids: pair.ids, documentStart: pair.documentStart))
             } catch .tooLong(let count, let limit) {
-                throw GatewayError(
-                    .invalidRequest,
-                    "Document \(number) and the query have \(count) tokens, but \(name) accepts "
-                        + "only \(limit). Shorten them, or allow truncation.",
-                    parameter: "documents", code: "context_length_exceeded")
+                throw .documentTooLong(index: number, tokenCount: count, model: name, limit: limit)
             } catch {
-                throw GatewayError(
-                    .invalidRequest, "Document \(number) can't be reranked: \(error).",
-                    parameter: "documents")
+                throw .unusableDocument(index: number, reason: "\(error)")
             }
         }
         return inputs
     }
 
     /// Orders the documents of a reranking request by the logits that were computed for them.
-    package func ranking(of inputs: [TokenSequence], _ outputs: [[Float]]) -> Ranking {
+    public func ranking(of inputs: [TokenSequence], _ outputs: [[Float]]) -> Ranking {
         let entries = outputs.enumerated().map { index, output in
             let power = ExactMath.exponential(-Double(output[0].magnitude))
             return Ranking.Entry(
@@ -171,9 +151,9 @@ package final class OpenedSequenceModel: Sendable {
 
 extension RerankRequest {
     /// The size of the text that a reranking request pairs with every document.
-    var queryByteCount: Int { query.utf8.count + (instruction?.utf8.count ?? 0) }
+    public var queryByteCount: Int { query.utf8.count + (instruction?.utf8.count ?? 0) }
 }
 
 extension [TokenSequence] {
-    var tokenCount: Int { reduce(0) { $0 + $1.ids.count } }
+    public var tokenCount: Int { reduce(0) { $0 + $1.ids.count } }
 }

@@ -1,35 +1,49 @@
-package import Gateway
-import Primitives
-package import Store
+import Chats
+public import MeshSession
+import Runtime
+public import Store
 import Synchronization
 import Tasks
-package import Tensors
+public import Tensors
 import Transformers
-import Wire
-package import Workloads
+public import Wire
+public import Workloads
 
 /// Finds embedding models and rerankers in the local store, and keeps the latest of each loaded.
-package final class SequenceCatalog: Sendable {
+public final class SequenceCatalog: Sendable {
     private let store: ModelStore
     private let kernels: Kernels
     private let threadCount: Int
     private let loaded = Mutex<[SequenceModel.Purpose: OpenedSequenceModel]>([:])
 
-    package init(_ store: ModelStore, threadCount: Int, kernels: Kernels) {
+    public init(_ store: ModelStore, threadCount: Int, kernels: Kernels) {
         self.store = store
         self.kernels = kernels
         self.threadCount = threadCount
     }
 
+    /// Creates the catalog of a client's store.
+    public convenience init(_ settings: ClientSettings) {
+        self.init(
+            settings.store, threadCount: settings.loop.threadCount, kernels: settings.loop.kernels)
+    }
+
     /// Loads the embedding model or reranker that a request names. Throws if it is not in the
-    /// store, has another purpose, or is not allowed for the customer.
-    package func model(
-        named name: String, for purpose: SequenceModel.Purpose, customer: Customer? = nil
-    ) throws(GatewayError) -> OpenedSequenceModel {
-        let stored = try find(name, purpose, customer)
+    /// store, has another purpose, or is not allowed.
+    ///
+    /// - Parameter isAllowed: Whether the request may use a model.
+    public func model(
+        named name: String, for purpose: SequenceModel.Purpose,
+        isAllowed: (ModelManifest) -> Bool = { _ in true }
+    ) throws(SequenceError) -> OpenedSequenceModel {
+        let stored = try find(name, purpose, isAllowed)
         let manifest = stored.manifest
-        try customer?.check(model: manifest.name, digest: manifest.digest.description)
-        guard stored.sequencePurpose == purpose else { throw unsuitable(stored, purpose, customer) }
+        guard isAllowed(manifest) else { throw .notAllowed }
+        guard stored.sequencePurpose == purpose else {
+            throw .wrongPurpose(
+                model: manifest.name, actual: stored.sequencePurpose, wanted: purpose,
+                others: models(for: purpose).map(\.manifest).filter(isAllowed).map(\.name))
+        }
         if let model = loaded.withLock({ $0[purpose] }), model.program.digest == manifest.digest,
             !model.isSuspect
         {
@@ -42,56 +56,26 @@ package final class SequenceCatalog: Sendable {
             return model
         } catch {
             let reason = (error as? ModelError).map { ModelStore.sentence(of: $0) + "." }
-            throw GatewayError(.failed, "\(manifest.name) can't be loaded: \(reason ?? "\(error)")")
+            throw .unloadable(model: manifest.name, reason: reason ?? "\(error)")
         }
     }
 
-    private func find(_ name: String, _ purpose: SequenceModel.Purpose, _ customer: Customer?)
-        throws(GatewayError) -> StoredModel
-    {
+    private func find(
+        _ name: String, _ purpose: SequenceModel.Purpose, _ isAllowed: (ModelManifest) -> Bool
+    ) throws(SequenceError) -> StoredModel {
         // A llama.cpp server has one model, so its clients need not name it.
         if name.isEmpty, purpose == .reranking {
-            let rerankers = models(for: purpose, customer)
+            let rerankers = models(for: purpose).filter { isAllowed($0.manifest) }
             if rerankers.count == 1 { return rerankers[0] }
         }
         if let stored = store.models(meantBy: name).first, stored.hasAllPieces { return stored }
         // The error lists only models of the right purpose, although there may well be others.
-        let names = models(for: purpose, nil).map(\.manifest.name)
-        guard names.isEmpty else { throw .modelNotFound(name: name, available: names) }
-        throw GatewayError(
-            .notFound,
-            "The model '\(name)' does not exist. This computer has no \(purpose.noun). Add one "
-                + "with bored model get.", parameter: "model", code: "model_not_found")
+        let names = models(for: purpose).map(\.manifest.name)
+        throw names.isEmpty
+            ? .noModel(name: name, purpose) : .invalid(.unknownModel(name: name, available: names))
     }
 
-    private func unsuitable(
-        _ stored: StoredModel, _ purpose: SequenceModel.Purpose, _ customer: Customer?
-    ) -> GatewayError {
-        let actual = stored.sequencePurpose?.nounWithArticle ?? "a text generation model"
-        let (deed, heading) =
-            purpose == .embedding
-            ? ("produce embeddings", "Embedding models") : ("rerank documents", "Rerankers")
-        let others = models(for: purpose, customer).map(\.manifest.name).joined(separator: ", ")
-        return GatewayError(
-            .invalidRequest,
-            "\(stored.manifest.name) is \(actual) and can't \(deed). "
-                + (others.isEmpty
-                    ? "Add \(purpose.nounWithArticle) with bored model import."
-                    : "\(heading): \(others)."),
-            parameter: "model")
+    private func models(for purpose: SequenceModel.Purpose) -> [StoredModel] {
+        store.models().filter { $0.hasAllPieces && $0.sequencePurpose == purpose }
     }
-
-    private func models(for purpose: SequenceModel.Purpose, _ customer: Customer?) -> [StoredModel]
-    {
-        store.models().filter {
-            $0.hasAllPieces && $0.sequencePurpose == purpose
-                && customer?.mayUse(model: $0.manifest.name, digest: $0.manifest.digest.description)
-                    != false
-        }
-    }
-}
-
-extension SequenceModel.Purpose {
-    fileprivate var noun: String { self == .embedding ? "embedding model" : "reranker" }
-    fileprivate var nounWithArticle: String { (self == .embedding ? "an " : "a ") + noun }
 }

@@ -1,13 +1,12 @@
-package import Gateway
-package import Primitives
-import Tasks
-package import Workloads
+public import Primitives
+public import Tasks
+public import Workloads
 
 /// Cuts a stream of inputs for an embedding model or reranker into tasks, gives those to a task
 /// pool, and returns the outputs in any order. The caller recognizes each input by its tag.
 ///
 /// If a task fails or its result is malformed, this process computes the task's inputs itself.
-package final class SequenceFeed<Tag> {
+public final class SequenceFeed<Tag> {
     /// The inputs of one embedding or reranking task, with the tags that identify them.
     private struct Group {
         var inputs: [TokenSequence] = []
@@ -16,43 +15,38 @@ package final class SequenceFeed<Tag> {
         var size = 0.0
     }
 
-    package let model: OpenedSequenceModel
+    public let model: OpenedSequenceModel
     /// How many inputs of an embedding or reranking job each worker has computed, by its name.
-    package private(set) var shares: [String: Int] = [:]
-    private let pool: any TaskPool
-    private let computesLocally: Bool
+    public private(set) var shares: [String: Int] = [:]
+    private var feed: TaskFeed<Group, [[Float]]>
     private var open = Group()
-    private var waiting: ArraySlice<Group> = []
-    private var running: [Int: Group] = [:]
     /// The inputs that no worker will compute, which are left to the calling thread.
     private var leftovers: ArraySlice<(input: TokenSequence, tag: Tag)> = []
-    private var submittedCount = 0
 
     /// Takes over a task pool, which is closed when the feed of inputs is released.
     ///
     /// - Parameter computesLocally: false if a task that no worker takes is an error.
-    package init(_ model: OpenedSequenceModel, pool: any TaskPool, computesLocally: Bool = true) {
+    public init(_ model: OpenedSequenceModel, pool: any TaskPool, computesLocally: Bool = true) {
         self.model = model
-        self.pool = pool
-        self.computesLocally = computesLocally
+        feed = TaskFeed(pool, retry: computesLocally ? .always : .unusableResults) {
+            SequenceTask.outputs(in: $1, inputCount: $0.inputs.count, of: model.weights)
+        }
     }
 
-    deinit { pool.close() }
+    deinit { feed.pool.close() }
 
     /// Whether the workers of an embedding or reranking job could use more inputs now.
-    package var hasRoom: Bool { leftovers.isEmpty && waiting.count + running.count < pool.demand }
+    public var hasRoom: Bool { leftovers.isEmpty && feed.hasRoom }
 
     /// Whether every input of an embedding or reranking job so far has been answered.
-    package var isEmpty: Bool {
-        open.inputs.isEmpty && waiting.isEmpty && running.isEmpty && leftovers.isEmpty
-    }
+    public var isEmpty: Bool { open.inputs.isEmpty && feed.isEmpty && leftovers.isEmpty }
 
     /// Adds an input to an embedding or reranking job.
     ///
     /// - Parameter remainingCount: about how many inputs follow. Tasks shrink toward the end, so
     ///   that every worker gets several and all finish together (guided self-scheduling,
     ///   Polychronopoulos and Kuck 1987).
-    package func add(_ input: TokenSequence, tag: Tag, remainingCount: Int) {
+    public func add(_ input: TokenSequence, tag: Tag, remainingCount: Int) {
         guard model.weights.fitsInTask([input]) else { return leftovers.append((input, tag)) }
         let size = model.size(of: input)
         if open.size + size > 1 { seal() }
@@ -60,39 +54,33 @@ package final class SequenceFeed<Tag> {
         open.tags.append(tag)
         open.size += size
         let rest = open.size + Double(remainingCount) * open.size / Double(open.inputs.count)
-        let wanted = max(TaskSize.smallest, rest / Double(2 * pool.demand))
+        let wanted = max(TaskSize.smallest, rest / Double(2 * feed.pool.demand))
         if open.size >= min(1, wanted) { seal() }
     }
 
     /// Returns the embeddings or logits of the next task to finish, or none if no task finishes
     /// within the time.
-    package func next(within time: Interval) -> [(tag: Tag, output: Result<[Float], GatewayError>)]
+    public func next(within time: Interval) -> [(tag: Tag, output: Result<[Float], SequenceError>)]
     {
         if hasRoom { seal() }
-        submit()
+        feed.submit()
         guard leftovers.isEmpty else { return computeLeftovers() }
-        guard !running.isEmpty, let finished = pool.next(within: time),
-            let group = running.removeValue(forKey: finished.number)
-        else { return [] }
-        submit()
-        if case .success(let result) = finished.result,
-            let outputs = SequenceTask.outputs(
-                in: result, inputCount: group.inputs.count, of: model.weights)
-        {
-            shares[finished.worker, default: 0] += outputs.count
+        guard let (group, outcome, worker) = feed.next(within: time) else { return [] }
+        switch outcome {
+        case .done(let outputs):
+            shares[worker, default: 0] += outputs.count
             return zip(group.tags, outputs).map { ($0, .success($1)) }
+        case .failed(.failed(let failure)):
+            return group.tags.map { ($0, .failure(.tasks(failure, model: model.name))) }
+        case .retryLocally, .failed(.unusable):
+            leftovers += zip(group.inputs, group.tags).map { ($0, $1) }
+            return []
         }
-        if case .failure(let failure) = finished.result, !computesLocally {
-            let error = GatewayError(.unavailable, sentence(for: failure))
-            return group.tags.map { ($0, .failure(error)) }
-        }
-        leftovers += zip(group.inputs, group.tags).map { ($0, $1) }
-        return []
     }
 
     /// Computes a few of the inputs that no worker took, so that the caller can soon check for
     /// cancellation again.
-    private func computeLeftovers() -> [(tag: Tag, output: Result<[Float], GatewayError>)] {
+    private func computeLeftovers() -> [(tag: Tag, output: Result<[Float], SequenceError>)] {
         var (inputs, tags) = ([TokenSequence](), [Tag]())
         while let (input, tag) = leftovers.first,
             inputs.isEmpty || model.size(of: inputs + [input]) <= TaskSize.smallest
@@ -101,39 +89,20 @@ package final class SequenceFeed<Tag> {
             tags.append(tag)
             leftovers.removeFirst()
         }
-        shares[TaskSize.ownName, default: 0] += inputs.count
+        shares[FinishedTask.thisComputer, default: 0] += inputs.count
         if inputs.count > 1, let outputs = try? model.compute(inputs) {
             return zip(tags, outputs).map { ($0, .success($1)) }
         }
         // The inputs may belong to different requests, so an error must reach only its own.
         return zip(tags, inputs).map { tag, input in
-            (tag, Result { () throws(GatewayError) in try model.compute([input])[0] })
+            (tag, Result { () throws(SequenceError) in try model.compute([input])[0] })
         }
     }
 
     private func seal() {
         guard !open.inputs.isEmpty else { return }
-        waiting.append(exchange(&open, with: Group()))
-        submit()
-    }
-
-    private func submit() {
-        while running.count < pool.demand, let group = waiting.popFirst() {
-            submittedCount += 1
-            running[submittedCount] = group
-            pool.submit(
-                SequenceTask.bundle(group.inputs, program: model.program), number: submittedCount)
-        }
-    }
-
-    private func sentence(for failure: TaskFailure) -> String {
-        switch failure {
-        case .noWorker:
-            "No idle node has \(model.name). Add the model under the same name on other nodes."
-        case .noSecondWorker: "No second node with \(model.name) was available to verify a result."
-        case .noAgreement: "The nodes that have \(model.name) disagree about a result."
-        case .gaveUp(let reason): "The nodes that have \(model.name) gave up: \(reason)."
-        }
+        let group = exchange(&open, with: Group())
+        feed.add(SequenceTask.bundle(group.inputs, program: model.program), for: group)
     }
 }
 
@@ -143,14 +112,12 @@ private enum TaskSize {
     static let work = 0x1p36
     /// The smallest fraction of a full task that is worth a round trip to a worker.
     static let smallest = 1.0 / 16
-    /// The name under which a job counts the inputs that its own process computed.
-    static let ownName = "this computer"
 }
 
 extension OpenedSequenceModel {
     /// The share of a full embedding or reranking task that one input takes, by whichever of work,
     /// inputs, tokens or output it uses the most of.
-    package func size(of input: TokenSequence) -> Double {
+    public func size(of input: TokenSequence) -> Double {
         max(
             Double(weights.work(of: [input])) / TaskSize.work,
             1 / Double(Limits.taskSequenceCount),
@@ -159,13 +126,13 @@ extension OpenedSequenceModel {
     }
 
     /// The number of full embedding or reranking tasks that the inputs amount to.
-    package func size(of inputs: [TokenSequence]) -> Double {
+    public func size(of inputs: [TokenSequence]) -> Double {
         inputs.reduce(0) { $0 + size(of: $1) }
     }
 
     /// Whether a request's inputs are worth cutting into tasks. A task runs on one core, so a few
     /// long inputs are done sooner by all of this computer's threads together.
-    package func isWorthSpreading(_ inputs: [TokenSequence]) -> Bool {
+    public func isWorthSpreading(_ inputs: [TokenSequence]) -> Bool {
         inputs.count >= 2 * threadCount && size(of: inputs) > 1
     }
 
@@ -175,12 +142,12 @@ extension OpenedSequenceModel {
     ///   - pool: runs the inputs as tasks, and is then closed. Nil to use this process's threads.
     ///   - begin: called with an input's index when its computation starts.
     ///   - check: called often, with the number of finished inputs. It throws to cancel the rest.
-    package func outputs(
+    public func outputs(
         for inputs: [TokenSequence], pool: (any TaskPool)?, begin: (Int) -> Void = { _ in },
-        check: (Int) throws(GatewayError) -> Void = { _ in }
-    ) throws(GatewayError) -> [[Float]] {
+        check: (Int) throws(SequenceError) -> Void = { _ in }
+    ) throws(SequenceError) -> [[Float]] {
         guard let pool else {
-            return try compute(inputs) { batch throws(GatewayError) in
+            return try compute(inputs) { batch throws(SequenceError) in
                 try check(batch.lowerBound)
                 for index in batch { begin(index) }
             }
@@ -197,17 +164,11 @@ extension OpenedSequenceModel {
                     remainingCount: inputs.count - addedCount - 1)
                 addedCount += 1
             }
-            for (index, output) in feed.next(within: ServiceSettings.taskPollInterval) {
+            for (index, output) in feed.next(within: TaskPools.pollInterval) {
                 outputs[index] = try output.get()
                 doneCount += 1
             }
         }
         return outputs
     }
-}
-
-extension ServiceSettings {
-    /// How often a caller that waits for embedding or reranking tasks checks for cancellation and
-    /// for new workers.
-    package static let taskPollInterval = Interval.milliseconds(50)
 }

@@ -1,12 +1,12 @@
-package import Datasets
-import Gateway
-package import TextGeneration
+import Chats
+public import Datasets
+public import TextGeneration
 import Tokenizers
 import Transformers
 
 extension DatasetModel {
     /// Tokenizes training data for a model as the server tokenizes its requests.
-    package init(_ model: TextModel) {
+    public init(_ model: TextModel) {
         let traits = ModelTraits(model.manifest, chatTemplate: model.tokenizer.model.chatTemplate)
         self.init(tokenizer: model.tokenizer, contextLength: model.shape.contextLength) {
             traits.templateInput(messages: $0, tools: $1)

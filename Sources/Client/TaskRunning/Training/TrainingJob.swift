@@ -1,0 +1,39 @@
+import Adapters
+import Identity
+import Primitives
+public import Tasks
+public import Training
+public import Transformers
+public import Wire
+import Workloads
+
+/// The model, the examples and the plan of a training run.
+public struct TrainingJob: Sendable {
+    public let manifest: ModelManifest
+    public let shape: ModelShape
+    public let plan: TrainingPlan
+
+    public init(_ manifest: ModelManifest, shape: ModelShape, plan: TrainingPlan) {
+        (self.manifest, self.shape, self.plan) = (manifest, shape, plan)
+    }
+
+    public var program: TaskProgram {
+        TaskProgram(kind: TrainingWorkload.kind, digest: manifest.digest)
+    }
+
+    /// Everything that determines a run's adapter, under the names that the user knows.
+    var identity: [(name: String, value: String)] {
+        var writer = ByteWriter()
+        for part in [plan.training, plan.heldOut] { TrainingTask.write(part, into: &writer) }
+        let own = plan.settings
+        return [
+            ("model", manifest.digest.description), ("--seed", "\(own.seed)"),
+            ("--held-out", "\(plan.heldOut.count)"),
+            ("examples", hexadecimal(SHA256.hash(writer.bytes))), ("--steps", "\(plan.stepCount)"),
+            ("--batch-size", "\(own.batchSize)"), ("--tasks", "\(own.taskCount)"),
+            ("--local-steps", "\(own.localStepCount)"), ("--learning-rate", "\(own.learningRate)"),
+            ("--rank", "\(own.rank)"), ("--alpha", "\(own.alpha)"),
+            ("--targets", own.targets.map(\.moduleName).sorted().joined(separator: ",")),
+        ]
+    }
+}
