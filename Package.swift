@@ -138,6 +138,9 @@ let package = Package(
             ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters"]),
         module(
             "Inference/Datasets", ["Primitives", "JSON", "Templates", "Tokenizers", "Training"]),
+        module(
+            "Inference/Chats",
+            ["Primitives", "Identity", "Wire", "JSON", "Grammars", "Transformers", "Images"]),
 
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
@@ -158,7 +161,9 @@ let package = Package(
                 "Platform", "Networking", "CModel", "Vision", "Adapters",
             ]),
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
-        module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
+        module(
+            "Host/Ledger",
+            ["Primitives", "Identity", "Wire", "Accounting", "Platform", "Database"]),
         module(
             "Host/Statements",
             ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
@@ -182,7 +187,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
-                "Networking", "Store", "Sensors", "Engine", "Ledger", "Sessions", "Policies",
+                "Networking", "Store", "Sensors", "Engine", "Accounting", "Sessions", "Policies",
                 "Tasks", "Workloads", "CLinux",
             ]),
         module(
@@ -191,28 +196,50 @@ let package = Package(
         module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
         module("Host/ImageDecoding", ["Images", "CImage"]),
 
-        // MARK: Frontends: the HTTP APIs, the web UI and the CLI
+        // MARK: Client: what a program does on a mesh, whichever frontend asks for it
         module(
-            "Frontends/TextGeneration",
+            "Client/MeshSession",
+            [
+                "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Trust",
+                "Circle", "Tasks", "MeshNode", "Mailboxes", "Platform", "Networking", "Store",
+                "Runtime",
+            ]),
+        module(
+            "Client/TextGeneration",
             [
                 "Grammars", "JSON", "Mailboxes", "MeshNode", "Pipelines", "Primitives", "Templates",
                 "Tensors", "Tokenizers", "Transformers", "Wire", "Platform", "Store", "Engine",
                 "Runtime",
             ]),
+        module(
+            "Client/Generating",
+            [
+                "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
+                "Tasks", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Images",
+                "Transformers", "Vision", "Chats", "Mailboxes", "Platform", "Store", "Engine",
+                "ImageDecoding", "Workloads", "Runtime", "MeshSession", "TextGeneration",
+            ]),
+        module(
+            "Client/TaskRunning",
+            [
+                "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Checkpoints", "Tokenizers",
+                "Transformers", "Adapters", "Training", "Datasets", "Chats", "Platform", "Store",
+                "Workloads", "Runtime", "MeshSession", "TextGeneration",
+            ]),
+
+        // MARK: Frontends: the HTTP APIs, the web UI and the CLI
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
         module(
             "Frontends/Gateway",
-            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Images", "CPage"]),
+            ["Primitives", "Identity", "JSON", "Transformers", "Images", "Chats", "CPage"]),
         module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent", "CDecompress"]),
         module(
-            "Frontends/Service",
+            "Frontends/APIServer",
             [
-                "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
-                "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
-                "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
-                "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
-                "Tasks", "Workloads", "Checkpoints", "Images", "ImageDecoding", "Vision",
-                "Datasets",
+                "Primitives", "Identity", "Wire", "JSON", "Policies", "MeshNode", "Tokenizers",
+                "Transformers", "Chats", "Mailboxes", "Platform", "Store", "Sensors", "Customers",
+                "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
+                "TaskRunning", "Gateway", "HTTP", "Tensors",
             ]),
         module(
             "Frontends/Commands",
@@ -221,9 +248,10 @@ let package = Package(
                 "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation", "Tensors",
                 "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
-                "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
+                "TextGeneration", "Gateway", "HTTP", "APIServer", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
-                "Images", "Adapters", "Training", "Datasets",
+                "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
+                "Generating", "TaskRunning",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -236,8 +264,9 @@ let package = Package(
         module(
             "Libraries/BoredClient",
             [
-                "Primitives", "Identity", "Trust", "MeshNode", "Platform", "Networking", "Store",
-                "Runtime", "TextGeneration", "Service", "BoredInference",
+                "Primitives", "Identity", "Discovery", "Trust", "Circle", "Tasks", "MeshNode",
+                "Chats", "Platform", "Networking", "Store", "Workloads", "Runtime", "MeshSession",
+                "TextGeneration", "Generating", "TaskRunning", "BoredInference",
             ]),
 
         // MARK: Programs
@@ -333,14 +362,30 @@ let package = Package(
         tests("Tensors", ["Primitives", "Tensors", "TestModels"]),
         tests("Grammars", ["Primitives", "JSON", "Grammars"]),
         tests(
-            "Gateway", ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Gateway"]),
+            "Gateway",
+            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Chats", "Gateway"]),
         tests("HTTP", ["Primitives", "Mailboxes", "HTTP"]),
         tests(
-            "Service",
+            "APIServer",
             [
-                "Primitives", "Identity", "Wire", "JSON", "Pieces", "MeshNode", "Tensors",
-                "Tokenizers", "Transformers", "Platform", "Networking", "Store", "Sensors",
-                "Engine", "Runtime", "TextGeneration", "Gateway", "Service", "Policies",
+                "Primitives", "Identity", "JSON", "Policies", "MeshNode", "Chats", "Platform",
+                "Networking", "Store", "Sensors", "Engine", "Runtime", "MeshSession", "Tasks",
+                "Workloads", "TextGeneration", "Generating", "TaskRunning", "Gateway", "APIServer",
+            ]),
+        tests("MeshSession", ["Primitives", "Networking", "MeshSession"]),
+        tests(
+            "Generating",
+            [
+                "Primitives", "Identity", "Wire", "Pieces", "MeshNode", "Tensors", "Tokenizers",
+                "Transformers", "Chats", "Platform", "Store", "MeshSession", "TextGeneration",
+                "Generating",
+            ]),
+        tests(
+            "TaskRunning",
+            [
+                "Primitives", "Wire", "Tasks", "Simulation", "Transformers", "Adapters", "Training",
+                "Chats", "Platform", "Store", "Workloads", "MeshSession", "TaskRunning",
+                "ModelFiles", "TestHost", "Runtime",
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
@@ -376,7 +421,7 @@ let package = Package(
             "Datasets",
             [
                 "Primitives", "JSON", "Checkpoints", "Tokenizers", "Training", "Datasets",
-                "Gateway", "TestVectors",
+                "Chats", "TestVectors",
             ]),
         tests(
             "Adapters",
@@ -395,7 +440,9 @@ let package = Package(
                 "Platform", "Store", "TextGeneration", "TestModels", "TestHost",
             ]),
         tests("Database", ["Primitives", "Platform", "Database"]),
-        tests("Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
+        tests(
+            "Ledger",
+            ["Primitives", "Identity", "Wire", "Accounting", "Platform", "Database", "Ledger"]),
         tests(
             "Statements",
             [
@@ -428,25 +475,42 @@ let package = Package(
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
-                "Ledger", "Tasks", "Workloads", "Gateway", "Service", "TestGuests", "Images",
-                "Vision", "Adapters", "Training",
+                "Ledger", "Tasks", "Workloads", "Generating", "TestGuests", "Images", "Vision",
+                "Adapters", "Training", "Chats", "MeshSession", "TaskRunning",
             ]),
     ]
 )
 
+extension Package {
+    /// The names of some targets and of all that they depend on, directly or not.
+    func closure(of names: [String]) -> Set<String> {
+        var (found, pending) = (Set<String>(), names)
+        while let name = pending.popLast() {
+            guard found.insert(name).inserted else { continue }
+            let target = targets.first { $0.name == name }
+            for case .byNameItem(let dependency, _) in target?.dependencies ?? [] {
+                pending.append(dependency)
+            }
+        }
+        return found
+    }
+}
+
+// A program that uses the client needs no HTTP server, no SQLite and no frontend.
+let frontends = package.targets.filter { $0.path?.hasPrefix("Sources/Frontends/") == true }
+for target in package.targets
+where ["Sources/Client/", "Sources/Libraries/"].contains(where: (target.path ?? "").hasPrefix) {
+    let banned = package.closure(of: [target.name])
+        .intersection(frontends.map(\.name) + ["CEvent", "CSQLite"])
+    precondition(banned.isEmpty, "\(target.name) must not depend on \(banned.sorted())")
+}
+
 // `make check MODULE=Gossip` keeps only that module's tests and what they import. SwiftPM would
 // otherwise build and link the tests of every module.
 if let module = Context.environment["BORED_CHECK_MODULE"] {
-    var kept: Set<String> = []
     // The end-to-end tests run the programs.
-    var pending = [module + "Tests"] + (module == "EndToEnd" ? ["bored", "bored-example"] : [])
-    while let name = pending.popLast() {
-        guard kept.insert(name).inserted else { continue }
-        let target = package.targets.first { $0.name == name }
-        for case .byNameItem(let dependency, _) in target?.dependencies ?? [] {
-            pending.append(dependency)
-        }
-    }
+    let programs = module == "EndToEnd" ? ["bored", "bored-example"] : []
+    let kept = package.closure(of: [module + "Tests"] + programs)
     package.targets.removeAll { !kept.contains($0.name) }
     package.products.removeAll { !kept.contains($0.name) }
 }

@@ -1,14 +1,16 @@
+import APIServer
 import Engine
+import Generating
 import Glibc
 import Identity
 import MeshNode
+import MeshSession
 import Networking
 import Platform
 import Policies
 import Primitives
 import Runtime
 import Sensors
-import Service
 import Testing
 
 /// Keeps docs/reference/metrics.md in step with the metrics that the program exports.

@@ -1,14 +1,16 @@
+import APIServer
+import Chats
 import Gateway
 import Glibc
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Networking
 import Platform
 import Policies
 import Primitives
 import Sensors
-import Service
 import Testing
 
 /// Tests the Prometheus metrics.

@@ -1,9 +1,9 @@
+import APIServer
 import Gateway
 import Glibc
 import JSON
 import Platform
 import Primitives
-import Service
 import Store
 import Testing
 

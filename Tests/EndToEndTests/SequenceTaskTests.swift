@@ -1,8 +1,9 @@
-import Gateway
+import Chats
+import MeshSession
 import Primitives
-import Service
 import Store
 import Synchronization
+import TaskRunning
 import Tasks
 import Tensors
 import Testing
@@ -106,23 +107,23 @@ import Workloads
 
     @Test func `a canceled job closes its pool and submits no more`() throws {
         let pool = ScriptedPool(workloads) { .success($1) }
-        let canceled = GatewayError(.failed, "canceled")
+        let canceled = SequenceError.canceled
         #expect(throws: canceled) {
             try models[0].outputs(
                 for: try inputs(600, for: models[0]), pool: pool,
-                check: { count throws(GatewayError) in if count > 0 { throw canceled } })
+                check: { count throws(SequenceError) in if count > 0 { throw canceled } })
         }
         #expect(pool.state.withLock { $0.taskCount <= 9 && $0.closeCount == 1 })
     }
 
     @Test func `a canceled local request is charged only for the batches that started`() throws {
-        let canceled = GatewayError(.failed, "canceled")
+        let canceled = SequenceError.canceled
         var (begun, doneCount) = ([Int](), 0)
         #expect(throws: canceled) {
             try models[0].outputs(
                 for: [TokenSequence](repeating: TokenSequence(ids: [1, 2]), count: 100), pool: nil,
                 begin: { begun.append($0) },
-                check: { count throws(GatewayError) in
+                check: { count throws(SequenceError) in
                     doneCount = count
                     if count > 0 { throw canceled }
                 })
@@ -143,7 +144,7 @@ import Workloads
 
     @Test func `a local pool uses the weights that are already loaded`() throws {
         let store = ModelStore(in: try DataDirectory(mesh.clientData + "/empty"))
-        let pool = try ServiceSettings(alone: store).openPool(for: models[0], on: nil)
+        let pool = try TaskPools(ClientSettings(alone: store)).open(for: models[0])
         let feed = SequenceFeed<Int>(models[0], pool: pool, computesLocally: false)
         let inputs = try inputs(1, for: models[0])
         feed.add(inputs[0], tag: 0, remainingCount: 0)

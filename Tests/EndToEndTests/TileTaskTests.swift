@@ -1,6 +1,6 @@
+import Generating
 import Images
 import Primitives
-import Service
 import Store
 import Synchronization
 import Tasks
@@ -77,8 +77,8 @@ import Workloads
         let (spread, spreadCount) = encode(on: ScriptedPool(workloads) { .success($1) })
         #expect(spread == local && spreadCount > tiles.count / 2)
         #expect(encode(on: ScriptedPool(workloads) { _, _ in nil }) == (local, 0))
-        let faulty = ScriptedPool(workloads) { [count = tiles.count] number, result in
-            switch count - number {
+        let faulty = ScriptedPool(workloads) { number, result in
+            switch number {
             case 1: .failure(.noAgreement)
             case 2: .success(TaskResult(work: 1, output: result.output.dropLast(4)))
             case 3: .success(TaskResult(work: 1, output: result.output.map { _ in 0xFF }))

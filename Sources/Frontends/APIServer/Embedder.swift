@@ -1,8 +1,10 @@
 import Gateway
+import MeshSession
 import Platform
 import Primitives
-import Runtime
 import Synchronization
+import TaskRunning
+import Wire
 import Workloads
 
 /// Serves the API server's embedding and reranking requests with models from the local store.
@@ -18,8 +20,8 @@ final class Embedder: Sendable {
         var call: SequenceCall
         var meter: UsageMeter?
         /// The mesh client through which a large embedding or reranking request finds workers.
-        var service: AnswerService
-        var tell: @Sendable (Result<GatewayReply, GatewayError>) -> Void
+        var session: SessionLink
+        var complete: @Sendable (Result<GatewayReply, GatewayError>) -> Void
     }
 
     /// The queue of large embedding and reranking requests, which several threads serve.
@@ -33,7 +35,6 @@ final class Embedder: Sendable {
         }
     }
 
-    private let settings: ServiceSettings
     private let catalog: SequenceCatalog
     private let backlog: Backlog
     private let smallThread: WorkerThread
@@ -41,12 +42,10 @@ final class Embedder: Sendable {
     /// The embedding and reranking requests whose clients still wait for a reply.
     private let wanted = Mutex<Set<ClientRequestID>>([])
 
-    init(_ settings: ServiceSettings) throws {
+    init(_ settings: ClientSettings) throws {
         let backlog = Backlog()
-        self.settings = settings
         self.backlog = backlog
-        catalog = SequenceCatalog(
-            settings.store, threadCount: settings.loop.threadCount, kernels: settings.loop.kernels)
+        catalog = SequenceCatalog(settings)
         smallThread = try WorkerThread(name: "bored-embed")
         largeThreads = try (0..<Limits.largeSequenceCallCount).map { _ in
             try WorkerThread(name: "bored-spread", capacity: 1) { backlog.runNext() }
@@ -88,42 +87,46 @@ final class Embedder: Sendable {
     }
 
     private func run(_ job: Job, isInBacklog: Bool) {
-        do throws(GatewayError) {
+        let customer = job.meter?.customer
+        do throws(SequenceError) {
             try checkIsWanted(job)
-            let model = try catalog.model(
-                named: job.call.modelName, for: job.call.purpose, customer: job.meter?.customer)
+            let model = try catalog.model(named: job.call.modelName, for: job.call.purpose) {
+                customer?.mayUse(model: $0.name, digest: $0.digest.description) ?? true
+            }
             let inputs = try job.call.inputs(for: model)
             guard isInBacklog || inputs.count == 1 || model.size(of: inputs) <= 1 else {
                 return postpone(job)
             }
+            do throws(GatewayError) {
+                try job.meter?.reserve(prompts: inputs.map(\.ids.count), responseCount: 0)
+            } catch {
+                return end(job, .failure(error))
+            }
             let outputs = try compute(inputs, model, job)
             end(job, .success(job.call.reply(model, inputs: inputs, outputs: outputs)))
         } catch {
-            end(job, .failure(error))
+            end(job, .failure(GatewayError(error, for: customer)))
         }
     }
 
     private func compute(_ inputs: [TokenSequence], _ model: OpenedSequenceModel, _ job: Job)
-        throws(GatewayError) -> [[Float]]
+        throws(SequenceError) -> [[Float]]
     {
-        try job.meter?.reserve(prompts: inputs.map(\.ids.count), responseCount: 0)
         defer { job.meter?.settle() }
         let pool =
             model.isWorthSpreading(inputs)
-            ? try settings.openPool(for: model, on: job.service) : nil
+            ? try TaskPools(sharing: job.session).open(for: model) : nil
         return try model.outputs(
             for: inputs, pool: pool, begin: { job.meter?.begin(prompt: $0) },
-            check: { _ throws(GatewayError) in try checkIsWanted(job) })
+            check: { _ throws(SequenceError) in try checkIsWanted(job) })
     }
 
-    private func checkIsWanted(_ job: Job) throws(GatewayError) {
-        guard wanted.withLock({ $0.contains(job.id) }) else {
-            throw GatewayError(.failed, "The request was canceled.")
-        }
+    private func checkIsWanted(_ job: Job) throws(SequenceError) {
+        guard wanted.withLock({ $0.contains(job.id) }) else { throw .canceled }
     }
 
     private func end(_ job: Job, _ result: Result<GatewayReply, GatewayError>) {
-        if wanted.withLock({ $0.remove(job.id) }) != nil { job.tell(result) }
+        if wanted.withLock({ $0.remove(job.id) }) != nil { job.complete(result) }
     }
 }
 

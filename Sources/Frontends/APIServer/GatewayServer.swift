@@ -1,43 +1,19 @@
-public import Gateway
+import Chats
+import Gateway
+import Generating
 import HTTP
 import JSON
 import Mailboxes
+import MeshSession
 import Platform
 public import Primitives
 import Runtime
-public import Sensors
+import Sensors
 import Store
 import Tensors
 import TextGeneration
 import Tokenizers
 import Wire
-
-/// The configuration of the API server, `bored serve`.
-public struct GatewaySettings: Sendable {
-    public var listen: [PeerAddress]
-    public var access = AccessRules()
-    public let customers: CustomerAccounts
-    /// Returns the local node's energy counters. It may block briefly on the node.
-    public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
-    /// The price of a kilowatt-hour, in any currency.
-    public var price: Double?
-    /// Returns the local node's recent earnings as JSON. It may block briefly on the ledger.
-    public var findEarnings: @Sendable () throws -> String = { "{}" }
-    /// Returns the progress of the jobs that this computer has submitted, as JSON. It reads files.
-    public var findJobs: @Sendable () -> String = { #"{"jobs":[]}"# }
-    /// Receives the API server's log lines about requests, such as one that is waiting for a node.
-    public var log: @Sendable (String) -> Void = { _ in }
-    public var service: ServiceSettings
-    /// The `BORED_` environment variables, as `NAME=VALUE`, that give the `bored model` commands
-    /// which the API server runs its data directory and swarm.
-    public var commandOptions: [String] = []
-
-    public init(listen: [PeerAddress], service: ServiceSettings, customers: CustomerAccounts) {
-        self.customers = customers
-        self.listen = listen
-        self.service = service
-    }
-}
 
 /// The API server, which connects the HTTP server, the gateway's APIs and the `AnswerService`. The
 /// thread that calls `run` owns the connections, and receives responses from the service's thread
@@ -49,7 +25,7 @@ public struct GatewayServer: ~Copyable {
     private var http: HTTPServer
     private let service: AnswerService
     private let embedder: Embedder
-    private let reader: CallReader
+    private let reader: FairWorker
     private let actions: ModelActions
     private let messages: Mailbox<Message>
     private let settings: GatewaySettings
@@ -58,7 +34,7 @@ public struct GatewayServer: ~Copyable {
     private var unchecked: [HTTPRequest] = []
     private var uncheckedUntil = Instant.never
     private var metrics = ServiceMetrics()
-    private var notices = ServiceSettings.noticeRate
+    private var notices = AnswerSettings.noticeRate
     /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
     /// until such a signal arrives.
     private var stopAt = Instant.never
@@ -79,14 +55,16 @@ public struct GatewayServer: ~Copyable {
         let messages = Mailbox<Message>(capacity: Limits.answerEventCount, doorbell: http.doorbell)
         var inner = settings.service
         inner.waitsForDownloads = false
-        inner.signalled = { messages.require { $0.stop() } }
-        let embedder = try Embedder(inner)
-        let reader = try CallReader()
+        inner.session.onSignal = { messages.require { $0.stop() } }
+        let embedder = try Embedder(inner.session)
+        let reader = try FairWorker(
+            jobLimit: Limits.httpConnectionCount, byteLimit: Limits.httpBodiesByteCount)
         service = try AnswerService(inner)
         service.preload()
         actions = ModelActions(
-            program: ChildProcess.ownPath, options: settings.commandOptions, store: inner.store,
-            isAlone: inner.isAlone)
+            program: ChildProcess.ownPath, options: settings.commandOptions,
+            store: inner.session.store,
+            isAlone: inner.session.isAlone)
         self.reader = reader
         self.embedder = embedder
         self.messages = messages
@@ -104,10 +82,9 @@ public struct GatewayServer: ~Copyable {
             for message in messages.takeAll() { message(&self) }
             keepAlive(at: SystemClock.now())
         }
-        let leaving = GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
-        for id in Array(exchanges.keys) { fail(id, leaving) }
+        for id in Array(exchanges.keys) { fail(id, .shuttingDown) }
         // Flush the remaining output.
-        let end = SystemClock.now() + ServiceSettings.gatewayFarewellTime
+        let end = SystemClock.now() + GatewaySettings.flushTime
         while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
         actions.finish()
         reader.finish()
@@ -117,7 +94,7 @@ public struct GatewayServer: ~Copyable {
 
     private var nextDeadline: Instant {
         let poll =
-            unchecked.isEmpty ? .never : SystemClock.now() + ServiceSettings.keyReloadPollInterval
+            unchecked.isEmpty ? .never : SystemClock.now() + GatewaySettings.keyReloadPollInterval
         return exchanges.values.reduce(min(stopAt, poll)) { min($0, $1.nextDeadline) }
     }
 
@@ -127,7 +104,7 @@ public struct GatewayServer: ~Copyable {
         switch event {
         case .request(let request):
             if unchecked.isEmpty {
-                uncheckedUntil = SystemClock.now() + ServiceSettings.keyReloadTime
+                uncheckedUntil = SystemClock.now() + GatewaySettings.keyReloadTime
             }
             unchecked.append(request)
         case .left(let id):
@@ -147,7 +124,7 @@ public struct GatewayServer: ~Copyable {
     /// Begins the API server's graceful shutdown on SIGTERM or SIGINT. A second signal ends the
     /// grace period for running responses.
     private mutating func stop() {
-        stopAt = stopAt == .never ? SystemClock.now() + ServiceSettings.gatewayStopTime : .origin
+        stopAt = stopAt == .never ? SystemClock.now() + GatewaySettings.stopTime : .origin
         http.stopListening()
         actions.cancel()
     }
@@ -216,24 +193,25 @@ public struct GatewayServer: ~Copyable {
             finish(id, GatewayReply(body: #"{"status":"ok"}"#))
         case .metrics:
             // The built-in model is available without a mesh even before it is in the store.
-            let builtIn = settings.service.isAlone ? [EmbeddedModel.name] : []
+            let builtIn = settings.service.session.isAlone ? [EmbeddedModel.name] : []
             let tallies = settings.customers.tallies
-            service.look { [metrics, tell = teller(for: id)] view in
+            service.look { [metrics, complete = completion(for: id)] view in
                 let names = view.models.filter(\.generatesText).map(\.name) + builtIn
                 var text = MetricsText()
                 metrics.listing(names).write(to: &text)
                 text.add(images: view.images)
                 text.add(customers: tallies)
                 text.add(view.health)
-                tell(.success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
+                complete(
+                    .success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }
         case .mesh where exchanges[id]?.customer != nil:
             finish(id, GatewayReply(body: #"{"isCustomer":true}"#))
         case .mesh:
-            service.look { [settings, tell = teller(for: id)] view in
+            service.look { [settings, complete = completion(for: id)] view in
                 let page = view.page(
-                    settings.service, energy: settings.findEnergy(), price: settings.price)
-                tell(.success(page))
+                    settings, energy: settings.findEnergy(), price: settings.price)
+                complete(.success(page))
             }
         case .fetch, .load, .unload:
             try actions.begin(
@@ -252,12 +230,13 @@ public struct GatewayServer: ~Copyable {
     private func report(
         _ find: @escaping @Sendable () throws -> String, for id: ClientRequestID, of client: String
     ) throws(GatewayError) {
-        let isTaken = reader.submit(id, of: client, byteCount: 0) { [tell = teller(for: id)] in
+        let isTaken = reader.submit(id, of: client, byteCount: 0) {
+            [complete = completion(for: id)] in
             do {
                 var reply = GatewayReply(body: try find())
                 reply.headers["Cache-Control"] = "no-store"
-                tell(.success(reply))
-            } catch { tell(.failure(GatewayError(.failed, "\(error)"))) }
+                complete(.success(reply))
+            } catch { complete(.failure(GatewayError(.failed, "\(error)"))) }
         }
         guard isTaken else { throw .tooManyRequests }
     }
@@ -295,36 +274,39 @@ public struct GatewayServer: ~Copyable {
     ) throws(GatewayError) {
         // The client may have disconnected while its request was being parsed.
         guard let client = exchanges[id]?.client else { return }
-        let (tell, customer) = (teller(for: id), exchanges[id]?.customer)
+        let (complete, customer) = (completion(for: id), exchanges[id]?.customer)
         switch action {
         case .answer(var request, let writer):
             (request.client, request.byteCount) = (client, byteCount)
-            guard stopAt == .never else {
-                throw GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
-            }
+            guard stopAt == .never else { throw .shuttingDown }
             let meter = try meter(for: customer, model: request.model)
             let count = request.prompts.count * request.answerCount
             exchanges[id]?.expect(writer, answerCount: count)
             metrics.asked(id, answerCount: count, at: SystemClock.now())
-            service.ask(request, id: id, meter: meter) { [messages] event in
+            service.ask(request, id: id, account: meter) { [messages] update in
+                let event = update.mapFailure { GatewayError($0) }
                 messages.require { $0.pass(event, to: id) }
             }
         case .countTokens(let request, let reply):
             try customer?.check(requestedModel: request.model)
-            service.countTokens(request, id: id, for: customer) { tell($0.map(reply)) }
+            let account = customer.map(settings.customers.account)
+            service.countTokens(request, id: id, account: account) { result in
+                complete(result.map(reply).mapError { GatewayError($0) })
+            }
         case .embed(let request, let reply): try compute(.embed(request, reply: reply), id)
         case .rerank(let request, let reply): try compute(.rerank(request, reply: reply), id)
         case .models(nil, let reply):
             service.look { view in
-                tell(Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
+                complete(
+                    Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
             }
         case .models(let name?, let reply):
-            service.look { [reader, store = settings.service.store] view in
+            service.look { [reader, store = settings.service.session.store] view in
                 let isTaken = reader.submit(id, of: client, byteCount: 0) {
                     let models = view.models(for: customer).map { store.described($0, if: name) }
-                    tell(Result { () throws(GatewayError) in try reply(models) })
+                    complete(Result { () throws(GatewayError) in try reply(models) })
                 }
-                if !isTaken { tell(.failure(.tooManyRequests)) }
+                if !isTaken { complete(.failure(.tooManyRequests)) }
             }
         case .reply(let reply): finish(id, reply)
         }
@@ -335,7 +317,7 @@ public struct GatewayServer: ~Copyable {
             Embedder.Job(
                 id: id, client: exchanges[id]?.client ?? "", call: call,
                 meter: try meter(for: exchanges[id]?.customer, model: call.modelName),
-                service: service, tell: teller(for: id)))
+                session: service.session, complete: completion(for: id)))
     }
 
     private func meter(for customer: Customer?, model: String) throws(GatewayError) -> UsageMeter? {
@@ -345,7 +327,7 @@ public struct GatewayServer: ~Copyable {
 
     /// Returns a callback through which another thread can complete an HTTP request with a reply or
     /// an error.
-    private func teller(
+    private func completion(
         for id: ClientRequestID
     ) -> @Sendable (Result<GatewayReply, GatewayError>) -> Void {
         { [messages] result in
@@ -433,78 +415,6 @@ public struct GatewayServer: ~Copyable {
             exchange.spokeAt = now
             exchanges[id] = exchange
         }
-    }
-}
-
-/// An HTTP request and the state of its response.
-private struct Exchange {
-    let path: String
-    private let sender: String
-    /// The customer whose API key came with an HTTP request; nil for the owner's requests.
-    var customer: Customer?
-    var headers: [String: String] = [:]
-    private(set) var writer: (any AnswerWriter)?
-    private(set) var hasBegun = false
-    private(set) var hasFailed = false
-    var isHeld = false
-    var spokeAt: Instant
-    private var openCount = 0
-
-    init(path: String, client: String, at now: Instant) {
-        self.path = path
-        sender = client
-        spokeAt = now
-    }
-
-    /// An HTTP client's identity for fair scheduling. All programs of a customer share one.
-    var client: String { customer?.id.description ?? sender }
-
-    func disclosing(_ error: GatewayError) -> GatewayError { customer?.disclosing(error) ?? error }
-
-    /// Whether an HTTP request asks for generated text, and has been handed to the mesh client.
-    var isAnswered: Bool { writer != nil }
-    var isStream: Bool { writer?.isStream ?? false }
-    var contentType: String { writer?.contentType ?? "application/json" }
-    var isEventStream: Bool { contentType.hasPrefix("text/event-stream") }
-    var hasEnded: Bool { openCount == 0 || hasFailed }
-
-    /// When a streaming HTTP response must next send something: its headers, or a keepalive.
-    var nextDeadline: Instant {
-        guard isStream else { return .never }
-        return spokeAt
-            + (hasBegun ? ServiceSettings.streamSilenceTime : ServiceSettings.streamHeaderTime)
-    }
-
-    mutating func expect(_ writer: any AnswerWriter, answerCount: Int) {
-        self.writer = writer
-        openCount = answerCount
-    }
-
-    mutating func begin(_ id: ClientRequestID, on http: inout HTTPServer) {
-        hasBegun = true
-        var all = headers
-        all["Content-Type"] = contentType
-        all["Cache-Control"] = "no-cache"
-        // Stop nginx from buffering the stream.
-        all["X-Accel-Buffering"] = "no"
-        http.begin(id, status: 200, headers: all.sorted { $0.key < $1.key })
-    }
-
-    /// Returns the end of an HTTP response's body once generation is over; empty after an error.
-    mutating func finish() -> String { hasFailed ? "" : writer?.finish() ?? "" }
-
-    /// Serializes a generation event in the request's API format, and returns the text to append to
-    /// the HTTP body.
-    mutating func write(_ event: AnswerEvent, at now: Instant) -> String {
-        var event = event
-        switch event {
-        case .ended: openCount -= 1
-        case .failed(let error): (hasFailed, event) = (true, .failed(disclosing(error)))
-        default: break
-        }
-        let text = writer?.write(event) ?? ""
-        if !text.isEmpty { spokeAt = now }
-        return text
     }
 }
 

@@ -1,6 +1,9 @@
+import Chats
 import Gateway
+import Generating
 import Identity
 import JSON
+import MeshSession
 import Platform
 import Primitives
 import Sensors
@@ -12,13 +15,14 @@ extension MeshView {
     /// Serializes the mesh status for the web UI as JSON. `energy` is the local node's energy use,
     /// and `price` is the configured price per kilowatt-hour.
     func page(
-        _ settings: ServiceSettings, energy: EnergyCounters?, price: Double?
+        _ gateway: GatewaySettings, energy: EnergyCounters?, price: Double?
     ) -> GatewayReply {
+        let settings = gateway.service.session
         var line = health.json
         line.add("isAlone", settings.isAlone)
         line.add("ownModels", ownModels)
         line.add("memoryMebibytes", Int(clamping: MachineMemory.byteCount >> 20))
-        line.add("isInstalled", settings.isInstalled)
+        line.add("isInstalled", gateway.isInstalled)
         let stored = settings.store.models().filter {
             ($0.isKept || $0.hasAllPieces) && $0.isReadable && $0.generatesText
                 && $0.supersededBy == nil
@@ -35,7 +39,7 @@ extension MeshView {
             machineByteCount: MachineMemory.byteCount)
         line.add("suggestedFor", budget.json)
         let known = KnownModel.fitting(into: UInt64(budget.mebibyteCount) << 20)
-        line.add("suggestions", known.map { $0.json(isInstalled: settings.isInstalled) })
+        line.add("suggestions", known.map { $0.json(isInstalled: gateway.isInstalled) })
         if let energy, let each = energy.positionsPerJoule {
             var cost = JSONLine()
             cost.add("tokensPerJoule", each)

@@ -1,3 +1,4 @@
+public import Chats
 public import Gateway
 public import Primitives
 

@@ -1,4 +1,5 @@
 import MeshNode
+public import MeshSession
 public import Primitives
 public import Sensors
 import Wire

@@ -2,6 +2,7 @@ import Gateway
 import HTTP
 import Mailboxes
 public import MeshNode
+import MeshSession
 import Platform
 import Policies
 public import Primitives
@@ -67,7 +68,7 @@ public final class MetricsServer: Sendable {
         let health = HealthReport(node, states: node.workingStates)
         let member = node.memberStatus
         shared.member.withLock { $0 = member }
-        shared.mesh.withLock { $0 = (health, now + ServiceSettings.metricsMeshInterval) }
+        shared.mesh.withLock { $0 = (health, now + GatewaySettings.metricsMeshInterval) }
     }
 
     /// Stops the metrics server and waits for its thread. Call this at most once.

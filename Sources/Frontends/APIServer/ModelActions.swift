@@ -1,4 +1,5 @@
 public import Gateway
+import Generating
 import JSON
 import Platform
 import Primitives
@@ -143,7 +144,7 @@ public final class ModelActions: Sendable {
             }
             let (now, isSilent) = (SystemClock.now(), output.isEmpty && errors.isEmpty)
             if let code {
-                if isSilent || now > heardAt + ServiceSettings.actionStopTime {
+                if isSilent || now > heardAt + GatewaySettings.actionStopTime {
                     return (code, killAt != nil)
                 }
                 continue
@@ -151,9 +152,9 @@ public final class ModelActions: Sendable {
             if !isSilent { heardAt = now }
             if let killAt {
                 if now >= killAt { child.stop(isForced: true) }
-            } else if isCanceled || now > heardAt + ServiceSettings.actionSilenceTime {
+            } else if isCanceled || now > heardAt + GatewaySettings.actionSilenceTime {
                 child.stop(isForced: false)
-                killAt = now + ServiceSettings.actionStopTime
+                killAt = now + GatewaySettings.actionStopTime
             }
         }
     }

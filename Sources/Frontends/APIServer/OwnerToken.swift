@@ -13,39 +13,39 @@ public struct OwnerToken: Sendable {
     /// Saves the owner token for a server's listening addresses, readable only by this user and,
     /// if `isForGroup`, by this process's group.
     public func publish(
-        in folder: String, for addresses: [PeerAddress], isForGroup: Bool
+        in directory: String, for addresses: [PeerAddress], isForGroup: Bool
     ) throws(SystemError) {
         for address in addresses {
             try Files.write(
-                Array((text + "\n").utf8), to: Self.path(in: folder, for: address),
+                Array((text + "\n").utf8), to: Self.path(in: directory, for: address),
                 mode: isForGroup ? 0o640 : 0o600, isDurable: false)
         }
     }
 
     /// Removes the files with the owner token, except any that a newer server has replaced.
-    public func withdraw(in folder: String, for addresses: [PeerAddress]) {
+    public func withdraw(in directory: String, for addresses: [PeerAddress]) {
         for address in addresses {
-            let path = Self.path(in: folder, for: address)
+            let path = Self.path(in: directory, for: address)
             if Files.text(path) == text { try? Files.remove(path) }
         }
     }
 
     /// The owner token of the local server at `address`, if it is in one of the data directories
     /// and this user can read it. A killed server leaves its file behind, so the newest counts.
-    public static func find(for address: PeerAddress, in folders: [String]) -> String? {
+    public static func find(for address: PeerAddress, in directories: [String]) -> String? {
         let wildcards = [
             PeerAddress(0, 0, 0, 0, port: address.port),
             PeerAddress(high: 0, low: 0, port: address.port),
         ]
         let bound = [address] + (address.isLoopback ? wildcards : [])
-        let paths = folders.flatMap { folder in bound.map { path(in: folder, for: $0) } }
+        let paths = directories.flatMap { directory in bound.map { path(in: directory, for: $0) } }
         let newest = paths.compactMap { path in Files.stamp(path).map { (path: path, at: $0) } }
             .max { ($0.at.seconds, $0.at.nanoseconds) < ($1.at.seconds, $1.at.nanoseconds) }
         return newest.flatMap { Files.text($0.path) }.flatMap { Bytes32(hexadecimal: $0) }?
             .hexadecimal
     }
 
-    private static func path(in folder: String, for address: PeerAddress) -> String {
-        "\(folder)/owner-token-\(address.host.replacing(":", with: "_"))-\(address.port)"
+    private static func path(in directory: String, for address: PeerAddress) -> String {
+        "\(directory)/owner-token-\(address.host.replacing(":", with: "_"))-\(address.port)"
     }
 }

@@ -1,19 +1,21 @@
-package import Gateway
-package import Workloads
+public import Chats
+public import Gateway
+public import TaskRunning
+public import Workloads
 
 /// An API request for embeddings or reranking, with the function that writes its reply.
-package enum SequenceCall: Sendable {
+public enum SequenceCall: Sendable {
     case embed(EmbeddingRequest, reply: @Sendable (Embeddings) -> GatewayReply)
     case rerank(RerankRequest, reply: @Sendable (Ranking) -> GatewayReply)
 
-    package var modelName: String {
+    public var modelName: String {
         switch self {
         case .embed(let request, _): request.model
         case .rerank(let request, _): request.model
         }
     }
 
-    package var purpose: SequenceModel.Purpose {
+    public var purpose: SequenceModel.Purpose {
         if case .embed = self { .embedding } else { .reranking }
     }
 
@@ -27,7 +29,7 @@ package enum SequenceCall: Sendable {
     }
 
     /// Tokenizes an embedding or reranking request. Throws if the model can't serve it.
-    package func inputs(for model: OpenedSequenceModel) throws(GatewayError) -> [TokenSequence] {
+    public func inputs(for model: OpenedSequenceModel) throws(SequenceError) -> [TokenSequence] {
         switch self {
         case .embed(let request, _): try model.inputs(for: request)
         case .rerank(let request, _): try model.inputs(for: request)
@@ -35,7 +37,7 @@ package enum SequenceCall: Sendable {
     }
 
     /// The HTTP reply to an embedding or reranking request, from the numbers of each input.
-    package func reply(
+    public func reply(
         _ model: OpenedSequenceModel, inputs: [TokenSequence], outputs: [[Float]]
     ) -> GatewayReply {
         switch self {

@@ -42,8 +42,11 @@ public final class CustomerAccounts: Sendable {
         try registry.state.withLock { state throws(GatewayError) in
             try state.quotas.check(customer.id, at: SystemClock.wallSeconds())
         }
-        return UsageMeter(customer, registry)
+        return account(of: customer)
     }
+
+    /// A customer's account for a request that is not charged, and so needs no quota.
+    func account(of customer: Customer) -> UsageMeter { UsageMeter(customer, registry) }
 
     /// Saves the customers' remaining usage and stops the thread that does so. Called at most once.
     public func finish() {

@@ -49,7 +49,7 @@ final class CustomerSync: @unchecked Sendable {
         }
         // A connection that could not write may have fallen back to read-only access.
         if isUnwritable { (store, revision) = (nil, nil) }
-        return .wait(until: SystemClock.now() + ServiceSettings.usageSaveInterval)
+        return .wait(until: SystemClock.now() + GatewaySettings.usageSaveInterval)
     }
 
     private func open() throws(DataError) -> CustomerStore {
@@ -64,7 +64,7 @@ final class CustomerSync: @unchecked Sendable {
     private func save(to store: CustomerStore) -> Bool {
         let entries = registry.state.withLock { $0.quotas.takeUnsaved() }
         guard !entries.isEmpty else { return false }
-        nextSave = SystemClock.now() + ServiceSettings.usageSaveInterval
+        nextSave = SystemClock.now() + GatewaySettings.usageSaveInterval
         do throws(DataError) {
             try store.add(entries.map { ($0.customer, $0.day, StoredUsage($0.usage)) })
             if isUnwritable { log("customers' usage is being saved again") }

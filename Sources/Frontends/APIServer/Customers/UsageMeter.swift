@@ -1,11 +1,13 @@
+import Chats
 import Gateway
+import Generating
 import Platform
 import Primitives
 import Synchronization
 
 /// Charges the tokens of one API request to a customer's quota. One thread uses it at a time: the
 /// mesh client's event loop, or the thread that computes embeddings.
-final class UsageMeter: @unchecked Sendable {
+final class UsageMeter: RequestAccount, @unchecked Sendable {
     let customer: Customer
     private let registry: CustomerRegistry
     private var reservation: Quotas.Reservation?
@@ -13,6 +15,12 @@ final class UsageMeter: @unchecked Sendable {
     init(_ customer: Customer, _ registry: CustomerRegistry) {
         self.customer = customer
         self.registry = registry
+    }
+
+    var customerID: CustomerID { customer.id }
+
+    func checkAccess(to model: ModelTraits) throws(GatewayError) {
+        try customer.check(model: model.name, digest: model.digest)
     }
 
     /// Sets aside quota for a request whose prompts have the given token counts, or throws if too

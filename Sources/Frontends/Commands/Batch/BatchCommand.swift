@@ -1,5 +1,6 @@
+import Generating
+import MeshSession
 import Primitives
-import Service
 import Trust
 
 /// `bored batch`: runs a file of requests.
@@ -45,11 +46,10 @@ enum BatchCommand: Command {
         }
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
-        let wanted = try ServiceOptions.service(settings, as: identity)
-        let service = try AnswerService(wanted)
+        let service = try AnswerService(try ServiceOptions.answering(settings, as: identity))
         defer { service.finish(waitsForWorkers: false) }
         var runner = try BatchRunner(
-            plan, BatchLines(path: input), output, service, BatchSequences(wanted, service),
+            plan, BatchLines(path: input), output, service, BatchSequences(service.session),
             signals: SignalPipe(), choice
         )
         return try runner.run()

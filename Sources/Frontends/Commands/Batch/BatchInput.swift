@@ -1,5 +1,5 @@
+import Chats
 import Checkpoints
-import Gateway
 import Glibc
 import Identity
 import JSON

@@ -1,9 +1,12 @@
+import APIServer
+import Chats
 import Gateway
+import Generating
 import Glibc
 import Mailboxes
 import Platform
 import Primitives
-import Service
+import TaskRunning
 
 /// The user's options for a batch run.
 struct BatchChoice {
@@ -17,20 +20,20 @@ struct BatchChoice {
 
 /// Runs the unfinished requests of a batch concurrently.
 struct BatchRunner {
-    private typealias Told = (id: ClientRequestID, event: AnswerEvent)
+    private typealias Update = (id: ClientRequestID, event: AnswerEvent)
 
     private let service: AnswerService
     private var sequences: BatchSequences
     private let signals: SignalPipe
     private let doorbell: Doorbell
-    private let events: Mailbox<Told>
+    private let events: Mailbox<Update>
     private let choice: BatchChoice
     private let isAnswered: [Bool]
     private var lines: BatchLines
     private var output: BatchOutput
     private var progress: BatchProgress
     private var bar = ProgressBar()
-    private var notices = ServiceSettings.noticeRate
+    private var notices = AnswerSettings.noticeRate
     private var noteTime: Instant
     /// The number of requests read from a batch's input file so far.
     private var readCount = 0
@@ -76,10 +79,10 @@ struct BatchRunner {
             try askMore()
             guard !running.isEmpty || !refused.isEmpty || !sequences.isEmpty else { break }
             let signal = signals.wait(orFor: doorbell, milliseconds: sequences.isEmpty ? 1_000 : 0)
-            for result in sequences.take(within: ServiceSettings.taskPollInterval) {
+            for result in sequences.take(within: TaskPools.pollInterval) {
                 try keep(result)
             }
-            for told in events.takeAll() { try take(told) }
+            for update in events.takeAll() { try take(update) }
             if signal != nil {
                 bar.clear()
                 let words = progress.words(at: SystemClock.now())
@@ -160,24 +163,26 @@ struct BatchRunner {
         askedCount += 1
         var answer = answer
         let (id, events) = (ClientRequestID(number: askedCount), events)
-        service.ask(answer.begin(), id: id) { events.require((id, $0)) }
+        service.ask(answer.begin(), id: id) { update in
+            events.require((id, update.mapFailure { GatewayError($0) }))
+        }
         running[id] = answer
     }
 
     // MARK: Responses
 
-    private mutating func take(_ told: Told) throws {
-        if case .notice(let text) = told.event {
+    private mutating func take(_ update: Update) throws {
+        if case .notice(let text) = update.event {
             guard notices.take(at: SystemClock.now()) else { return }
             bar.clear()
             return Console.note("(\(text))")
         }
-        if case .failed(let error) = told.event {
-            guard let answer = running.removeValue(forKey: told.id) else { return }
+        if case .failed(let error) = update.event {
+            guard let answer = running.removeValue(forKey: update.id) else { return }
             return try fail(answer, error)
         }
-        guard let result = running[told.id]?.add(told.event) else { return }
-        running[told.id] = nil
+        guard let result = running[update.id]?.add(update.event) else { return }
+        running[update.id] = nil
         rest.end(at: SystemClock.now())
         try keep(result)
     }

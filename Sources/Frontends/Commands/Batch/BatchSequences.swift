@@ -1,7 +1,9 @@
+import APIServer
 import Gateway
+import MeshSession
 import Primitives
 import Runtime
-import Service
+import TaskRunning
 import Tasks
 import Workloads
 
@@ -17,8 +19,7 @@ struct BatchSequences {
         var missingCount: Int
     }
 
-    private let settings: ServiceSettings
-    private let service: AnswerService
+    private let pools: TaskPools
     private let catalog: SequenceCatalog
     /// The model of a batch's latest embedding or reranking request, which saves searching the
     /// store for the next one.
@@ -26,11 +27,9 @@ struct BatchSequences {
     private var feeds: [SequenceFeed<(line: Int, index: Int)>] = []
     private var pending: [Int: Pending] = [:]
 
-    init(_ settings: ServiceSettings, _ service: AnswerService) {
-        self.settings = settings
-        self.service = service
-        catalog = SequenceCatalog(
-            settings.store, threadCount: settings.loop.threadCount, kernels: settings.loop.kernels)
+    init(_ session: SessionLink) {
+        pools = TaskPools(sharing: session)
+        catalog = SequenceCatalog(session.settings)
     }
 
     /// Whether all of a batch's embedding and reranking requests so far have their results.
@@ -49,7 +48,7 @@ struct BatchSequences {
     mutating func add(
         _ request: BatchRequest, _ call: SequenceCall, line: Int, remainingCount: Int
     ) -> BatchResult? {
-        do throws(GatewayError) {
+        do throws(SequenceError) {
             let model = try model(for: call)
             let inputs = try call.inputs(for: model)
             let size = model.size(of: inputs) * Double(remainingCount + 1)
@@ -66,7 +65,7 @@ struct BatchSequences {
             }
             return nil
         } catch {
-            return request.result(error)
+            return request.result(GatewayError(error))
         }
     }
 
@@ -83,12 +82,12 @@ struct BatchSequences {
     }
 
     private mutating func note(
-        _ output: Result<[Float], GatewayError>, at tag: (line: Int, index: Int),
+        _ output: Result<[Float], SequenceError>, at tag: (line: Int, index: Int),
         _ model: OpenedSequenceModel
     ) -> BatchResult? {
         guard var entry = pending.removeValue(forKey: tag.line) else { return nil }
         switch output {
-        case .failure(let error): return entry.request.result(error)
+        case .failure(let error): return entry.request.result(GatewayError(error))
         case .success(let numbers): entry.outputs[tag.index] = numbers
         }
         entry.missingCount -= 1
@@ -100,7 +99,7 @@ struct BatchSequences {
             entry.call.reply(model, inputs: entry.inputs, outputs: entry.outputs))
     }
 
-    private mutating func model(for call: SequenceCall) throws(GatewayError) -> OpenedSequenceModel
+    private mutating func model(for call: SequenceCall) throws(SequenceError) -> OpenedSequenceModel
     {
         if let latest, latest.name == call.modelName, latest.purpose == call.purpose {
             return latest.model
@@ -112,13 +111,13 @@ struct BatchSequences {
 
     /// The feed of tasks for one of a batch's embedding models or rerankers. Nil if the batch is
     /// too small for one, or has too many other models.
-    private mutating func feed(for model: OpenedSequenceModel, isLarge: Bool) throws(GatewayError)
+    private mutating func feed(for model: OpenedSequenceModel, isLarge: Bool) throws(SequenceError)
         -> SequenceFeed<(line: Int, index: Int)>?
     {
         if let feed = feeds.first(where: { $0.model.program == model.program }) { return feed }
         guard isLarge, feeds.count < Limits.batchSpreadModelCount else { return nil }
         feeds.append(
-            SequenceFeed(model, pool: try settings.openPool(for: model, on: service)))
+            SequenceFeed(model, pool: try pools.open(for: model)))
         return feeds.last
     }
 }

@@ -1,4 +1,5 @@
-import Gateway
+import Chats
+import Generating
 import Platform
 import Primitives
 
@@ -18,13 +19,13 @@ struct ChatAnswer {
 
     /// How many milliseconds a chat waits for a response's first text before it shows a waiting
     /// indicator, or -1 for no timeout.
-    var patience: Int32 {
+    var timeoutMilliseconds: Int32 {
         Console.isScreen && spoken.last.isEmpty && !showsWaiting && !isEncoding ? 1_000 : -1
     }
 
     /// Shows a waiting indicator in the chat if a response has produced no text after one second.
     mutating func showWaiting() {
-        guard patience > 0, SystemClock.now().since(start) >= .seconds(1) else { return }
+        guard timeoutMilliseconds > 0, SystemClock.now().since(start) >= .seconds(1) else { return }
         showsWaiting = true
         Console.out(beginning == nil ? "(waiting ...)" : "(processing the prompt ...)")
     }
@@ -35,7 +36,7 @@ struct ChatAnswer {
         showsWaiting = false
     }
 
-    mutating func add(_ event: AnswerEvent) throws(CommandError) {
+    mutating func add(_ event: AnswerUpdate<RequestError>) throws(CommandError) {
         switch event {
         case .began(_, let beginning):
             self.beginning = beginning
@@ -47,8 +48,8 @@ struct ChatAnswer {
             self.end = end
         case .failed(let error):
             close()
-            let isTooLong = error.code == "context_length_exceeded"
-            throw CommandError(error.message + (isTooLong ? " Use /clear to start over." : ""))
+            let advice = error.isPromptTooLong ? " Use /clear to start over." : ""
+            throw CommandError(error.description + advice)
         case .notice(let text):
             hideWaiting()
             Console.note(

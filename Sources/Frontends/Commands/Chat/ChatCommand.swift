@@ -1,4 +1,5 @@
-import Service
+import Generating
+import MeshSession
 import Store
 import Wire
 
@@ -7,7 +8,7 @@ enum ChatCommand: Command {
     static let specification = CommandSpecification(
         "chat", "chat with a model in the terminal", operands: "[MODEL]", operandCount: 0...1,
         options: OptionSpecification.joined(
-            ServiceOptions.all, SamplingOptions.all(temperature: "0.7", topP: "0.9"),
+            ServiceOptions.all, SamplingOptions.standard,
             [
                 .init("max-tokens", .value("N"), "maximum tokens per response"),
                 .init(
@@ -30,11 +31,11 @@ enum ChatCommand: Command {
         let word = settings.operands.first ?? settings.string("model")
         // Fail at once if neither this machine nor any node could run the model.
         if !settings.flag("alone"), let word, try !settings.askedStore().writesText(word) {
-            _ = try ClientNode.contacts(settings, directory)
+            _ = try settings.bootstrapPeers(directory)
         }
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
-        let wanted = try ServiceOptions.service(settings, as: identity, asking: word)
+        let wanted = try ServiceOptions.answering(settings, as: identity, asking: word)
         let service = try AnswerService(wanted)
         defer { service.finish(waitsForWorkers: false) }
         service.preload(settings.operands.first ?? "")
@@ -42,7 +43,7 @@ enum ChatCommand: Command {
             settings, service, signals: try SignalPipe(), history: ChatHistory(in: directory))
         let first = settings.operands.first ?? wanted.settledDefaultModel
         // A digest or a path is shown as the stored model's name.
-        let stored = first.flatMap { try? wanted.store.model(named: $0) }
+        let stored = first.flatMap { try? wanted.session.store.model(named: $0) }
         return try session.run(expecting: stored?.manifest.name ?? first)
     }
 }

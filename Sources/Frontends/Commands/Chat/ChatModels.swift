@@ -1,7 +1,7 @@
-import Gateway
+import Chats
+import Generating
 import Mailboxes
 import Primitives
-import Service
 import Store
 
 extension AnswerService {

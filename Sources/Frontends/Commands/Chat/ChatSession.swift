@@ -1,28 +1,29 @@
-import Gateway
+import Accounting
+import Chats
+import Generating
 import Glibc
 import JSON
 import Mailboxes
 import Platform
 import Primitives
-import Service
 import Store
 
 /// The read-and-respond loop of `bored chat`.
 final class ChatSession {
     /// Whether the chat continues or exits after a line.
     private enum Next {
-        case goOn
+        case proceed
         case leave(Int32)
     }
 
-    private typealias Told = (id: ClientRequestID, event: AnswerEvent)
+    private typealias Update = (id: ClientRequestID, event: AnswerUpdate<RequestError>)
 
     private let settings: Settings
     private let service: AnswerService
     private let reader: ChatReader
     private let signals: SignalPipe
     private let doorbell: Doorbell
-    private let events: Mailbox<Told>
+    private let events: Mailbox<Update>
     private var conversation = Conversation()
     /// The model that a chat uses. Empty means the one from `--model`, or else the default.
     private var model: String
@@ -84,7 +85,7 @@ final class ChatSession {
     private static let interruptedCode: Int32 = 130
 
     private func take(_ text: String) throws -> Next {
-        guard !text.allSatisfy(\.isWhitespace) else { return .goOn }
+        guard !text.allSatisfy(\.isWhitespace) else { return .proceed }
         reader.remember(text)
         do {
             switch ChatInput(text) {
@@ -102,7 +103,7 @@ final class ChatSession {
             guard reader.isInteractive else { throw error }
             Console.note("(\(error))")
         }
-        return .goOn
+        return .proceed
     }
 }
 
@@ -251,7 +252,7 @@ extension ChatSession {
         var request = AnswerRequest(
             model: model, prompts: [.chat(conversation.chat)],
             sampling: try settings.sampling(seed: seed ?? drawn))
-        request.wishes = try settings.samplingWishes()
+        request.overrides = try settings.samplingOverrides()
         request.maximumTokenCount = try settings.integer("max-tokens", in: 1...Limits.positionCount)
         request.stopStrings = settings.list("stop")
         request.cutsLongChats = true
@@ -276,10 +277,10 @@ extension ChatSession {
         signals.claim()
         service.ask(try request(), id: id) { events.require((id, $0)) }
         while answer.end == nil {
-            let signal = signals.wait(orFor: doorbell, milliseconds: answer.patience)
-            for told in events.takeAll() where told.id == id {
-                try answer.add(told.event)
-                if case .began = told.event { introduceModel(&answer) }
+            let signal = signals.wait(orFor: doorbell, milliseconds: answer.timeoutMilliseconds)
+            for update in events.takeAll() where update.id == id {
+                try answer.add(update.event)
+                if case .began = update.event { introduceModel(&answer) }
             }
             guard let signal else {
                 answer.showWaiting()
@@ -289,10 +290,10 @@ extension ChatSession {
             service.cancel(id)
             answer.close()
             let isStopped = signal == SIGINT && reader.isInteractive
-            return isStopped ? .goOn : .leave(Self.interruptedCode)
+            return isStopped ? .proceed : .leave(Self.interruptedCode)
         }
         answer.close()
         if settings.flag("stats") { Console.note("(\(answer.stats))") }
-        return .goOn
+        return .proceed
     }
 }

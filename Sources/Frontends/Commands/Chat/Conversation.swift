@@ -1,3 +1,4 @@
+import Chats
 import Gateway
 import JSON
 import Tokenizers

@@ -1,11 +1,12 @@
 import Circle
+import Generating
 import Identity
 import MeshNode
+import MeshSession
 import Pieces
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 
@@ -18,10 +19,9 @@ struct CircleVisit: ~Copyable {
             standard: "30"), .config, .json,
     ]
 
-    var loop: NodeLoop
-    let patience: Interval
+    var session: MeshSession
+    let timeout: Interval
     let store: ModelStore
-    var nextPoll = Instant.origin
 
     /// Connects to the circle's nodes. Throws if none of them responds.
     ///
@@ -30,14 +30,15 @@ struct CircleVisit: ~Copyable {
     static func start(_ settings: Settings, importingInto target: ModelStore? = nil) throws
         -> CircleVisit
     {
-        let contacts = try ClientNode.contacts(settings, try settings.dataDirectory())
-        let (store, patience) = (try target ?? settings.askedStore(), try settings.seconds("wait"))
-        var loop = try ClientNode.start(
-            settings, store: store, contacts: contacts.addresses, watchesSignals: target == nil)
-        guard try HealthCommand.look(&loop, patience: min(patience, .seconds(5))) != nil else {
-            throw ClientNode.nobodyAnswers(at: contacts)
+        let contacts = try settings.bootstrapPeers(try settings.dataDirectory())
+        let (store, timeout) = (try target ?? settings.askedStore(), try settings.seconds("wait"))
+        var session = try settings.joinMesh(
+            through: contacts.addresses, store: store, watchesSignals: target == nil)
+        guard try session.health(within: min(timeout, .seconds(5))) != nil else {
+            throw CommandError(noResponseFrom: contacts)
         }
-        var visit = CircleVisit(loop: loop, patience: patience, store: store)
+        session.stateRefreshInterval = .milliseconds(500)
+        var visit = CircleVisit(session: session, timeout: timeout, store: store)
         guard try visit.wait(atMost: .seconds(2), until: { $0.hasCircle }) else {
             throw CommandError(
                 "No node of your circle responds, and other nodes don't load models for you. "
@@ -50,26 +51,24 @@ struct CircleVisit: ~Copyable {
     /// Runs the event loop for a moment, and keeps the states of the nodes up to date. Throws after
     /// Ctrl-C.
     mutating func turn() throws -> [NodeEvent] {
-        guard !loop.isSignalled, !Interruption.hasCome else {
-            throw CommandError("Interrupted.", exitCode: 130)
-        }
-        if nextPoll <= SystemClock.now() {
-            nextPoll = SystemClock.now() + .milliseconds(500)
-            loop.with { node, now, outbox in node.askStates(at: now, into: &outbox) }
-        }
-        return try loop.turn(until: nextPoll)
+        try checkInterruption()
+        return try session.turn()
     }
 
-    /// Runs the event loop until a condition holds, and returns whether it did in time.
+    /// Runs the event loop until a condition holds, and returns whether it did in time. Throws
+    /// after Ctrl-C.
     mutating func wait(atMost limit: Interval? = nil, until isMet: (borrowing Node) -> Bool) throws
         -> Bool
     {
-        let end = SystemClock.now() + (limit ?? patience)
-        while !isMet(loop.node) {
-            guard SystemClock.now() < end else { return false }
-            _ = try turn()
-        }
-        return true
+        try session.wait(atMost: limit ?? timeout) { isMet($0) || Interruption.hasCome }
+        if isMet(session.loop.node) { return true }
+        try checkInterruption()
+        return false
+    }
+
+    private func checkInterruption() throws(CommandError) {
+        guard session.isInterrupted || Interruption.hasCome else { return }
+        throw CommandError("Interrupted.", exitCode: 130)
     }
 
     /// Finds a model in the store or on the mesh, and offers its stored pieces to the circle.
@@ -78,12 +77,12 @@ struct CircleVisit: ~Copyable {
             offer(stored.signed)
             return stored.manifest
         }
-        let known = loop.node.namedModels
+        let known = session.loop.node.namedModels
         let query = ManifestQuery(ModelName.find(word, among: known) ?? word)
-        loop.with { node, now, outbox in
+        session.loop.with { node, now, outbox in
             node.findModel(query, isServed: false, at: now, into: &outbox)
         }
-        let end = SystemClock.now() + min(patience, .seconds(5))
+        let end = SystemClock.now() + min(timeout, .seconds(5))
         search: while SystemClock.now() < end {
             for event in try turn() {
                 switch event {
@@ -102,7 +101,7 @@ struct CircleVisit: ~Copyable {
     /// Lets nodes download a stored model's manifest and pieces from this process.
     mutating func offer(_ model: SignedManifest) {
         let pieces = store.statuses(of: model.manifest)
-        loop.with { node, now, outbox in
+        session.loop.with { node, now, outbox in
             node.addModel(model, pieces: pieces, isServed: false, at: now, into: &outbox)
         }
     }
@@ -111,7 +110,7 @@ struct CircleVisit: ~Copyable {
     mutating func decide(about model: Digest, isPinned: Bool) throws {
         // A proposal loses against a concurrent decision, which the next one then overrides.
         for _ in 0..<5 {
-            let pin = loop.with { node, now, outbox in
+            let pin = session.loop.with { node, now, outbox in
                 node.propose(model, isPinned: isPinned, at: now, into: &outbox)
             }
             if try wait(atMost: .seconds(2), until: { $0.pins.contains(pin) }) { return }
@@ -119,5 +118,5 @@ struct CircleVisit: ~Copyable {
         throw CommandError("No node of your circle confirmed the change. Try again.")
     }
 
-    mutating func leave() throws { try loop.leave() }
+    mutating func leave() throws { try session.leave() }
 }

@@ -1,7 +1,9 @@
 import Circle
 import Discovery
 import Identity
+import Ledger
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -58,8 +60,8 @@ enum Joining {
         }
         // A swarm that is named needs no saved state, unless it is a fleet.
         guard values["swarm"]?.last.map({ Fleet(swarm: $0) != nil }) ?? true else { return }
-        let folder = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
-        let isService = folder == ControlClient.service.path
+        let directory = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
+        let isService = directory == ControlClient.service.path
         let isAlone = values["alone"]?.last == "true"
         // The gateway reads the node's settings itself, because it may start before the node does.
         if isService, command.name != "node", values["swarm"] == nil, !isAlone,
@@ -68,7 +70,7 @@ enum Joining {
             values["swarm"] = [configured.swarm]
             if configured.admitsToFleet { return use(configured, &values, of: command) }
         }
-        if let invitation = try saved(in: folder, readFile),
+        if let invitation = try saved(in: directory, readFile),
             values["swarm"]?.last ?? invitation.swarm == invitation.swarm
         {
             return use(invitation, &values, of: command)
@@ -85,12 +87,14 @@ enum Joining {
     }
 
     /// The invite code that is saved in a data directory, if any.
-    private static func saved(in folder: String, _ readFile: (String) -> [UInt8]?)
+    private static func saved(in directory: String, _ readFile: (String) -> [UInt8]?)
         throws(UsageError) -> Invitation?
     {
-        let path = DataDirectory.invitationPath(in: folder)
+        let path = DataDirectory.invitationPath(in: directory)
         // A path containing `#` stands for several.
-        guard !folder.isEmpty, !folder.contains("#"), let bytes = readFile(path) else { return nil }
+        guard !directory.isEmpty, !directory.contains("#"), let bytes = readFile(path) else {
+            return nil
+        }
         guard let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)) else {
             throw UsageError(
                 "\(path), which records the swarm that this computer joined, is corrupt. Rejoin "
@@ -147,10 +151,10 @@ extension Settings {
     }
 
     /// Settings for a short-lived client of a swarm, using the data directory's membership.
-    static func visiting(_ swarm: String, from folder: String?) throws -> Settings {
-        let folder = folder ?? DataDirectory.defaultPath(environment: environmentValue)
+    static func visiting(_ swarm: String, from directory: String?) throws -> Settings {
+        let directory = directory ?? DataDirectory.defaultPath(environment: environmentValue)
         return try Settings(
-            HealthCommand.specification, arguments: ["--swarm", swarm, "--data", folder],
+            HealthCommand.specification, arguments: ["--swarm", swarm, "--data", directory],
             environment: { _ in nil }, readFile: { try? FileBytes.read($0) })
     }
 
@@ -160,7 +164,9 @@ extension Settings {
         guard let fleet = Fleet(swarm: try swarmName()) else { return nil }
         let nonce = string("joined-nonce").flatMap { UInt64($0) } ?? 0
         if let invitation = joined(),
-            let membership = try FleetMembership(invitation, nonce: nonce, in: dataDirectory())
+            let membership = try checkingMembership({
+                try FleetMembership(invitation, nonce: nonce, in: dataDirectory())
+            })
         {
             return membership
         }
@@ -183,8 +189,8 @@ extension Settings {
     func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
         loop.node.circle.key = try circleKey()
         guard let membership = try membership() else { return }
-        loop.node.sessions.door = try membership.door(for: bearer)
-        loop.node.region = membership.certificate.region
+        try checkingMembership { try membership.apply(to: &loop, for: bearer) }
+        loop.openLedger = LedgerWriter.open
         loop.directory = try dataDirectory()
     }
 }

@@ -1,11 +1,12 @@
+import Generating
 import Glibc
 import Identity
 import Mailboxes
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
-import Service
 import TextGeneration
 
 /// A blocking interface to the mesh client, for commands that run one prompt at a time: `bored
@@ -29,22 +30,22 @@ final class PromptClient {
     ///   - adjust: Changes the client's settings before it starts.
     init(
         _ settings: Settings, as identity: borrowing ClientIdentity, peers: BootstrapPeers?,
-        adjust: (inout ServiceSettings) -> Void = { _ in }
+        adjust: (inout AnswerSettings) -> Void = { _ in }
     ) throws {
-        var wanted = try ServiceOptions.service(settings, as: identity, isAlone: peers == nil)
-        wanted.contacts = peers?.addresses ?? []
-        wanted.findContacts = { [contacts = wanted.contacts] in contacts }
-        (wanted.modelSearchTime, wanted.downloadStallTime) = (wanted.patience, wanted.patience)
+        var wanted = try ServiceOptions.answering(settings, as: identity, isAlone: peers == nil)
+        wanted.session.use(peers?.addresses ?? [])
+        let timeout = wanted.session.timeout
+        (wanted.modelSearchTime, wanted.downloadStallTime) = (timeout, timeout)
         // No later request would benefit from an MTP layer or, under a new key, from cached pages.
         wanted.fetchesMTPLayers = false
-        wanted.loop.node.allowsPrefixCache = identity.isLasting
-        wanted.loop.cacheByteLimit = Int(clamping: MachineMemory.byteCount)
+        wanted.session.loop.node.allowsPrefixCache = identity.isLasting
+        wanted.session.loop.cacheByteLimit = Int(clamping: MachineMemory.byteCount)
         adjust(&wanted)
-        id = wanted.keys.id
+        id = wanted.session.keys.id
         self.peers = peers
         doorbell = try Doorbell()
         events = Mailbox(capacity: Limits.answerEventCount, doorbell: doorbell)
-        wanted.signalled = { [events] in events.require(nil) }
+        wanted.session.onSignal = { [events] in events.require(nil) }
         service = try AnswerService(wanted)
     }
 
@@ -108,7 +109,7 @@ final class PromptClient {
     }
 
     private func commandError(_ error: RequestError) -> CommandError {
-        if error.isForLackOfPeers, let peers { return ClientNode.nobodyAnswers(at: peers) }
+        if error.isForLackOfPeers, let peers { return CommandError(noResponseFrom: peers) }
         guard case .generation(.cancelled, _, _, _) = error else { return CommandError("\(error)") }
         return CommandError("\(error)", exitCode: 130)
     }

@@ -1,8 +1,8 @@
-import Gateway
+import MeshSession
 import Primitives
 import Runtime
-import Service
 import Store
+import TaskRunning
 import Tasks
 import Workloads
 
@@ -24,52 +24,48 @@ final class SequenceClient {
 
     let model: OpenedSequenceModel
     private let settings: Settings
-    private let local: ServiceSettings
-    private var service: AnswerService?
+    private let pools: TaskPools
 
     /// Loads the embedding model or reranker that a command's first operand names. A path is
     /// imported into the store first.
     init(_ settings: Settings, for purpose: SequenceModel.Purpose) throws {
         self.settings = settings
-        local = try ServiceOptions.service(
-            settings, as: ClientIdentity(), isAlone: settings.flag("alone"))
+        let local = try ServiceOptions.session(settings)
+        pools = TaskPools(local)
         let name = try local.store.nameOfModel(settings.operands[0], keys: local.storeKeys)
-        let catalog = SequenceCatalog(
-            local.store, threadCount: local.loop.threadCount, kernels: local.loop.kernels)
-        model = try Self.worded { try catalog.model(named: name, for: purpose) }
+        model = try SequenceCatalog(local).model(named: name, for: purpose)
     }
 
     /// Leaves the mesh, if an embedding or reranking command has joined it. Its task pools must be
     /// closed first.
-    func leave() { service?.finish(waitsForWorkers: false) }
+    func leave() { pools.leave() }
 
     /// Opens a task pool for an embedding or reranking command.
     ///
     /// - Parameter isLarge: whether the job is worth spreading over the mesh.
     func openPool(isLarge: Bool) throws -> any TaskPool {
-        let isForPeers = settings.flag("peers-only")
-        try settings.checkPeersOnly(local)
-        if local.sharesInputs, isLarge || isForPeers {
-            service = try AnswerService(
-                try ServiceOptions.service(settings, as: ClientIdentity(), asking: model.name))
+        let isPeersOnly = try settings.isPeersOnly(pools)
+        if isLarge || isPeersOnly {
+            try pools.joinIfAllowed {
+                var session = try ServiceOptions.session(settings)
+                try ServiceOptions.addPeerSearch(to: &session, settings, asking: model.name)
+                return session
+            }
         }
-        return try local.openPool(for: model, on: service, runsLocally: !isForPeers)
-    }
-
-    /// Runs the body, and turns an error that is meant for API clients into a command's error.
-    static func worded<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch let error as GatewayError {
-            throw CommandError(error.message)
-        }
+        return try pools.open(for: model, isPeersOnly: isPeersOnly)
     }
 }
 
 extension Settings {
-    /// Throws if `--peers-only` is given although the inputs may not leave this computer.
-    func checkPeersOnly(_ local: ServiceSettings) throws(UsageError) {
-        guard flag("peers-only"), !local.sharesInputs else { return }
-        throw UsageError(
-            "--peers-only needs a mesh that you have chosen, for example with --peer, and cannot "
-                + "be combined with --alone or --private.")
+    /// Whether `--peers-only` is given. Throws if it is, although the inputs may not leave this
+    /// computer.
+    func isPeersOnly(_ pools: TaskPools) throws(UsageError) -> Bool {
+        guard flag("peers-only") else { return false }
+        guard pools.mayUseMesh else {
+            throw UsageError(
+                "--peers-only needs a mesh that you have chosen, for example with --peer, and "
+                    + "cannot be combined with --alone or --private.")
+        }
+        return true
     }
 }

@@ -1,5 +1,6 @@
 import Discovery
 import Identity
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -11,12 +12,6 @@ enum ServiceFollowing {
     typealias FileReader = (String) -> [UInt8]?
 
     static func localFile(_ path: String) -> [UInt8]? { try? FileBytes.read(path) }
-
-    /// The installed service's node as described in its `node.json`, which anyone can read. A node
-    /// that was killed leaves the file behind.
-    static func node(_ readFile: FileReader = localFile) -> RunningNode? {
-        readFile(ControlClient.service.path + "/node.json").flatMap { RunningNode(json: $0) }
-    }
 
     /// The swarm that the installed service's `node.env` chooses, if any, with its invite code.
     static func configured(_ readFile: FileReader) throws(UsageError) -> Invitation? {
@@ -36,7 +31,7 @@ enum ServiceFollowing {
     /// The name of the installed service's swarm, or nil if nothing on this machine names one.
     static func swarm(_ readFile: FileReader) throws(UsageError) -> String? {
         try configured(readFile)?.swarm ?? lines(readFile(ServiceSwarm.namePath)).first
-            ?? node(readFile)?.swarm
+            ?? RunningNode.ofInstalledService(readFile)?.swarm
     }
 
     /// The installed service's invite code for a swarm and the proof-of-work nonce of the key in

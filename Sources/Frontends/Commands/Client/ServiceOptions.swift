@@ -1,11 +1,12 @@
+import Generating
 import Glibc
 import Identity
 import MeshNode
+import MeshSession
 import Networking
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 
@@ -33,68 +34,86 @@ enum ServiceOptions {
             .threads, .kernel, .config,
         ])
 
-    /// Builds the settings of a mesh client that keeps looking for peers: those of `--peer`, the
-    /// local node, or nodes on the local network. With `--alone` it looks for none.
+    /// Builds the settings of a client for prompts that keeps looking for peers.
     ///
     /// - Parameter word: The first model to be used, or nil for the default.
-    static func service(
+    static func answering(
         _ settings: Settings, as identity: borrowing ClientIdentity, asking word: String? = nil
-    ) throws -> ServiceSettings {
-        var service = try self.service(settings, as: identity, isAlone: settings.flag("alone"))
-        // Malformed names fail immediately. A name that does not resolve yet may resolve later.
-        let names = try settings.contactNames()
-        let (swarm, directory) = (try settings.swarmName(), try settings.dataDirectory())
-        guard !service.isAlone else { return service }
-        let needsNobody = try service.store.answers(word ?? settings.string("model"))
-        let search =
-            settings.looksAround && !needsNobody ? LocalSearch(for: SwarmKey(name: swarm)) : nil
-        service.findCircleKey = { try? settings.circleKey() }
-        service.findContacts = {
-            guard names.isEmpty else { return names.flatMap { (try? $0.addresses()) ?? [] } }
-            if let own = ClientNode.ownNode(directory, swarm: swarm) { return [own] }
-            return settings.fleetContacts + (search?.look() ?? [])
-        }
-        return service
+    ) throws -> AnswerSettings {
+        var answering = try self.answering(settings, as: identity, isAlone: settings.flag("alone"))
+        try addPeerSearch(to: &answering.session, settings, asking: word)
+        return answering
     }
 
-    /// Builds a mesh client's settings from the command-line options, except for its bootstrap
-    /// peers, which the caller supplies.
-    static func service(
+    /// Builds the settings of a client for prompts, except for its bootstrap peers, which the
+    /// caller supplies.
+    static func answering(
         _ settings: Settings, as identity: borrowing ClientIdentity, isAlone: Bool
-    ) throws -> ServiceSettings {
+    ) throws -> AnswerSettings {
+        let session = try session(settings, as: identity, isAlone: isAlone)
+        var answering = AnswerSettings(session)
+        answering.modelName = try settings.string("model").map {
+            try session.store.nameOfModel($0, keys: session.storeKeys)
+        }
+        answering.activations = try settings.activations()
+        answering.imageTokenLimit = try settings.integer(
+            "image-tokens", in: 1...Limits.positionCount)
+        answering.draft = try draft(settings, session.store)
+        return answering
+    }
+
+    /// Builds the settings of a client for tasks under a new key, except for its bootstrap peers.
+    static func session(_ settings: Settings) throws -> ClientSettings {
+        try session(settings, as: ClientIdentity(), isAlone: settings.flag("alone"))
+    }
+
+    /// Makes a client keep looking for peers: those of `--peer`, the local node, or nodes on the
+    /// local network. With `--alone` it looks for none.
+    ///
+    /// - Parameter word: The first model to be used, or nil for the default.
+    static func addPeerSearch(
+        to session: inout ClientSettings, _ settings: Settings, asking word: String?
+    ) throws {
+        // Malformed names fail immediately. A name that does not resolve yet may resolve later.
+        let names = try settings.contactNames()
+        var search = try settings.peerSearch(try settings.dataDirectory())
+        guard !session.isAlone else { return }
+        if try session.store.answers(word ?? settings.string("model")) {
+            search.usesLocalNetwork = false
+        }
+        session.findCircleKey = { try? settings.circleKey() }
+        session.findPeers = search.repeated(preferring: names)
+    }
+
+    private static func session(
+        _ settings: Settings, as identity: borrowing ClientIdentity, isAlone: Bool
+    ) throws -> ClientSettings {
         let directory = try settings.dataDirectory()
         let store = try settings.askedStore()
-        var service =
+        var session =
             isAlone
-            ? ServiceSettings(alone: store)
-            : ServiceSettings(
+            ? ClientSettings(alone: store)
+            : ClientSettings(
                 client: identity.keys, swarm: try settings.swarmName(),
                 firstSequence: identity.firstSequence, store: store,
                 runsOwnLayers: settings.list("peer").isEmpty)
-        service.loop.threadCount = try settings.threadCount()
-        service.loop.kernels = try settings.kernels()
-        if let limit = try settings.byteCount("cache") { service.loop.cacheByteLimit = limit }
-        service.loop.warn = { Console.note("(\($0))") }
+        session.loop.threadCount = try settings.threadCount()
+        session.loop.kernels = try settings.kernels()
+        if let limit = try settings.byteCount("cache") { session.loop.cacheByteLimit = limit }
+        session.loop.warn = { Console.note("(\($0))") }
         if !isAlone {
-            try settings.addTrust(to: &service.loop)
-            try settings.addMembership(to: &service.loop, for: identity.keys.id)
-            service.privateLayerCount = try settings.privateLayerCount()
+            try settings.addTrust(to: &session.loop)
+            try settings.addMembership(to: &session.loop, for: identity.keys.id)
+            session.privateLayerCount = try settings.privateLayerCount()
         }
-        service.storeKeys = try directory.keys()
-        service.isInstalled = directory.path == ControlClient.service.path
-        service.modelName = try settings.string("model").map {
-            try store.nameOfModel($0, keys: service.storeKeys)
-        }
-        service.findNode = { settings.askedNode(directory) }
-        service.hasChosenMesh = { settings.hasChosenMesh || settings.hasInvited(directory) }
+        session.storeKeys = try directory.keys()
+        session.findNode = { settings.askedNode(directory) }
+        session.hasChosenMesh = { settings.hasChosenMesh || settings.hasInvited(directory) }
         // The members of a fleet were admitted by its owner.
-        service.announcesReaders = Fleet(swarm: try settings.swarmName()) == nil
-        service.patience = try settings.seconds("wait")
-        service.activations = try settings.activations()
-        service.imageTokenLimit = try settings.integer("image-tokens", in: 1...Limits.positionCount)
-        service.draft = try draft(settings, store)
-        if settings.isSet("wait") { service.loop.node.outagePatience = .zero }
-        return service
+        session.announcesReaders = Fleet(swarm: try settings.swarmName()) == nil
+        session.timeout = try settings.seconds("wait")
+        if settings.isSet("wait") { session.loop.node.outagePatience = .zero }
+        return session
     }
 
     private static func draft(_ settings: Settings, _ store: ModelStore) throws -> DraftSource {
@@ -151,7 +170,7 @@ extension Settings {
         guard string("data") == nil else { return nil }
         if let service = ControlClient.service.runningNode() { return service }
         // A killed node leaves its file behind. Signal 0 only tests whether the process exists.
-        guard ControlClient.service.refusal != nil, let node = ServiceFollowing.node(),
+        guard ControlClient.service.refusal != nil, let node = RunningNode.ofInstalledService(),
             node.processID > 0, kill(pid_t(clamping: node.processID), 0) == 0 || errno == EPERM
         else { return nil }
         return node

@@ -1,8 +1,8 @@
 import Identity
 import MeshNode
+import MeshSession
 import Primitives
 import Runtime
-import Service
 import Store
 import Trust
 

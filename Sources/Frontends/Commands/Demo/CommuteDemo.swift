@@ -1,11 +1,12 @@
+import Generating
 import Glibc
 import JSON
 import MeshNode
+import MeshSession
 import Pipelines
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Tensors
 import TextGeneration
@@ -125,7 +126,8 @@ struct Reader {
     func run(prompt: String, count: Int) throws -> [(mesh: Answer, alone: Answer)] {
         let peers = BootstrapPeers(addresses: [try fleet.address()], swarm: fleet.swarm)
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
-            ($0.patience, $0.draft, $0.announcesReaders) = (.seconds(20), .none, false)
+            ($0.session.timeout, $0.session.announcesReaders) = (.seconds(20), false)
+            $0.draft = .none
         }
         defer { mesh.leave() }
         let opened = try mesh.open(EmbeddedModel.name)
@@ -137,7 +139,8 @@ struct Reader {
         for number in 0..<UInt64(count) {
             let generation = GenerationSettings(
                 sampling: try SamplingSettings(
-                    temperature: 0.7, topP: 0.9, seed: seed &+ number),
+                    temperature: SamplingDefaults.standardTemperature,
+                    topP: SamplingDefaults.standardTopP, seed: seed &+ number),
                 maximumTokenCount: 250, stopIDs: model.stopIDs)
             screen.line("\nreader>  \(prompt)")
             drive.begin()
@@ -147,7 +150,7 @@ struct Reader {
             drive.end()
             let alone = try LocalGeneration.run(
                 model, local, promptIDs: promptIDs, settings: generation,
-                kernels: Kernels(level: .detected), pool: SerialFor(), tell: { _ in })
+                kernels: Kernels(level: .detected), pool: SerialFor(), onText: { _ in })
             answers.append((answer, alone))
             guard answer.finish != .cancelled else {
                 throw CommandError("Interrupted.", exitCode: 130)

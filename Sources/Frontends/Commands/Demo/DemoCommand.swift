@@ -1,11 +1,12 @@
+import Generating
 import Glibc
 import JSON
 import MeshNode
+import MeshSession
 import Pipelines
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Tensors
 import TextGeneration
@@ -64,21 +65,21 @@ enum DemoCommand: Command {
         _ client: Settings, _ fleet: DemoNodes, _ address: PeerAddress, holderCount: Int
     ) throws -> HealthReport {
         let nodeCount = fleet.members.count
-        var loop = try ClientNode.start(client, store: nil, contacts: [address])
+        var session = try client.joinMesh(through: [address])
         let deadline = SystemClock.now() + .seconds(60)
         var report: HealthReport?
-        while SystemClock.now() < deadline, !loop.isSignalled {
-            report = try HealthCommand.look(&loop, patience: .milliseconds(300))
+        while SystemClock.now() < deadline, !session.isInterrupted {
+            report = try session.health(within: .milliseconds(300))
             let isCovered = report?.models.allSatisfy { model in
                 model.holderCounts.allSatisfy { $0 >= holderCount }
             }
             if let report, isCovered == true, !report.models.isEmpty,
                 report.nodes.count >= nodeCount
             {
-                try loop.leave()
+                try session.leave()
                 return report
             }
-            loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
+            session.join(through: [address])
         }
         throw CommandError(
             "The nodes did not cover all layers within 60 s. Their last log "
@@ -94,14 +95,15 @@ enum DemoCommand: Command {
         try EmbeddedModel.add(to: store, keys: try directory.keys())
         let peers = BootstrapPeers(addresses: [address], swarm: fleet.swarm)
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
-            ($0.patience, $0.announcesReaders) = (.seconds(20), false)
+            ($0.session.timeout, $0.session.announcesReaders) = (.seconds(20), false)
         }
         defer { mesh.leave() }
         let opened = try mesh.open(EmbeddedModel.name)
         let model = opened.text
         let prompt = try model.promptIDs(for: client.operands[0], isRaw: false)
         let sampling = try SamplingSettings(
-            temperature: 0.7, topP: 0.9, seed: try client.seed("seed") ?? 7)
+            temperature: SamplingDefaults.standardTemperature, topP: SamplingDefaults.standardTopP,
+            seed: try client.seed("seed") ?? 7)
         let generation = GenerationSettings(
             sampling: sampling, maximumTokenCount: 200, stopIDs: model.stopIDs)
         say(settings, "\nprompt> \(client.operands[0])\n")
@@ -115,7 +117,7 @@ enum DemoCommand: Command {
         let alone = try LocalGeneration.run(
             model, try LocalGeneration.load(model, store: store), promptIDs: prompt,
             settings: generation, kernels: Kernels(level: .detected), pool: SerialFor(),
-            tell: { _ in })
+            onText: { _ in })
         return conclude(settings, overMesh, alone, coveredSeconds: coveredSeconds)
     }
 

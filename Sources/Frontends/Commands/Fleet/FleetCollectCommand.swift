@@ -1,6 +1,7 @@
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -30,22 +31,22 @@ enum FleetCollectCommand: Command {
             var collector = VoucherCollector([])
             // The vouchers that have been stored are reported even if the rest fails.
             defer { show(counts, collector, settings) }
-            var loop = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+            var session = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
                 .survey()
             let today = CalendarDay(unixSeconds: SystemClock.wallSeconds())
-            let records = loop.node.knownStates.map(\.record)
+            let records = session.loop.node.knownStates.map(\.record)
             collector = VoucherCollector(
                 try records.filter { $0.flags.contains(.keepsAccounts) }.map { record in
                     let since = try books.firstUncollectedDay(of: record.id, today: today)
                     return (record.id, settings.flag("all") ? .first : since)
                 })
-            try fetch(with: &collector, &loop, signer: roster.signer) { page, node in
+            try fetch(with: &collector, &session, signer: roster.signer) { page, node in
                 let day = page.status == .last ? today : page.vouchers.last?.tab.day ?? .first
                 let added = try books.add(page.vouchers, from: node, before: day)
                 if added.forged > 0 { Console.note("(Node \(node.short) sent forged vouchers.)") }
                 counts += added
             }
-            try loop.leave()
+            try session.leave()
             return counts.forged == 0 && collector.isDone ? 0 : 1
         }
     }
@@ -53,19 +54,21 @@ enum FleetCollectCommand: Command {
     /// Asks a fleet's nodes for their vouchers, and passes each page to `store`, until all nodes
     /// are done or a signal arrives.
     private static func fetch(
-        with collector: inout VoucherCollector, _ loop: inout NodeLoop, signer: any FleetSigner,
+        with collector: inout VoucherCollector, _ session: inout MeshSession,
+        signer: any FleetSigner,
         store: (VoucherPage, NodeID) throws -> Void
     ) throws {
-        let permit = CollectionPermit(for: loop.node.id, fleet: signer)
-        while !loop.isSignalled {
-            let due = collector.next(at: SystemClock.now()) { loop.node.hasPeer($0) }
+        let permit = CollectionPermit(for: session.loop.node.id, fleet: signer)
+        while !session.isInterrupted {
+            let due = collector.next(at: SystemClock.now()) { session.loop.node.hasPeer($0) }
             for (peer, position) in due {
                 let query = VoucherQuery(after: position, permit: permit)
-                loop.with { node, now, outbox in node.send(query, to: peer, at: now, into: &outbox)
+                session.loop.with { node, now, outbox in
+                    node.send(query, to: peer, at: now, into: &outbox)
                 }
             }
             guard !collector.isDone else { return }
-            let events = try loop.turn(until: collector.nextDeadline)
+            let events = try session.turn(until: collector.nextDeadline)
             for case .vouchersArrived(let page, let peer) in events
             where collector.take(page, from: peer, at: SystemClock.now()) {
                 try store(page, peer)

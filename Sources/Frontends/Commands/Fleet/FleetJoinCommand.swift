@@ -1,6 +1,7 @@
 import Discovery
 import Identity
 import JSON
+import MeshSession
 import Platform
 import Primitives
 import Store
@@ -17,8 +18,10 @@ enum FleetJoinCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let service = settings.flag("service") ? try ServiceMembership(settings) : nil
-        let invitation = try code(settings.operands[0]).enrolling {
-            try (service?.keys() ?? settings.dataDirectory().keys()).id
+        let invitation = try checkingMembership {
+            try code(settings.operands[0]).enrolling {
+                try (service?.keys() ?? settings.dataDirectory().keys()).id
+            }
         }
         if let service {
             try service.join(invitation)
@@ -53,11 +56,10 @@ enum FleetJoinCommand: Command {
             ServiceMembership.noteLeftOut("fleet join CODE")
         }
         let directory = try settings.dataDirectory()
-        guard let membership = try FleetMembership(invitation, in: directory) else {
+        guard try checkingMembership({ try FleetMembership.join(with: invitation, in: directory) })
+        else {
             throw CommandError("This invite code is not for a fleet. Pass it to bored node --join.")
         }
-        _ = try membership.door(for: try directory.keys().id)
-        try directory.keep(invitation)
         if directory.runningNode() != nil {
             Console.note("(Restart the local node to apply this.)")
         }

@@ -1,4 +1,5 @@
 import Identity
+import MeshSession
 import Platform
 import Store
 

@@ -1,5 +1,6 @@
 import Identity
 import JSON
+import MeshSession
 import Platform
 import Primitives
 import Store

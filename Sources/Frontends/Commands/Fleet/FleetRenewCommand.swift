@@ -1,6 +1,7 @@
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -33,36 +34,39 @@ enum FleetRenewCommand: Command {
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
             var roster = try directory.currentRoster()
-            let patience = try settings.seconds("wait")
-            var loop = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+            let timeout = try settings.seconds("wait")
+            var session = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
                 .survey()
-            roster.catchUp(with: loop.node.revocations.lists)
+            roster.catchUp(with: session.loop.node.revocations.lists)
             var renewal = try Renewal(in: roster, except: directory.delegations(), settings)
-            let nodes = loop.node.knownStates.map(\.state.id)
+            let nodes = session.loop.node.knownStates.map(\.state.id)
             var (renewedCount, failed) = (0, [NodeID]())
             for start in stride(from: 0, to: nodes.count, by: batchCount) {
                 let batch = Array(nodes[start...].prefix(batchCount))
-                for id in batch { loop.with { $0.reach(id, at: $1, into: &$2) } }
-                try FleetVisit.wait(on: &loop, atMost: patience) { node in
+                for id in batch { session.loop.with { $0.reach(id, at: $1, into: &$2) } }
+                try session.wait(atMost: timeout) { node in
                     batch.allSatisfy { node.hasPeer($0) }
                 }
-                let due = presented(by: batch, loop.node).compactMap { id, old in
+                let due = presented(by: batch, session.loop.node).compactMap { id, old in
                     renewal.replacement(for: old).map { (id, $0) }
                 }
-                for (id, new) in due { loop.with { $0.send([new], to: id, at: $1, into: &$2) } }
-                try FleetVisit.wait(on: &loop, atMost: patience) { node in
+                for (id, new) in due {
+                    session.loop.with { $0.send([new], to: id, at: $1, into: &$2) }
+                }
+                try session.wait(atMost: timeout) { node in
                     due.allSatisfy { node.certificate(of: $0) == $1 }
                 }
-                let missing = due.filter { loop.node.certificate(of: $0) != $1 }.map(\.0)
+                let missing = due.filter { session.loop.node.certificate(of: $0) != $1 }.map(\.0)
                 renewedCount += due.count - missing.count
                 failed += missing
-                roster.note(presented(by: batch, loop.node))
-                roster.nameMembers(of: presented(by: batch, loop.node), loop.node.names)
+                roster.note(presented(by: batch, session.loop.node))
+                roster.nameMembers(
+                    of: presented(by: batch, session.loop.node), session.loop.node.names)
             }
             let absent = renewal.renewAbsent(&roster.members)
             try directory.keep(roster, holding: lock)
-            try leave(absent, with: nodes, &loop)
-            try loop.leave()
+            try leave(absent, with: nodes, &session)
+            try session.leave()
             show(renewedCount, absentCount: absent.count, failed: failed, settings)
             return failed.isEmpty ? 0 : 1
         }
@@ -75,15 +79,17 @@ enum FleetRenewCommand: Command {
     }
 
     /// Gives a few connected nodes the renewed certificates of absent members to pass on.
-    private static func leave(_ absent: [Certificate], with nodes: [NodeID], _ loop: inout NodeLoop)
+    private static func leave(
+        _ absent: [Certificate], with nodes: [NodeID], _ session: inout MeshSession
+    )
         throws
     {
-        let holders = nodes.filter { loop.node.hasPeer($0) }.shuffled().prefix(holderCount)
+        let holders = nodes.filter { session.loop.node.hasPeer($0) }.shuffled().prefix(holderCount)
         for start in stride(from: 0, to: absent.count, by: Limits.certificatesPerMessage) {
             let some = Array(absent[start...].prefix(Limits.certificatesPerMessage))
-            for id in holders { loop.with { $0.send(some, to: id, at: $1, into: &$2) } }
+            for id in holders { session.loop.with { $0.send(some, to: id, at: $1, into: &$2) } }
             // This keeps within the nodes' rate limits, and allows for a retransmission.
-            try HealthCommand.rest(&loop, .seconds(1))
+            try session.wait(for: .seconds(1))
         }
     }
 

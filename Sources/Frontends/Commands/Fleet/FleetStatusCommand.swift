@@ -1,11 +1,11 @@
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Platform
 import Policies
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 
@@ -62,28 +62,26 @@ enum FleetStatusCommand: Command {
     /// Connects to all of a fleet's nodes or to a sample, and collects their status reports.
     private static func ask(_ visit: FleetVisit, samples: Bool) throws -> Findings {
         let settings = visit.settings
-        let contacts = try ClientNode.contacts(settings, visit.directory)
+        let contacts = try settings.bootstrapPeers(visit.directory)
         var findings = Findings()
-        var loop =
+        var session =
             samples
             ? try SwarmHealth.start(settings)
-            : try ClientNode.start(
-                settings, store: nil, contacts: contacts.addresses,
-                neighbourhoodLimit: Limits.surveyNodeCount, isObserver: true)
-        loop.with { node, _, _ in node.beginStatusPoll() }
+            : try settings.joinMesh(
+                through: contacts.addresses,
+                stateLimit: Limits.surveyNodeCount, isObserver: true)
+        session.loop.with { node, _, _ in node.beginStatusPoll() }
         if samples {
-            let census = try SwarmHealth.sample(&loop, through: contacts, settings)
+            let census = try SwarmHealth.sample(&session, through: contacts, settings)
             findings.estimate = census.report(at: SystemClock.now())?.nodeCount
-        } else if try HealthCommand.look(
-            &loop, patience: try settings.seconds("wait"), isSurvey: true) == nil
-        {
-            throw ClientNode.nobodyAnswers(at: contacts)
+        } else if try session.health(within: try settings.seconds("wait"), isSurvey: true) == nil {
+            throw CommandError(noResponseFrom: contacts)
         }
-        try FleetVisit.wait(on: &loop, atMost: Limits.surveyAnswerTime) { node in
+        try session.wait(atMost: Limits.surveyAnswerTime) { node in
             node.memberReports.allSatisfy { $0.status != nil || !$0.followsPolicies }
         }
-        findings.reports = loop.node.memberReports
-        try loop.leave()
+        findings.reports = session.loop.node.memberReports
+        try session.leave()
         return findings
     }
 }

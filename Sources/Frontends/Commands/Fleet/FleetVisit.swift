@@ -1,10 +1,10 @@
 import Discovery
 import Identity
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 
@@ -49,62 +49,61 @@ struct FleetVisit {
         _ roster: inout Roster, seeking word: String = "",
         publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations? = { _, _ in nil }
     ) throws {
-        let contacts = try ClientNode.contacts(settings, directory)
-        var loop = try ClientNode.start(
-            settings, store: nil, contacts: contacts.addresses, isObserver: true)
-        guard try HealthCommand.look(&loop, patience: try settings.seconds("wait")) != nil else {
-            throw ClientNode.nobodyAnswers(at: contacts)
+        let contacts = try settings.bootstrapPeers(directory)
+        var session = try settings.joinMesh(through: contacts.addresses, isObserver: true)
+        guard try session.health(within: try settings.seconds("wait")) != nil else {
+            throw CommandError(noResponseFrom: contacts)
         }
-        let ids = try Self.seek(word, &loop) + loop.node.knownStates.map(\.state.id)
-        let presented = ids.compactMap { id in loop.node.certificate(of: id).map { (id, $0) } }
+        let ids = try Self.seek(word, &session) + session.loop.node.knownStates.map(\.state.id)
+        let presented = ids.compactMap { id in
+            session.loop.node.certificate(of: id).map { (id, $0) }
+        }
         roster.note(presented)
         let seen = Set(presented.flatMap { [$0, $1.member] })
-        roster.catchUp(with: loop.node.revocations.lists)
+        roster.catchUp(with: session.loop.node.revocations.lists)
         if let list = try sign(&roster, seen) {
-            loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }
+            session.loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }
             // Allow time to retransmit a lost packet.
-            try HealthCommand.rest(&loop, .seconds(1))
-            guard loop.node.peerCount > 0 else {
+            try session.wait(for: .seconds(1))
+            guard session.loop.node.peerCount > 0 else {
                 throw CommandError(
                     "Only revoked nodes responded, so the fleet was not notified. Run the command "
                         + "again with --peer and the address of another member.")
             }
         }
-        try loop.leave()
+        try session.leave()
     }
 
     /// Joins a fleet as a temporary member, and finds all the nodes that can be reached. Throws if
     /// none responds.
-    func survey() throws -> NodeLoop {
-        let contacts = try ClientNode.contacts(settings, directory)
-        var loop = try ClientNode.start(
-            settings, store: nil, contacts: contacts.addresses,
-            neighbourhoodLimit: Limits.surveyNodeCount, isObserver: true)
-        let patience = try settings.seconds("wait")
-        guard try HealthCommand.look(&loop, patience: patience, isSurvey: true) != nil else {
-            throw ClientNode.nobodyAnswers(at: contacts)
+    func survey() throws -> MeshSession {
+        let contacts = try settings.bootstrapPeers(directory)
+        var session = try settings.joinMesh(
+            through: contacts.addresses,
+            stateLimit: Limits.surveyNodeCount, isObserver: true)
+        let timeout = try settings.seconds("wait")
+        guard try session.health(within: timeout, isSurvey: true) != nil else {
+            throw CommandError(noResponseFrom: contacts)
         }
-        return loop
+        return session
     }
 
     /// Connects to the nodes whose IDs start with `word`, and returns those IDs.
-    private static func seek(_ word: String, _ loop: inout NodeLoop) throws -> [NodeID] {
+    private static func seek(_ word: String, _ session: inout MeshSession) throws -> [NodeID] {
         guard word.count >= 8 else { return [] }
-        var ids = loop.node.knownStates.map(\.state.id).filter { $0.description.hasPrefix(word) }
+        var ids = session.loop.node.knownStates.map(\.state.id).filter {
+            $0.description.hasPrefix(word)
+        }
         let isKnown = !ids.isEmpty
         for id in ids {
-            loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
+            session.loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
         }
         if !isKnown, let id = Bytes32(hexadecimal: word).map({ NodeID($0) }) {
-            loop.with { node, now, outbox in node.lookUp(id, at: now, into: &outbox) }
+            session.loop.with { node, now, outbox in node.lookUp(id, at: now, into: &outbox) }
             ids = [id]
         }
-        let end = SystemClock.now() + .seconds(2)
-        while SystemClock.now() < end, !loop.isSignalled,
-            ids.contains(where: { !loop.node.hasPeer($0) && (isKnown || loop.node.isLookingUp($0)) }
-            )
-        {
-            _ = try loop.turn(until: min(end, SystemClock.now() + .milliseconds(50)))
+        try session.wait(atMost: .seconds(2), checkingEvery: .milliseconds(50)) { node in
+            !ids.contains { !node.hasPeer($0) && (isKnown || node.isLookingUp($0)) }
         }
         return ids
     }

@@ -1,6 +1,7 @@
 import Discovery
 import Glibc
 import Identity
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -51,12 +52,14 @@ struct ServiceMembership {
     func join(_ invitation: Invitation) throws {
         let keys = try keys()
         try target.change { directory in
-            let membership = try FleetMembership(invitation, in: directory)
+            let membership = try checkingMembership {
+                try FleetMembership(invitation, in: directory)
+            }
             guard (membership == nil) == (Fleet(swarm: invitation.swarm) == nil) else {
                 throw CommandError(
                     "This invite code has no certificate. Get one from bored fleet invite.")
             }
-            _ = try membership?.door(for: keys.id)
+            _ = try checkingMembership { try membership?.admission(for: keys.id) }
             try directory.keep(invitation)
         }
         try ServiceSwarm.publish(invitation, keys: keys, reader: caller, folder: target.path)

@@ -1,16 +1,16 @@
 import Identity
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 
 /// Lists the models that this machine can use, for shell completion. Completion runs while the user
 /// types, so slow sources are skipped.
 enum AvailableModels {
-    private static let patience = Interval.milliseconds(60)
+    private static let timeout = Interval.milliseconds(60)
 
     static func names() -> [String] {
         let path = DataDirectory.defaultPath(environment: environmentValue)
@@ -25,7 +25,7 @@ enum AvailableModels {
     /// The names of the models held by this machine's running node and its neighbors, for shell
     /// completion.
     private static func namesInMesh(_ path: String) throws -> [String] {
-        let end = SystemClock.now() + patience
+        let end = SystemClock.now() + timeout
         // A lookup must not create a directory. A path containing `#` stands for several.
         let isThere = !path.contains("#") && ModelFiles.isThere(path)
         let node = isThere ? try DataDirectory(path).runningNode() : nil
@@ -34,11 +34,9 @@ enum AvailableModels {
             ?? ServiceFollowing.swarm(ServiceFollowing.localFile)
         let settings = try Settings.visiting(swarm ?? "public", from: path)
         let address = node?.reachableAddress ?? PeerAddress(127, 0, 0, 1, port: 7777)
-        var loop = try ClientNode.start(settings, store: nil, contacts: [address])
-        while SystemClock.now() < end, !loop.isSignalled, !loop.node.knowsItsModels {
-            _ = try loop.turn(until: end)
-        }
+        var session = try settings.joinMesh(through: [address])
+        try session.wait(atMost: end.since(SystemClock.now())) { $0.knowsItsModels }
         // A graceful disconnect would take longer than the query. The node detects the exit itself.
-        return loop.node.namedModels
+        return session.loop.node.namedModels
     }
 }

@@ -1,4 +1,4 @@
-import Gateway
+import Chats
 import Identity
 import JSON
 import MeshNode
@@ -49,6 +49,11 @@ extension OptionSpecification {
 
 /// The sampling options of every command that generates text.
 enum SamplingOptions {
+    /// The sampling options with the defaults that the HTTP APIs have too.
+    static let standard = all(
+        temperature: "\(SamplingDefaults.standardTemperature)",
+        topP: "\(SamplingDefaults.standardTopP)")
+
     /// The command-line options for sampling, such as `--top-k`, with the given defaults for
     /// temperature and top-p.
     static func all(temperature: String, topP: String) -> [OptionSpecification] {
@@ -102,17 +107,17 @@ extension Settings {
     }
 
     /// The sampling options that the user set. The others follow the model's recommended defaults.
-    func samplingWishes() throws -> SamplingOverrides {
+    func samplingOverrides() throws -> SamplingOverrides {
         let values = try sampling(seed: 0)
-        var wishes = SamplingOverrides()
-        if isSet("temperature") { wishes.temperature = values.temperature }
-        if isSet("top-k") { wishes.topK = values.topK }
-        if isSet("top-p") { wishes.topP = values.topP }
-        if isSet("min-p") { wishes.minP = values.minP }
-        if isSet("repetition-penalty") { wishes.repetitionPenalty = values.repetitionPenalty }
-        if isSet("frequency-penalty") { wishes.frequencyPenalty = values.frequencyPenalty }
-        if isSet("presence-penalty") { wishes.presencePenalty = values.presencePenalty }
-        return wishes
+        var overrides = SamplingOverrides()
+        if isSet("temperature") { overrides.temperature = values.temperature }
+        if isSet("top-k") { overrides.topK = values.topK }
+        if isSet("top-p") { overrides.topP = values.topP }
+        if isSet("min-p") { overrides.minP = values.minP }
+        if isSet("repetition-penalty") { overrides.repetitionPenalty = values.repetitionPenalty }
+        if isSet("frequency-penalty") { overrides.frequencyPenalty = values.frequencyPenalty }
+        if isSet("presence-penalty") { overrides.presencePenalty = values.presencePenalty }
+        return overrides
     }
 
     /// Builds the sampler's settings from the command's options. Those that the user did not set

@@ -1,4 +1,5 @@
 import Identity
+import MeshSession
 import Primitives
 import Runtime
 import Store

@@ -4,11 +4,11 @@ import HTTP
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Networking
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Tensors
 import Wire
@@ -178,7 +178,7 @@ enum DoctorCommand: Command {
             if names.isEmpty { contacts = [running.reachableAddress] }
         } else if settings.string("data") == nil,
             // Finds the service's node for users who cannot read its directory.
-            let usual = ClientNode.ownNode(nil, swarm: try settings.swarmName())
+            let usual = PeerSearch(swarm: try settings.swarmName(), directory: nil).localNode
         {
             mesh.place = .port
             if names.isEmpty { contacts = [usual] }
@@ -189,15 +189,15 @@ enum DoctorCommand: Command {
         guard !contacts.isEmpty else { return mesh }
         mesh.isInvited = client.joined()?.addresses.isEmpty == false
         mesh.isFleet = Fleet(swarm: try client.swarmName()) != nil
-        var loop = try ClientNode.start(client, store: nil, contacts: contacts, isObserver: true)
-        let report = try HealthCommand.look(&loop, patience: try settings.seconds("wait"))
+        var session = try client.joinMesh(through: contacts, isObserver: true)
+        let report = try session.health(within: try settings.seconds("wait"))
         if let report {
             mesh.answers = true
             mesh.unknownModelCount = unknownModelCount(report, here)
             mesh.ownModelCount = report.modelsAnsweredHere(settings).count
-            take(report, loop.node.knownStates, own: here.running?.id, into: &mesh)
+            take(report, session.loop.node.knownStates, own: here.running?.id, into: &mesh)
         }
-        try loop.leave()
+        try session.leave()
         return mesh
     }
 

@@ -1,10 +1,11 @@
+import Generating
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 
@@ -29,7 +30,7 @@ enum HealthCommand: Command {
         let settings = given.flag("here") ? try ofOwnNode(given) : given
         if settings.flag("swarm-wide") { return try SwarmHealth.run(settings) }
         let directory = try? settings.dataDirectory()
-        let contacts = try ClientNode.contacts(settings, directory)
+        let contacts = try settings.bootstrapPeers(directory)
         let isSurvey = settings.flag("all")
         // If this computer's fleet membership has ended, no node can respond.
         if let membership = try settings.membership(),
@@ -37,20 +38,20 @@ enum HealthCommand: Command {
         {
             throw CommandError(status.sentence + " " + status.remedy, exitCode: 2)
         }
-        var loop = try ClientNode.start(
-            settings, store: nil, contacts: contacts.addresses,
-            neighbourhoodLimit: isSurvey ? Limits.surveyNodeCount : nil, isObserver: true)
-        let patience = try settings.seconds("wait")
+        var session = try settings.joinMesh(
+            through: contacts.addresses,
+            stateLimit: isSurvey ? Limits.surveyNodeCount : nil, isObserver: true)
+        let timeout = try settings.seconds("wait")
         repeat {
-            guard let report = try look(&loop, patience: patience, isSurvey: isSurvey) else {
-                if loop.isSignalled { break }
-                throw ClientNode.nobodyAnswers(at: contacts, exitCode: 2)
+            guard let report = try session.health(within: timeout, isSurvey: isSurvey) else {
+                if session.isInterrupted { break }
+                throw CommandError(noResponseFrom: contacts, exitCode: 2)
             }
             if settings.wantsJSON {
                 Console.line(report.json.text)
             } else {
                 let table = report.table(
-                    names: memberNames(loop.node, directory),
+                    names: memberNames(session.loop.node, directory),
                     answeredHere: report.modelsAnsweredHere(given))
                 // Clear the screen and home the cursor so that the table redraws in place.
                 let isStill = settings.flag("watch") && Console.isScreen
@@ -58,12 +59,12 @@ enum HealthCommand: Command {
                 if settings.flag("watch"), !isStill { Console.out("\n") }
             }
             guard settings.flag("watch") else {
-                try loop.leave()
+                try session.leave()
                 return report.isComplete ? 0 : 1
             }
-            try rest(&loop, .seconds(2))
-        } while !loop.isSignalled
-        try loop.leave()
+            try session.wait(for: .seconds(2))
+        } while !session.isInterrupted
+        try session.leave()
         return 0
     }
 
@@ -86,7 +87,7 @@ enum HealthCommand: Command {
     /// its port and in its swarm.
     private static func ofOwnNode(_ settings: Settings) throws -> Settings {
         let directory = try settings.dataDirectory()
-        let service = settings.string("data") == nil ? ServiceFollowing.node() : nil
+        let service = settings.string("data") == nil ? RunningNode.ofInstalledService() : nil
         guard let node = directory.runningNode() ?? service else {
             throw CommandError(
                 "No local node is running. Start one with bored node, or pass --data DIR.",
@@ -101,65 +102,6 @@ enum HealthCommand: Command {
         return try Settings(
             specification, arguments: arguments, environment: { _ in nil },
             readFile: ServiceFollowing.localFile)
-    }
-
-    /// Asks peers for the node states that they know, then measures the round-trip time to each
-    /// node. Returns nil if no peer responds in time.
-    ///
-    /// - Parameter isSurvey: Whether to query the whole swarm instead of one neighborhood.
-    static func look(_ loop: inout NodeLoop, patience: Interval, isSurvey: Bool = false) throws
-        -> HealthReport?
-    {
-        let deadline = SystemClock.now() + patience
-        var answered: [NodeID] = []
-        ask(&loop)
-        while answered.isEmpty {
-            guard SystemClock.now() < deadline, !loop.isSignalled else { return nil }
-            for event in try loop.turn(until: deadline) {
-                if case .statesArrived(let peer, _) = event { answered.append(peer) }
-            }
-        }
-        let states = isSurvey ? try survey(&loop, answered: answered) : nil
-        let ids = loop.node.knownStates.map(\.state.id)
-        for id in ids.prefix(Limits.healthReachCount) {
-            loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
-        }
-        // Model names and round-trip times that miss this deadline are shown as unknown.
-        let end = SystemClock.now() + Limits.healthReachTime
-        while SystemClock.now() < end, !loop.isSignalled {
-            _ = try loop.turn(until: end)
-            let isMeasured = ids.allSatisfy { loop.node.roundTrip(to: $0) != nil }
-            let models = loop.node.knownStates.flatMap { $0.state.holdings.map(\.model) }
-            if isMeasured, models.allSatisfy({ loop.node.manifest($0) != nil }) { break }
-        }
-        return HealthReport(loop.node, states: states)
-    }
-
-    /// Runs a survey of the whole swarm on a client's event loop, and returns the node states
-    /// found.
-    private static func survey(_ loop: inout NodeLoop, answered: [NodeID]) throws -> [SignedState] {
-        var survey = Survey(answered: answered, at: SystemClock.now())
-        while true {
-            for query in loop.node.queries(for: &survey, at: SystemClock.now()) {
-                loop.with { node, now, outbox in node.send(query, at: now, into: &outbox) }
-            }
-            if survey.isDone || loop.isSignalled { return survey.states }
-            for case .statesArrived(let peer, _) in try loop.turn(until: survey.nextDeadline) {
-                survey.statesArrived(from: peer)
-            }
-        }
-    }
-
-    private static func ask(_ loop: inout NodeLoop) {
-        let peers = loop.node.knownStates.map(\.state.id).filter { loop.node.hasPeer($0) }
-        for peer in peers.prefix(NodeSettings.stateAskCount) {
-            loop.with { node, now, outbox in node.askStates(of: peer, at: now, into: &outbox) }
-        }
-    }
-
-    static func rest(_ loop: inout NodeLoop, _ time: Interval) throws {
-        let end = SystemClock.now() + time
-        while SystemClock.now() < end, !loop.isSignalled { _ = try loop.turn(until: end) }
     }
 }
 

@@ -1,6 +1,7 @@
+import Generating
+import MeshSession
 import Platform
 import Primitives
-import Service
 import Store
 import Wire
 

@@ -1,6 +1,7 @@
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -17,61 +18,50 @@ enum SwarmHealth {
             throw UsageError(
                 "--swarm-wide takes a single sample and cannot be combined with --\(other).")
         }
-        let contacts = try ClientNode.contacts(settings, try? settings.dataDirectory())
-        var loop = try start(settings)
+        let contacts = try settings.bootstrapPeers(try? settings.dataDirectory())
+        var session = try start(settings)
         let start = SystemClock.now()
-        let census = try sample(&loop, through: contacts, settings)
+        let census = try sample(&session, through: contacts, settings)
         let end = SystemClock.now()
         guard let report = census.report(at: end) else {
-            try loop.leave()
-            if loop.isSignalled { return 0 }
+            try session.leave()
+            if session.isInterrupted { return 0 }
             throw CommandError(
                 "Too few nodes responded in time. Query them all with bored health --all.",
                 exitCode: 2)
         }
         let names = report.models.map { risk in
-            loop.node.manifest(risk.model)?.manifest.name ?? risk.model.short
+            session.loop.node.manifest(risk.model)?.manifest.name ?? risk.model.short
         }
-        try loop.leave()
+        try session.leave()
         let found = SwarmFindings(
             report: report, names: names, time: end.since(start),
-            byteCount: Int(clamping: loop.trafficByteCount))
+            byteCount: Int(clamping: session.loop.trafficByteCount))
         if settings.wantsJSON { Console.line(found.json.text) } else { Console.out(found.text) }
         return report.models.contains { $0.isIncomplete } ? 1 : 0
     }
 
     /// Connects a client to a swarm and takes a census. Throws if no bootstrap peer responds.
     static func sample(
-        _ loop: inout NodeLoop, through contacts: BootstrapPeers, _ settings: Settings
+        _ session: inout MeshSession, through contacts: BootstrapPeers, _ settings: Settings
     )
         throws -> Census
     {
-        var census = loop.with { node, now, _ in node.beginCensus(at: now) }
-        loop.with { node, now, outbox in node.meet(contacts.addresses, at: now, into: &outbox) }
-        let deadline = SystemClock.now() + (try settings.seconds("wait"))
-        while !census.isDone, !loop.isSignalled {
-            if !census.hasBegun, SystemClock.now() >= deadline {
-                throw ClientNode.nobodyAnswers(at: contacts, exitCode: 2)
-            }
-            _ = try loop.turn(until: SystemClock.now() + Survey.pollInterval)
-            let byteCount = Int(clamping: loop.trafficByteCount)
-            loop.with { node, now, outbox in
-                node.advance(&census, byteCount: byteCount, at: now, into: &outbox)
-            }
-        }
+        let timeout = try settings.seconds("wait")
+        guard let census = try session.census(through: contacts.addresses, startingWithin: timeout)
+        else { throw CommandError(noResponseFrom: contacts, exitCode: 2) }
         return census
     }
 
     /// Starts a client for sampling a swarm, which has no peers yet.
-    static func start(_ settings: Settings) throws -> NodeLoop {
+    static func start(_ settings: Settings) throws -> MeshSession {
         let identity = ClientIdentity()
         let node = NodeSettings.visitor(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)
-        var given = NodeLoopSettings(node: node, listen: PeerAddress(high: 0, low: 0, port: 0))
+        var given = NodeLoopSettings(client: node)
         try settings.addMembership(to: &given, for: identity.keys.id)
-        var loop = try NodeLoop(keys: identity.keys, settings: given, store: nil)
-        try loop.watchSignals()
-        return loop
+        return try MeshSession(
+            keys: identity.keys, settings: given, store: nil, watchesSignals: true)
     }
 }
 

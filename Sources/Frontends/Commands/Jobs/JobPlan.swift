@@ -3,6 +3,7 @@ import Identity
 import JSON
 import Platform
 import Primitives
+import TaskRunning
 import Tasks
 import Workloads
 
@@ -35,16 +36,10 @@ struct JobPlan {
         base = WebAssemblyTask(
             module: module, arguments: Array(settings.operands.dropFirst()), input: input,
             limits: limits)
-        _ = try task(indexes.ranges.last?.upperBound ?? 0, input: input)
-    }
-
-    /// Builds the task for one index or step of a job, with the given standard input.
-    func task(_ index: Int, input: Blob?) throws(CommandError) -> TaskBundle {
-        var task = base
-        task.input = input
-        if !isSequence { task.arguments.append(String(index)) }
-        do throws(WebAssemblyError) { return try task.bundle() } catch {
-            throw CommandError("Cannot run \(name): \(error).")
+        do throws(JobError) {
+            _ = try base.bundle(index: isSequence ? nil : indexes.ranges.last?.upperBound ?? 0)
+        } catch {
+            throw CommandError(error, of: self, peers: nil)
         }
     }
 

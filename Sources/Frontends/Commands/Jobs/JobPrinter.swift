@@ -2,6 +2,7 @@ import JSON
 import Platform
 import Presence
 import Primitives
+import TaskRunning
 import Tasks
 import Workloads
 
@@ -36,31 +37,30 @@ struct JobPrinter {
     }
 
     /// With `--json`, prints the line for a task whose result has been saved.
-    mutating func succeeded(_ task: FinishedTask, _ result: TaskResult) {
+    mutating func succeeded(_ index: Int, _ result: TaskResult, on worker: String) {
         guard wantsJSON else { return }
-        var line = Self.line(for: task)
+        var line = Self.line(for: index, on: worker)
         line.add("bytes", result.output.count)
         line.add("fuel", Int(clamping: WebAssemblyResult(result).fuel))
         emit(line)
     }
 
     /// Reports a task that has no result. Without `--json`, only the first few are shown.
-    ///
-    /// - Parameters:
-    ///   - reason: Completes a sentence whose subject is the task.
-    ///   - guest: How the task's program ended, if it did.
-    mutating func failed(_ task: FinishedTask, reason: String, guest: WebAssemblyResult?) {
+    mutating func failed(_ index: Int, _ failure: JobRun.Failure, on worker: String) {
+        var guest: WebAssemblyResult?
+        if case .program(let result) = failure { guest = result }
+        let reason = guest?.advice ?? failure.description
         let log = guest?.standardError ?? ""
         if wantsJSON {
-            var line = Self.line(for: task)
+            var line = Self.line(for: index, on: worker)
             line.add("error", reason)
             if let code = guest?.exitCode { line.add("exitCode", code) }
             line.add("stderr", log)
             emit(line)
         }
         guard failed.count < Limits.shownProblemCount else { return }
-        failed.append(task.number)
-        var lines = ["\(noun) \(task.number) \(reason)"]
+        failed.append(index)
+        var lines = ["\(noun) \(index) \(reason)"]
         if failed.count <= Limits.shownJobLogCount {
             lines += TerminalText.shown(log).split(separator: "\n").map { "  | " + $0 }
         }
@@ -92,10 +92,10 @@ struct JobPrinter {
         note("(\(text)\(progress.doneCount > 0 ? "; results are in \(output)" : ""))")
     }
 
-    private static func line(for task: FinishedTask) -> JSONLine {
+    private static func line(for index: Int, on worker: String) -> JSONLine {
         var line = JSONLine()
-        line.add("index", task.number)
-        line.add("worker", task.worker)
+        line.add("index", index)
+        line.add("worker", worker)
         return line
     }
 

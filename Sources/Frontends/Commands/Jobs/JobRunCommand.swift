@@ -1,6 +1,13 @@
+import Identity
 import JSON
+import MeshNode
+import MeshSession
 import Primitives
+import Runtime
 import Store
+import TaskRunning
+import Tasks
+import Workloads
 
 /// `bored job run`: runs a WebAssembly program many times, on the mesh or on this computer.
 enum JobRunCommand: Command {
@@ -57,10 +64,42 @@ enum JobRunCommand: Command {
         var runner = try JobRunner(
             job, in: try JobDirectory(path, for: job), wantsJSON: settings.wantsJSON)
         guard !runner.isComplete else { return runner.finish() }
-        let identity = ClientIdentity()
-        let pool = try JobPool(settings, as: identity, for: job)
+        var session = try ServiceOptions.session(settings)
+        let pools = TaskPools(session)
+        defer { pools.leave() }
+        var peers: JobPeers?
+        try pools.joinIfAllowed {
+            let bootstrap = try bootstrapPeers(settings)
+            peers = JobPeers(bootstrap: bootstrap, publisher: session.storeKeys.signingKey)
+            session.use(bootstrap.addresses)
+            session.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
+            return session
+        }
+        if peers == nil { try checkRunsHere(isAlone: session.isAlone) }
+        let pool = try pools.open(for: job.base)
         defer { pool.close() }
-        return try runner.run(on: pool, status: JobStatusFile(in: try settings.dataDirectory()))
+        do {
+            return try runner.run(on: pool, status: JobStatusFile(in: try settings.dataDirectory()))
+        } catch let error as JobError {
+            throw CommandError(error, of: job, peers: peers)
+        }
+    }
+
+    private static func bootstrapPeers(_ settings: Settings) throws -> BootstrapPeers {
+        do {
+            return try settings.bootstrapPeers(try settings.dataDirectory())
+        } catch let error as CommandError {
+            throw CommandError("\(error) To run the job on this computer, add --alone.")
+        }
+    }
+
+    /// Throws if this computer lacks the sandbox for a job that has to run on it.
+    private static func checkRunsHere(isAlone: Bool) throws(CommandError) {
+        if let missing = WebAssemblyWorkload.missingRuntime {
+            let other = isAlone ? "" : " To use other computers instead, give --peer or --join."
+            throw CommandError("Cannot run the job here, because \(missing).\(other)")
+        }
+        if !isAlone { Console.note("(running on this computer, because no mesh was chosen)") }
     }
 }
 

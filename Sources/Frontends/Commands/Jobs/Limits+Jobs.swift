@@ -4,8 +4,6 @@ import Primitives
 extension Limits {
     /// The number of tasks in one job, and of steps in one sequence.
     static let jobTaskCount = 1_000_000_000
-    /// The number of failed tasks after which a job without any result submits no more tasks.
-    static let jobFailuresBeforeStop = 8
     /// The number of a job's failed tasks whose standard error is shown.
     static let shownJobLogCount = 3
     /// The number of cells in a job's map in the web UI. In a larger job, tasks share a cell.

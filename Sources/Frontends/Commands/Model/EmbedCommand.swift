@@ -2,9 +2,9 @@ import Checkpoints
 import JSON
 import Platform
 import Primitives
-import Service
 import Store
 import Tensors
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

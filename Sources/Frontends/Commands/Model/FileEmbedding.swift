@@ -1,10 +1,9 @@
-import Gateway
 import Glibc
 import Identity
 import JSON
 import Platform
 import Primitives
-import Service
+import TaskRunning
 import Tasks
 import Workloads
 
@@ -60,7 +59,7 @@ struct FileEmbedding {
             job.bar.clear()
             journal.removeIfEmpty()
         }
-        try SequenceClient.worded { try job.run(computesLocally: !settings.flag("peers-only")) }
+        try job.run(computesLocally: !settings.flag("peers-only"))
     }
 
     private init(
@@ -128,7 +127,7 @@ struct FileEmbedding {
                     try tokens(of: line), tag: (line.index, line.hash),
                     remainingCount: remainingCount)
             }
-            for (tag, vector) in feed.next(within: ServiceSettings.taskPollInterval) {
+            for (tag, vector) in feed.next(within: TaskPools.pollInterval) {
                 try journal.save(try vector.get(), at: tag.index, text: tag.hash)
                 progress.addDone()
             }

@@ -1,11 +1,12 @@
 import Circle
+import Generating
 import JSON
 import MeshNode
+import MeshSession
 import Pipelines
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Transformers
 import Wire
@@ -34,8 +35,10 @@ enum LoadCommand: Command {
             progress.finish("\(model.name) is \(kind), which needs no loading.")
             return 0
         }
-        if let shortage = visit.loop.node.circleShortage(of: model.digest, at: SystemClock.now()) {
-            let names = visit.loop.node.names
+        if let shortage = visit.session.loop.node.circleShortage(
+            of: model.digest, at: SystemClock.now())
+        {
+            let names = visit.session.loop.node.names
             throw CommandError(
                 FailureText.sentence(for: .modelTooLarge(shortage), model: model.name, names: names)
             )
@@ -43,7 +46,7 @@ enum LoadCommand: Command {
         if !settings.flag("no-pin") { try visit.decide(about: model.digest, isPinned: true) }
         var progress = LoadProgress(model, settings)
         let chain = try openChain(for: model, &visit, &progress)
-        let names = visit.loop.node.names
+        let names = visit.session.loop.node.names
         try visit.leave()
         let stages = chain.map { "\(names.label(of: $0.node)) layers \($0.layers.inclusiveText)" }
         progress.finish("\(model.name) is loaded: \(stages.joined(separator: ", ")).")
@@ -54,22 +57,22 @@ enum LoadCommand: Command {
     private static func openChain(
         for model: ModelManifest, _ visit: inout CircleVisit, _ progress: inout LoadProgress
     ) throws -> [StageAssignment] {
-        let patience = visit.patience
-        let request = visit.loop.with { node, now, outbox in
+        let timeout = visit.timeout
+        let request = visit.session.loop.with { node, now, outbox in
             node.openRequest(
-                model: model.digest, positionLimit: 1, patience: patience, at: now, into: &outbox)
+                model: model.digest, positionLimit: 1, patience: timeout, at: now, into: &outbox)
         }
         while true {
             for event in try visit.turn() {
                 switch event {
                 case .requestOpened(request, let chain):
-                    visit.loop.with { node, now, outbox in
+                    visit.session.loop.with { node, now, outbox in
                         node.cancelRequest(request, at: now, into: &outbox)
                     }
                     return chain
                 case .requestFailed(request, let end):
-                    let names = visit.loop.node.names
-                    let isPinned = visit.loop.node.pins.contains {
+                    let names = visit.session.loop.node.names
+                    let isPinned = visit.session.loop.node.pins.contains {
                         $0.model == model.digest && $0.isPinned
                     }
                     throw CommandError(
@@ -78,7 +81,9 @@ enum LoadCommand: Command {
                 default: break
                 }
             }
-            let line = HealthReport(visit.loop.node).models.first { $0.digest == model.digest }
+            let line = HealthReport(visit.session.loop.node).models.first {
+                $0.digest == model.digest
+            }
             progress.show(line.map { model.layerCount - $0.missing.count } ?? 0)
         }
     }
@@ -145,7 +150,7 @@ enum UnloadCommand: Command {
             }.map(\.id)
         }
         _ = try visit.wait { node in !holders(node).contains { node.takesModels($0) } }
-        let others = holders(visit.loop.node).map(visit.loop.node.names.label)
+        let others = holders(visit.session.loop.node).map(visit.session.loop.node.names.label)
         try visit.leave()
         var line = JSONLine()
         line.add("unloaded", model.digest.description)

@@ -1,5 +1,5 @@
 import JSON
-import Service
+import TextGeneration
 import Tokenizers
 import Transformers
 

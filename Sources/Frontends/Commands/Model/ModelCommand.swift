@@ -1,12 +1,11 @@
+import Chats
 import Checkpoints
 import Circle
 import Downloads
-import Gateway
 import Identity
 import JSON
 import Platform
 import Primitives
-import Service
 import Store
 import Transformers
 import Wire

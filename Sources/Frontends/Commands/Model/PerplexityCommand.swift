@@ -2,7 +2,7 @@ import Glibc
 import JSON
 import Platform
 import Primitives
-import Service
+import TextGeneration
 import Tokenizers
 import Transformers
 

@@ -1,4 +1,5 @@
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -46,8 +47,8 @@ final class PieceSpreader {
                 + (node.map { ["--swarm", $0.swarm] } ?? []),
             environment: environmentValue, readFile: ServiceFollowing.localFile)
         let visit = try CircleVisit.start(settings, importingInto: ModelStore(in: directory))
-        let states = visit.loop.node.knownStates.map(\.state).filter { state in
-            state.presence != .leaving && visit.loop.node.takesModels(state.id)
+        let states = visit.session.loop.node.knownStates.map(\.state).filter { state in
+            state.presence != .leaving && visit.session.loop.node.takesModels(state.id)
         }
         guard states.contains(where: { $0.id != node?.id }) else {
             throw CommandError("--spread needs another computer of your circle that runs a node.")
@@ -70,8 +71,8 @@ final class PieceSpreader {
         // An import on another computer deletes the pieces there that belong to no model yet.
         for (piece, node) in sent where try !send(piece, to: node) {
             throw CommandError(
-                "\(visit.loop.node.names.label(of: node)) has left or lost some layers. Run "
-                    + "the command again.")
+                "\(visit.session.loop.node.names.label(of: node)) has left or lost some layers. "
+                    + "Run the command again.")
         }
         return isGone
     }
@@ -90,7 +91,7 @@ final class PieceSpreader {
             }
             refusers.append(node)
         }
-        let names = refusers.map(visit.loop.node.names.label).joined(separator: ", ")
+        let names = refusers.map(visit.session.loop.node.names.label).joined(separator: ", ")
         throw CommandError(
             "No computer takes layer \(max(0, index - 1)) (asked: \(names)). Free up disk space, "
                 + "raise --disk or resume paused nodes, then run the command again.")
@@ -106,14 +107,14 @@ final class PieceSpreader {
             return holders.filter { holder in !states.contains { $0.id == holder } }
         }
         for _ in 0..<6 {
-            for holder in lacking(visit.loop.node) {
-                visit.loop.with { node, now, outbox in
+            for holder in lacking(visit.session.loop.node) {
+                visit.session.loop.with { node, now, outbox in
                     node.ask(holder, toServe: digest, at: now, into: &outbox)
                 }
             }
             if try visit.wait(atMost: .seconds(5), until: { lacking($0).isEmpty }) { break }
         }
-        let (names, silent) = (visit.loop.node.names, lacking(visit.loop.node))
+        let (names, silent) = (visit.session.loop.node.names, lacking(visit.session.loop.node))
         try visit.leave()
         guard silent.isEmpty else {
             throw CommandError(
@@ -131,18 +132,18 @@ final class PieceSpreader {
 
     /// Waits until a node has downloaded a piece. Returns false if it refuses or stalls.
     private func send(_ piece: PieceEntry, to node: NodeID) throws -> Bool {
-        defer { visit.loop.with { own, _, _ in own.endHandOff(of: piece) } }
+        defer { visit.session.loop.with { own, _, _ in own.endHandOff(of: piece) } }
         var (served, progressAt, nextOffer) = (UInt64.max, Instant.origin, Instant.origin)
         while true {
             let now = SystemClock.now()
-            if visit.loop.node.servedPieceByteCount != served {
-                (served, progressAt) = (visit.loop.node.servedPieceByteCount, now)
+            if visit.session.loop.node.servedPieceByteCount != served {
+                (served, progressAt) = (visit.session.loop.node.servedPieceByteCount, now)
             }
             guard now < progressAt + Self.stallTime else { return false }
             // The session may have expired during a long download, and taken the offer with it.
             if nextOffer <= now {
                 nextOffer = now + .seconds(10)
-                visit.loop.with { own, now, outbox in
+                visit.session.loop.with { own, now, outbox in
                     own.handOff(piece, to: node, at: now, into: &outbox)
                 }
             }

@@ -1,8 +1,8 @@
-import Gateway
+import Chats
 import JSON
 import Platform
 import Primitives
-import Service
+import TaskRunning
 import Workloads
 
 /// `bored rerank`: orders documents by their relevance to a query.
@@ -35,7 +35,7 @@ enum RerankCommand: Command {
         request.instruction = settings.string("instruction")
         let client = try SequenceClient(settings, for: .reranking)
         defer { client.leave() }
-        let ranking = try SequenceClient.worded { try rank(request, client) }
+        let ranking = try rank(request, client)
         for entry in ranking.entries.prefix(count) {
             let document = request.documents[entry.index]
             var line = entry.fields

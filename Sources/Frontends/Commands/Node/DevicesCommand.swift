@@ -3,7 +3,6 @@ import Engine
 import JSON
 import Platform
 import Primitives
-import Service
 import Synchronization
 import Tensors
 

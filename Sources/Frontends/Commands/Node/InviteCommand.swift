@@ -2,6 +2,7 @@ import Discovery
 import Identity
 import JSON
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -37,7 +38,7 @@ enum InviteCommand: Command {
         }
         let known = try addresses(
             of: node, as: try Settings.visiting(node.swarm, from: settings.string("data")),
-            patience: try settings.seconds("wait"))
+            timeout: try settings.seconds("wait"))
         let addresses = known.filter { !$0.isLoopback && !$0.isUnspecified }
         guard !addresses.isEmpty else {
             throw CommandError(
@@ -96,11 +97,13 @@ enum InviteCommand: Command {
     /// - Parameter client: The options of a client that may join that swarm.
     static func addresses(ofOwnNode client: Settings) throws -> [PeerAddress] {
         let (directory, swarm) = (try client.dataDirectory(), try client.swarmName())
-        guard let address = ClientNode.ownNode(directory, swarm: swarm) else { return [] }
-        let node = directory.runningNode() ?? ServiceFollowing.node()
+        guard let address = PeerSearch(swarm: swarm, directory: directory).localNode else {
+            return []
+        }
+        let node = directory.runningNode() ?? RunningNode.ofInstalledService()
         return try addresses(
             of: Place(address: address, swarm: swarm, id: node?.id), as: client,
-            patience: try client.seconds("wait"))
+            timeout: try client.seconds("wait"))
     }
 
     /// The address, swarm and ID of the local node.
@@ -119,7 +122,7 @@ enum InviteCommand: Command {
             return Place(address: node.reachableAddress, swarm: node.swarm, id: node.id)
         }
         let swarm = try settings.swarmName()
-        if let address = ClientNode.ownNode(nil, swarm: swarm) {
+        if let address = PeerSearch(swarm: swarm, directory: nil).localNode {
             return Place(address: address, swarm: swarm)
         }
         throw CommandError(
@@ -128,24 +131,22 @@ enum InviteCommand: Command {
 
     /// The addresses for an invite code: those in the local node's signed record, preceded by its
     /// home relays if it is behind NAT.
-    private static func addresses(of place: Place, as settings: Settings, patience: Interval) throws
+    private static func addresses(of place: Place, as settings: Settings, timeout: Interval) throws
         -> [PeerAddress]
     {
-        var loop = try ClientNode.start(settings, store: nil, contacts: [place.address])
-        let end = SystemClock.now() + patience
-        while SystemClock.now() < end, !loop.isSignalled {
-            let records = loop.node.knownStates.map(\.record)
-            let record = records.first { record in
-                place.id.map { $0 == record.id } ?? loop.node.hasPeer(record.id)
+        var session = try settings.joinMesh(through: [place.address])
+        func ownRecord(_ node: borrowing Node) -> NodeRecord? {
+            node.knownStates.map(\.record).first { record in
+                place.id.map { $0 == record.id } ?? node.hasPeer(record.id)
             }
-            if let record {
-                try loop.leave()
-                let anchors = record.isHidden ? record.reach?.anchors ?? [] : []
-                return anchors.map(\.address) + record.addresses
-            }
-            _ = try loop.turn(until: end)
         }
-        throw ClientNode.nobodyAnswers(
-            at: BootstrapPeers(addresses: [place.address], swarm: place.swarm))
+        try session.wait(atMost: timeout) { ownRecord($0) != nil }
+        guard let record = ownRecord(session.loop.node) else {
+            throw CommandError(
+                noResponseFrom: BootstrapPeers(addresses: [place.address], swarm: place.swarm))
+        }
+        try session.leave()
+        let anchors = record.isHidden ? record.reach?.anchors ?? [] : []
+        return anchors.map(\.address) + record.addresses
     }
 }

@@ -1,5 +1,6 @@
 import Identity
 import JSON
+import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -50,6 +51,6 @@ enum KeyCommand: Command {
             Console.note("(This is your own key. For the installed service's, run sudo bored key.)")
             return nil
         }
-        return (keys, ServiceFollowing.node())
+        return (keys, RunningNode.ofInstalledService())
     }
 }

@@ -1,9 +1,9 @@
-import Gateway
+import Chats
+import Generating
 import JSON
 import MeshNode
 import Pipelines
 import Primitives
-import Service
 import TextGeneration
 import Tokenizers
 import Transformers

@@ -1,4 +1,4 @@
-import Gateway
+import Chats
 import Images
 import Platform
 import Primitives
@@ -14,7 +14,7 @@ extension ChatImage {
     init(path: String) throws {
         let bytes = try FileBytes.read(path, limit: Limits.imageFileByteCount)
         do throws(ImageError) { self.init(try ImageFile(bytes), name: path) } catch {
-            throw CommandError(GatewayError(error, ofImage: path).message)
+            throw CommandError(InvalidRequest.image(error, name: path).description)
         }
     }
 }

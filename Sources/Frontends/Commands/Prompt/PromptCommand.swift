@@ -1,7 +1,8 @@
 import Checkpoints
+import Generating
+import MeshSession
 import Platform
 import Primitives
-import Service
 import Store
 import TextGeneration
 import Transformers
@@ -15,7 +16,7 @@ enum PromptCommand: Command {
             // A single prompt needs no limit on its KV caches.
             ServiceOptions.all.filter { $0.name != "cache" },
             [.init("max-tokens", .value("N"), "maximum tokens to generate", standard: "256")],
-            SamplingOptions.all(temperature: "0.7", topP: "0.9"),
+            SamplingOptions.standard,
             [
                 .init(
                     "seed", .value("S"),
@@ -78,9 +79,9 @@ enum PromptCommand: Command {
             try store.nameOfModel($0, keys: try directory.keys(), needsVision: needsVision)
         }
         if settings.flag("alone") { return (nil, name) }
-        if let peers = try ClientNode.contactsIfAny(settings, directory) { return (peers, name) }
+        if let peers = try settings.bootstrapPeersIfAny(directory) { return (peers, name) }
         guard let name else { return (nil, DefaultModel(here: store, node: nil).name) }
-        return (try store.writesText(name) ? nil : ClientNode.contacts(settings, directory), name)
+        return (try store.writesText(name) ? nil : settings.bootstrapPeers(directory), name)
     }
 
     private static func samplingSettings(_ settings: Settings) throws -> SamplingSettings {

@@ -1,7 +1,8 @@
+import Chats
 import Gateway
+import Generating
 import JSON
 import Primitives
-import Service
 import TextGeneration
 import Tokenizers
 import Transformers

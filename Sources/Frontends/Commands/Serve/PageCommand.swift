@@ -1,9 +1,9 @@
+import APIServer
 import Glibc
 import HTTP
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 
 /// `bored page`: opens the web UI in a browser.

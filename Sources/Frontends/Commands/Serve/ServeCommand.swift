@@ -1,13 +1,14 @@
+import APIServer
 import Discovery
 import Gateway
 import HTTP
 import JSON
 import Ledger
+import MeshSession
 import Platform
 import Primitives
 import Runtime
 import Sensors
-import Service
 import Store
 
 /// `bored serve`: runs the gateway, which exposes the mesh through standard LLM HTTP APIs.
@@ -50,10 +51,11 @@ enum ServeCommand: Command {
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
         var gateway = GatewaySettings(
-            listen: listen, service: try ServiceOptions.service(settings, as: identity),
+            listen: listen, service: try ServiceOptions.answering(settings, as: identity),
             customers: customers)
         gateway.access = AccessRules(
             hosts: settings.list("host"), origins: settings.list("origin"), key: key)
+        gateway.isInstalled = data.path == ControlClient.service.path
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
         gateway.findEnergy = {
@@ -70,7 +72,7 @@ enum ServeCommand: Command {
         let server = try open(gateway, isChosen: !settings.list("listen").isEmpty)
         let bound = server.addresses
         do {
-            try token.publish(in: data.path, for: bound, isForGroup: gateway.service.isInstalled)
+            try token.publish(in: data.path, for: bound, isForGroup: gateway.isInstalled)
         } catch {
             Console.note("(the web UI cannot manage models: \(error))")
         }

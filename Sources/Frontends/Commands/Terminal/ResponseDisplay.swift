@@ -1,4 +1,4 @@
-import Gateway
+import Chats
 import Glibc
 import Primitives
 

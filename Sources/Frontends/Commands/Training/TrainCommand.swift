@@ -1,9 +1,15 @@
 import Adapters
 import Datasets
+import MeshNode
+import MeshSession
+import Platform
 import Primitives
-import Service
+import Runtime
 import Store
+import TaskRunning
+import Tasks
 import Training
+import Wire
 
 /// `bored train`: fine-tunes a model with LoRA, on the mesh or on this computer.
 enum TrainCommand: Command {
@@ -75,20 +81,65 @@ enum TrainCommand: Command {
         else { throw UsageError("bored train needs --examples FILE and --output DIR.") }
         let wanted = try settings.training()
         _ = try settings.check()
-        let local = try ServiceOptions.service(
-            settings, as: ClientIdentity(), isAlone: settings.flag("alone"))
-        try settings.checkPeersOnly(local)
+        let local = try ServiceOptions.session(settings)
+        let pools = TaskPools(local)
+        _ = try settings.isPeersOnly(pools)
         let job = try TrainingJob(settings, wanted, examples: examples, local: local)
-        var runner = try TrainingRunner(
-            job, in: try TrainingDirectory(output, for: job), wantsJSON: settings.wantsJSON,
-            status: JobStatusFile(in: try settings.dataDirectory()))
-        if !runner.isComplete {
-            let workers = try TrainingWorkers(settings, local: local, for: job)
-            defer { workers.close() }
-            try runner.run(on: workers)
+        let directory = try TrainingDirectory(output, for: job)
+        let status = JobStatusFile(in: try settings.dataDirectory())
+        var run = TrainingRun(job, resuming: try directory.savedState())
+        var printer = TrainingPrinter(
+            job, run.state, output: directory.path, wantsJSON: settings.wantsJSON, status: status)
+        if !run.isComplete {
+            let workers = try workers(for: job, pools, settings)
+            defer {
+                workers.close()
+                pools.leave()
+            }
+            do { try follow(&run, on: workers, directory, &printer) } catch let error
+                as TrainingError
+            {
+                throw CommandError(error, of: job, run.state, usedPeers: printer.hasUsedPeers)
+            }
         }
-        try runner.finish()
+        printer.finish(run.state, hash: try directory.save(run.state.adapter))
         return 0
+    }
+
+    private static func workers(for job: TrainingJob, _ pools: TaskPools, _ settings: Settings)
+        throws -> TrainingWorkers
+    {
+        let isOnMesh = try pools.joinIfAllowed {
+            var session = try ServiceOptions.session(settings)
+            try ServiceOptions.addPeerSearch(
+                to: &session, settings, asking: job.manifest.digest.description)
+            session.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
+            return session
+        }
+        if !isOnMesh, !settings.flag("alone") { Console.note("(training on this computer only)") }
+        return try pools.open(for: job, isPeersOnly: settings.flag("peers-only"))
+    }
+
+    /// Runs the remaining rounds and shows their progress, until a signal arrives.
+    private static func follow(
+        _ run: inout TrainingRun, on workers: TrainingWorkers, _ directory: TrainingDirectory,
+        _ printer: inout TrainingPrinter
+    ) throws {
+        let signals = try SignalPipe()
+        defer { printer.clear() }
+        try run.run(on: workers, storage: directory, now: SystemClock.now) { event, state in
+            switch event {
+            case .waiting:
+                guard signals.take() == nil else {
+                    throw CommandError(
+                        "Interrupted after step \(state.step). Run the same command to resume.",
+                        exitCode: 130)
+                }
+                printer.show(state)
+            case .measuredHeldOutLoss: printer.measured(state)
+            case .stepped(let tasks, let workers): printer.stepped(state, tasks, workers: workers)
+            }
+        }
     }
 }
 

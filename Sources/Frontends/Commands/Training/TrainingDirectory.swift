@@ -3,24 +3,22 @@ import Glibc
 import Identity
 import Platform
 import Primitives
+import TaskRunning
 import Training
+import Wire
 
 /// The output directory of `bored train`: the finished adapter, the loss curve and the checkpoint.
-///
-/// A checkpoint is a magic string, the run's identity, a `TrainingState` and a hash of all that.
 /// Every file is replaced atomically, and a run locks the directory.
-final class TrainingDirectory {
-    private static let magic = "bored checkpoint 1"
-
+final class TrainingDirectory: TrainingStorage {
     let path: String
     private let job: TrainingJob
-    private let identity: [(name: String, value: String)]
+    private let format: TrainingCheckpoint
     private let lock: TerminalFile
 
     private var checkpoint: String { file("checkpoint") }
 
     init(_ path: String, for job: TrainingJob) throws(CommandError) {
-        (self.path, self.job, identity) = (path, job, job.identity)
+        (self.path, self.job, format) = (path, job, TrainingCheckpoint(for: job))
         guard Files.byteCount(path) == nil else {
             throw CommandError("\(path) is a file, but --output takes a directory.")
         }
@@ -40,7 +38,7 @@ final class TrainingDirectory {
 
     func file(_ name: String) -> String { path + (path.hasSuffix("/") ? "" : "/") + name }
 
-    func write(_ bytes: [UInt8], as name: String) throws(CommandError) {
+    private func write(_ bytes: [UInt8], as name: String) throws(CommandError) {
         do throws(SystemError) { try Files.write(bytes, to: file(name)) } catch {
             throw .cannotWrite(error, in: path)
         }
@@ -48,38 +46,28 @@ final class TrainingDirectory {
 
     // MARK: checkpoints
 
-    /// The state to start from: the checkpoint's, or a new one. Throws if the directory belongs to
+    /// The state in the checkpoint, or nil if there is none. Throws if the directory belongs to
     /// another run.
-    func initialState() throws(CommandError) -> TrainingState {
-        var state = TrainingState(job.plan.settings, shape: job.shape)
-        let saved: [UInt8]?
-        do { saved = try Files.read(checkpoint, limit: Limits.checkpointByteCount) } catch {
+    func savedState() throws(CommandError) -> TrainingState? {
+        var saved: [UInt8]?
+        do { saved = try Files.read(checkpoint, limit: TrainingCheckpoint.byteCountMaximum) } catch
+        {
             throw CommandError("Cannot read \(checkpoint): \(error.reason).")
         }
-        guard var bytes = saved else {
+        guard let bytes = saved.take() else {
             let names = [AdapterExport.safetensorsName, AdapterExport.ggufName]
-            guard names.contains(where: { Files.byteCount(file($0)) != nil }) else { return state }
+            guard names.contains(where: { Files.byteCount(file($0)) != nil }) else { return nil }
             throw CommandError("\(path) already has an adapter. Use a different --output.")
         }
-        let hash = Array(bytes.suffix(32))
-        bytes.removeLast(hash.count)
-        var reader = ByteReader(bytes)
-        var changed: [String] = []
-        do throws(WireError) {
-            guard SHA256.hash(bytes) == hash, try reader.readString(limit: 64) == Self.magic else {
-                throw .invalid
+        var changed: [String]
+        do throws(TrainingCheckpoint.Problem) { return try format.decode(bytes) } catch {
+            guard case .otherRun(let parts) = error else {
+                throw CommandError(
+                    "\(checkpoint) is damaged or from another program. To start again, use a "
+                        + "different --output.")
             }
-            for (name, value) in identity {
-                let old = try reader.readString(limit: 256)
-                if old != value { changed.append(name.hasPrefix("-") ? "\(name) \(old)" : name) }
-            }
-            if changed.isEmpty { try state.restore(from: &reader, job.plan) }
-        } catch {
-            throw CommandError(
-                "\(checkpoint) is damaged or from another program. To start again, use a "
-                    + "different --output.")
+            changed = parts.map { $0.name.hasPrefix("-") ? "\($0.name) \($0.value)" : $0.name }
         }
-        guard !changed.isEmpty else { return state }
         // The examples are hashed after tokenizing and splitting, so they differ with those too.
         if changed.contains(where: {
             $0.hasPrefix("--seed") || $0.hasPrefix("--held") || $0 == "model"
@@ -94,28 +82,32 @@ final class TrainingDirectory {
                 + "different --output, or delete that run's files.")
     }
 
-    func save(_ state: TrainingState) throws(CommandError) {
-        var writer = ByteWriter(reserving: 12 * state.adapter.parameters.count + 65_536)
-        writer.writeString(Self.magic)
-        for (_, value) in identity { writer.writeString(value) }
-        state.write(into: &writer)
-        writer.write(SHA256.hash(writer.bytes))
-        try write(writer.bytes, as: "checkpoint")
+    func saveCheckpoint(_ state: TrainingState) throws(CommandError) {
+        try write(format.encode(state), as: "checkpoint")
+        try save(state.history)
     }
 
     /// Frees the directory for a run with other settings.
-    func removeCheckpoint() { try? Files.remove(checkpoint) }
+    func discardCheckpoint(keeping history: LossHistory) throws(CommandError) {
+        try? Files.remove(checkpoint)
+        try save(history)
+    }
+
+    /// Writes the adapter of a complete run, and returns the SHA-256 of its safetensors file.
+    func save(_ adapter: Adapter) throws(CommandError) -> String {
+        var hash = ""
+        let export = AdapterExport(adapter, shape: job.shape, baseName: job.manifest.name)
+        for (name, bytes) in export.files() {
+            try write(bytes, as: name)
+            if name == AdapterExport.safetensorsName { hash = hexadecimal(SHA256.hash(bytes)) }
+        }
+        return hash
+    }
 
     /// Writes the losses as a picture and as a table.
-    func save(_ history: LossHistory) throws(CommandError) {
+    private func save(_ history: LossHistory) throws(CommandError) {
         let curve = LossCurve(history, stepCount: job.plan.stepCount)
         try write(Array(curve.svg.utf8), as: "loss.svg")
         try write(Array(curve.csv.utf8), as: "loss.csv")
     }
-}
-
-extension Limits {
-    /// The size of a training checkpoint: an adapter, AdamW's two moments, and the losses.
-    fileprivate static let checkpointByteCount =
-        12 * adapterParameterCount + 16 * trainingStepCount + 65_536
 }

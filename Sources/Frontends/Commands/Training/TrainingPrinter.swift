@@ -3,6 +3,8 @@ import JSON
 import Platform
 import Presence
 import Primitives
+import TaskRunning
+import Tasks
 import Training
 import Wire
 
@@ -44,7 +46,7 @@ struct TrainingPrinter {
         Console.flush()
     }
 
-    var hasUsedPeers: Bool { shares.keys.contains { $0 != "this computer" } }
+    var hasUsedPeers: Bool { shares.keys.contains { $0 != FinishedTask.thisComputer } }
 
     private var tokensPerSecond: Double? {
         let seconds = trained.until.since(start).seconds

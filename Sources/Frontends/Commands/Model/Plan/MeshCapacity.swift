@@ -1,10 +1,10 @@
 import Glibc
 import Identity
 import MeshNode
+import MeshSession
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Transformers
 import Wire
@@ -36,24 +36,23 @@ struct MeshCapacity {
         guard !settings.flag("alone") else { return }
         let contacts: BootstrapPeers
         do {
-            contacts = try ClientNode.contacts(settings, try? settings.dataDirectory())
+            contacts = try settings.bootstrapPeers(try? settings.dataDirectory())
         } catch is CommandError where settings.list("peer").isEmpty { return }
         // The client node catches these signals, which must still end the command afterward.
         let actions = [SIGINT, SIGTERM, SIGHUP].map(SignalAction.init)
         defer { for action in actions { action.restore() } }
-        var loop = try ClientNode.start(
-            settings, store: nil, contacts: contacts.addresses, isObserver: true)
-        let report = try HealthCommand.look(&loop, patience: try settings.seconds("wait"))
+        var session = try settings.joinMesh(through: contacts.addresses, isObserver: true)
+        let report = try session.health(within: try settings.seconds("wait"))
         let lines = report?.nodes.filter { $0.state.presence != .leaving } ?? []
         var manifests: [Digest: ModelManifest] = [:]
         for model in lines.flatMap({ $0.state.holdings.map(\.model) }) {
-            manifests[model] = loop.node.manifest(model)?.manifest
+            manifests[model] = session.loop.node.manifest(model)?.manifest
         }
-        try loop.leave()
-        let isInterrupted = loop.isSignalled
-        loop.finish()
+        try session.leave()
+        let isInterrupted = session.isInterrupted
+        session.finish()
         if isInterrupted { throw CommandError("Interrupted.", exitCode: 130) }
-        guard report != nil else { throw ClientNode.nobodyAnswers(at: contacts) }
+        guard report != nil else { throw CommandError(noResponseFrom: contacts) }
         guard !lines.isEmpty else { return }
         nodes = lines.map { Self.node($0, manifests) }
         olderIDs = Set(lines.filter { $0.software == nil }.map(\.state.id.description))

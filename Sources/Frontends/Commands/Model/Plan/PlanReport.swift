@@ -1,8 +1,8 @@
 import Downloads
+import Generating
 import JSON
 import Presence
 import Primitives
-import Service
 import Store
 import Transformers
 

@@ -2,24 +2,21 @@ import Adapters
 import Datasets
 import Glibc
 import Identity
+import MeshSession
 import Platform
 import Primitives
-import Service
 import Store
+import TaskRunning
 import TextGeneration
 import Training
 import Transformers
 import Wire
 import Workloads
 
-/// The model, the examples and the plan of a training run, checked before any work starts.
-struct TrainingJob {
-    let manifest: ModelManifest
-    let shape: ModelShape
-    let plan: TrainingPlan
-
+/// Checks the model, the examples and the options of `bored train` before any work starts.
+extension TrainingJob {
     /// Opens the model that the command names, and reads the examples. A path is imported first.
-    init(_ settings: Settings, _ wanted: TrainingSettings, examples: String, local: ServiceSettings)
+    init(_ settings: Settings, _ wanted: TrainingSettings, examples: String, local: ClientSettings)
         throws
     {
         let word = settings.operands[0]
@@ -32,8 +29,8 @@ struct TrainingJob {
                 "Model '\(word)' is not in the store. See bored model list, or add it with bored "
                     + "model get.")
         }
-        manifest = stored.manifest
-        shape = try ModelShape(decoding: manifest.shape)
+        let manifest = stored.manifest
+        let shape = try ModelShape(decoding: manifest.shape)
         if let obstacle = TrainableModel.obstacle(in: shape) {
             throw CommandError(
                 "Cannot train \(manifest.name), because \(obstacle). Use a dense Llama, Mistral, "
@@ -46,7 +43,8 @@ struct TrainingJob {
         }
         let model = try TextModel(manifest, store: local.store)
         let dataset = try Self.dataset(at: examples, for: model, settings)
-        plan = TrainingPlan(wanted, examples: dataset.examples, groups: dataset.groups)
+        let plan = TrainingPlan(wanted, examples: dataset.examples, groups: dataset.groups)
+        self.init(manifest, shape: shape, plan: plan)
         try checkLimits()
     }
 
@@ -122,21 +120,5 @@ struct TrainingJob {
                     + "\(Limits.trainingTaskTokenCount). Use more --tasks, a smaller --batch-size"
                     + (settings.localStepCount > 1 ? " or fewer --local-steps." : "."))
         }
-    }
-
-    /// Everything that determines a run's adapter, under the names that the user knows.
-    var identity: [(name: String, value: String)] {
-        var writer = ByteWriter()
-        for part in [plan.training, plan.heldOut] { TrainingTask.write(part, into: &writer) }
-        let own = plan.settings
-        return [
-            ("model", manifest.digest.description), ("--seed", "\(own.seed)"),
-            ("--held-out", "\(plan.heldOut.count)"),
-            ("examples", hexadecimal(SHA256.hash(writer.bytes))), ("--steps", "\(plan.stepCount)"),
-            ("--batch-size", "\(own.batchSize)"), ("--tasks", "\(own.taskCount)"),
-            ("--local-steps", "\(own.localStepCount)"), ("--learning-rate", "\(own.learningRate)"),
-            ("--rank", "\(own.rank)"), ("--alpha", "\(own.alpha)"),
-            ("--targets", own.targets.map(\.moduleName).sorted().joined(separator: ",")),
-        ]
     }
 }

@@ -1,0 +1,76 @@
+import Chats
+import Gateway
+import HTTP
+import Primitives
+
+/// An HTTP request and the state of its response.
+struct Exchange {
+    let path: String
+    private let sender: String
+    /// The customer whose API key came with an HTTP request; nil for the owner's requests.
+    var customer: Customer?
+    var headers: [String: String] = [:]
+    private(set) var writer: (any AnswerWriter)?
+    private(set) var hasBegun = false
+    private(set) var hasFailed = false
+    var isHeld = false
+    var spokeAt: Instant
+    private var openCount = 0
+
+    init(path: String, client: String, at now: Instant) {
+        self.path = path
+        sender = client
+        spokeAt = now
+    }
+
+    /// An HTTP client's identity for fair scheduling. All programs of a customer share one.
+    var client: String { customer?.id.description ?? sender }
+
+    func disclosing(_ error: GatewayError) -> GatewayError { customer?.disclosing(error) ?? error }
+
+    /// Whether an HTTP request asks for generated text, and has been handed to the mesh client.
+    var isAnswered: Bool { writer != nil }
+    var isStream: Bool { writer?.isStream ?? false }
+    var contentType: String { writer?.contentType ?? "application/json" }
+    var isEventStream: Bool { contentType.hasPrefix("text/event-stream") }
+    var hasEnded: Bool { openCount == 0 || hasFailed }
+
+    /// When a streaming HTTP response must next send something: its headers, or a keepalive.
+    var nextDeadline: Instant {
+        guard isStream else { return .never }
+        return spokeAt
+            + (hasBegun ? GatewaySettings.streamSilenceTime : GatewaySettings.streamHeaderTime)
+    }
+
+    mutating func expect(_ writer: any AnswerWriter, answerCount: Int) {
+        self.writer = writer
+        openCount = answerCount
+    }
+
+    mutating func begin(_ id: ClientRequestID, on http: inout HTTPServer) {
+        hasBegun = true
+        var all = headers
+        all["Content-Type"] = contentType
+        all["Cache-Control"] = "no-cache"
+        // Stop nginx from buffering the stream.
+        all["X-Accel-Buffering"] = "no"
+        http.begin(id, status: 200, headers: all.sorted { $0.key < $1.key })
+    }
+
+    /// Returns the end of an HTTP response's body once generation is over; empty after an error.
+    mutating func finish() -> String { hasFailed ? "" : writer?.finish() ?? "" }
+
+    /// Serializes a generation event in the request's API format, and returns the text to append to
+    /// the HTTP body.
+    mutating func write(_ event: AnswerEvent, at now: Instant) -> String {
+        var event = event
+        switch event {
+        case .ended: openCount -= 1
+        case .failed(let error): (hasFailed, event) = (true, .failed(disclosing(error)))
+        default: break
+        }
+        let text = writer?.write(event) ?? ""
+        if !text.isEmpty { spokeAt = now }
+        return text
+    }
+}

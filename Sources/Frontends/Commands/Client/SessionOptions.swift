@@ -1,0 +1,143 @@
+import Discovery
+import Identity
+import MeshNode
+import MeshSession
+import Platform
+import Primitives
+import Runtime
+import Store
+
+/// Turns a command's options into its bootstrap peers and its session on the mesh.
+extension Settings {
+    /// Starts the temporary node through which a command observes or manages the mesh, and contacts
+    /// its bootstrap peers.
+    ///
+    /// - Parameters:
+    ///   - stateLimit: The number of node states to keep. Defaults to that of a regular node.
+    ///   - isObserver: Whether the node reports on the mesh, and so keeps the states of quiet
+    ///     nodes.
+    func joinMesh(
+        through addresses: [PeerAddress], store: ModelStore? = nil, stateLimit: Int? = nil,
+        isObserver: Bool = false, watchesSignals: Bool = true
+    ) throws -> MeshSession {
+        let identity = ClientIdentity()
+        var loop = NodeLoopSettings(
+            clientOf: try swarmName(), firstSequence: identity.firstSequence)
+        loop.node.isObserver = isObserver
+        if let stateLimit { loop.node.neighbourhoodLimit = stateLimit }
+        try addTrust(to: &loop)
+        try addMembership(to: &loop, for: identity.keys.id)
+        var session = try MeshSession(
+            keys: identity.keys, settings: loop, store: store, watchesSignals: watchesSignals)
+        session.join(through: addresses)
+        return session
+    }
+
+    /// The bootstrap peers: those from `--peer`, else the local node, else nodes on the local
+    /// network. Throws if there are none.
+    func bootstrapPeers(_ directory: DataDirectory?) throws -> BootstrapPeers {
+        let search = try peerSearch(directory)
+        if let peers = try namedPeers() ?? search.known() { return peers }
+        if let peers = announced(search.neighbors(within: DiscoverySettings.searchTime)) {
+            return peers
+        }
+        throw CommandError(
+            "No node of swarm '\(search.swarm)' is running on this machine"
+                + (looksAround ? " or the local network. " : ". ")
+                + "Start one with bored node, or specify one with --peer ADDR:PORT.",
+            exitCode: noPeerExitCode)
+    }
+
+    /// The bootstrap peers, or nil if there are none. The local network is not searched if this
+    /// machine can run the model itself, so that the prompt stays private.
+    func bootstrapPeersIfAny(_ directory: DataDirectory?) throws -> BootstrapPeers? {
+        let search = try peerSearch(directory)
+        if let peers = try namedPeers() ?? search.known() { return peers }
+        if try askedStore().answers(string("model")) { return nil }
+        return announced(search.neighbors(within: DiscoverySettings.lookTime))
+    }
+
+    func peerSearch(_ directory: DataDirectory?) throws -> PeerSearch {
+        var search = PeerSearch(swarm: try swarmName(), directory: directory)
+        (search.fleetAddresses, search.usesLocalNetwork) = (fleetContacts, looksAround)
+        return search
+    }
+
+    private func namedPeers() throws -> BootstrapPeers? {
+        guard !list("peer").isEmpty else { return nil }
+        return BootstrapPeers(
+            addresses: try contacts(exitCode: noPeerExitCode), swarm: try swarmName())
+    }
+
+    private func announced(_ discovered: BootstrapPeers?) -> BootstrapPeers? {
+        if let first = discovered?.addresses.first {
+            Console.note("(using the node at \(first), found on the local network)")
+        }
+        return discovered
+    }
+
+    private var noPeerExitCode: Int32 { command.name == "health" ? 2 : 1 }
+}
+
+extension CommandError {
+    /// The error for when no bootstrap peer responds, with the cause and what to do.
+    init(noResponseFrom peers: BootstrapPeers, exitCode: Int32 = 1) {
+        self.init(peers.silenceText, exitCode: exitCode)
+    }
+}
+
+extension BootstrapPeers {
+    fileprivate var silenceText: String {
+        guard let first = addresses.first else {
+            return "No peer was found. Specify one with --peer ADDR:PORT."
+        }
+        let places = Self.list(addresses)
+        let revocation =
+            Fleet(swarm: swarm) == nil
+            ? "" : " A fleet's nodes also ignore members that were revoked."
+        switch silence() {
+        case .notRunning:
+            return
+                "No response from \(places): no node is running there. Start one with bored node."
+        case .noRoute:
+            return "No route to \(places). Check that this machine's network is up and supports "
+                + "\(first.isIPv4 ? "IPv4" : "IPv6")."
+        case .portInUse:
+            return
+                "No node of swarm '\(swarm)' responds at \(places), although the port is in use. "
+                + "The node may be busy or in another swarm (see --swarm)." + revocation
+        case .unexplained:
+            return
+                "No response from \(places). Check that a node of swarm '\(swarm)' is running "
+                + "there and that its firewall allows UDP port \(first.port)." + revocation
+        }
+    }
+
+    /// Formats peer addresses for a message: lists the first three and counts the rest.
+    static func list(_ addresses: [PeerAddress]) -> String {
+        let shown = addresses.prefix(3).map(\.description).joined(separator: ", ")
+        let others = addresses.count - 3
+        return others > 0 ? "\(shown) and \(others) other addresses" : shown
+    }
+}
+
+extension ClientIdentity {
+    /// The client identity (signing keys) named by `--as`, or else an ephemeral one.
+    static func of(_ settings: Settings) throws -> ClientIdentity {
+        guard let name = settings.string("as"), !settings.flag("alone") else {
+            return ClientIdentity()
+        }
+        guard DataDirectory.isIdentityName(name) else {
+            throw UsageError(
+                "--as takes 1 to \(Limits.clientNameByteCount) letters, digits, - and _.")
+        }
+        let data = try settings.dataDirectory()
+        do throws(DataError) { return try ClientIdentity(named: name, in: data) } catch {
+            // A name from the environment or a configuration file applies to every command, and a
+            // server holds it for as long as it runs.
+            guard !settings.typedNames.contains("as") else { throw error }
+            Console.note("(using a new key. \(error))")
+            return ClientIdentity()
+        }
+    }
+}
