@@ -1,3 +1,4 @@
+import Accounting
 import Identity
 import JSON
 import Ledger

@@ -1,0 +1,118 @@
+import BoredInference
+import Chats
+import Generating
+import Identity
+import MeshSession
+import Platform
+import Primitives
+import Synchronization
+import TaskRunning
+import Tasks
+import Workloads
+
+extension MeshClient {
+    /// Computes the embedding of each text, in order. A long list is shared with the nodes that
+    /// have the model. Throws `CancellationError` if the task is canceled, and `BoredError` for any
+    /// other failure, such as a text that exceeds the model's context.
+    ///
+    /// - Parameter model: the name or digest of an embedding model in the client's library.
+    public func embed(_ texts: [String], model: String) async throws -> [[Float]] {
+        try await onThread { [sequenceModels, session = service.session] isCanceled in
+            let opened = try sequenceModels.model(named: model, for: .embedding)
+            let inputs = try opened.inputs(for: EmbeddingRequest(model: model, texts: texts))
+            let pool =
+                opened.isWorthSpreading(inputs)
+                ? try TaskPools(sharing: session).open(for: opened) : nil
+            return try opened.outputs(
+                for: inputs, pool: pool,
+                check: { _ throws(SequenceError) in if isCanceled() { throw .canceled } })
+        }
+    }
+
+    /// Runs a job's program for each index, on the nodes whose owners allow it with `--jobs`.
+    /// Throws `CancellationError` if the task is canceled, and `BoredError` if no node takes the
+    /// job or its first tasks all fail.
+    ///
+    /// - Parameter onOutput: receives the tasks' outputs in any order, one at a time, on a thread
+    ///   of the job. No more tasks are handed out while it runs.
+    public func run(
+        _ job: MeshJob, each indexes: some Sequence<Int> & Sendable,
+        onOutput: @escaping @Sendable (MeshJob.TaskOutput) -> Void
+    ) async throws {
+        try await onThread { [session = service.session] isCanceled in
+            let task = WebAssemblyTask(
+                module: Blob(job.module), arguments: job.arguments, input: job.input.map(Blob.init))
+            let pool = try TaskPools(sharing: session).open(for: task)
+            defer { pool.close() }
+            var run = JobRun(task, indexes: indexes, isSequence: false)
+            let ending: JobRun.Ending
+            do {
+                ending = try run.run(on: pool, isInterrupted: isCanceled) { event in
+                    if let output = MeshJob.TaskOutput(event) { onOutput(output) }
+                }
+            } catch let error as JobError {
+                throw BoredError(error, publisher: session.settings.storeKeys.signingKey)
+            }
+            if ending == .abandoned { throw BoredError("Every task of the job so far has failed.") }
+        }
+    }
+
+    /// Runs blocking work on a thread of its own, which keeps Swift's cooperative threads free.
+    private func onThread<Value: Sendable>(
+        _ body: @escaping @Sendable (_ isCanceled: () -> Bool) throws -> Value
+    ) async throws -> Value {
+        let cancellation = Cancellation()
+        let result = await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                do throws(SystemError) {
+                    try PlainThread(name: "bored-tasks") {
+                        continuation.resume(returning: Result { try body { cancellation.isSet } })
+                    }.detach()
+                } catch {
+                    continuation.resume(returning: .failure(error))
+                }
+            }
+        } onCancel: {
+            cancellation.set()
+        }
+        // The session has to outlive the work.
+        withExtendedLifetime(self) {}
+        try Task.checkCancellation()
+        return try BoredError.catching { try result.get() }
+    }
+}
+
+/// Tells a thread that the task which waits for it has been canceled.
+private final class Cancellation: Sendable {
+    private let flag = Atomic(false)
+
+    var isSet: Bool { flag.load(ordering: .relaxed) }
+
+    func set() { flag.store(true, ordering: .relaxed) }
+}
+
+extension MeshJob.TaskOutput {
+    fileprivate init?(_ event: JobRun.Event) {
+        switch event {
+        case .started, .waiting: return nil
+        case .succeeded(let index, let result, _):
+            self.init(index: index, result: .success(result.output))
+        case .failed(let index, let failure, _):
+            self.init(index: index, result: .failure(BoredError("Task \(index) \(failure).")))
+        }
+    }
+}
+
+extension BoredError {
+    fileprivate init(_ error: JobError, publisher: PublicKey) {
+        switch error {
+        case .invalid(let reason): self.init("Cannot run the job: \(reason).")
+        case .noWorker(.busy): self.init("Every node that would run this job is busy or in use.")
+        case .noWorker:
+            self.init(
+                "No node took this job. A node needs the package bored-jobs, and its owner has to "
+                    + "allow the job, for example with bored node --jobs \(publisher).")
+        case .noSecondWorker: self.init("No second node was available to confirm a result.")
+        }
+    }
+}

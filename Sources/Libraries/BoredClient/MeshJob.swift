@@ -1,0 +1,25 @@
+public import BoredInference
+
+/// A WebAssembly program that a mesh runs once for each of many indexes, as `bored job run --each`
+/// does.
+public struct MeshJob: Hashable, Sendable {
+    /// How one run of a job's program has ended.
+    public struct TaskOutput: Hashable, Sendable {
+        public let index: Int
+        /// The program's standard output, or the reason why it failed.
+        public let result: Result<[UInt8], BoredError>
+    }
+
+    /// A program built for wasm32-wasi.
+    public var module: [UInt8]
+    /// The program's arguments. Each task's index follows them.
+    public var arguments: [String]
+    /// The standard input of every task.
+    public var input: [UInt8]?
+
+    public init(module: [UInt8], arguments: [String] = [], input: [UInt8]? = nil) {
+        self.module = module
+        self.arguments = arguments
+        self.input = input
+    }
+}
