@@ -1,15 +1,17 @@
+import APIServer
 import Circle
 import Discovery
 import Glibc
 import Identity
+import Ledger
 import Mailboxes
 import MeshNode
+import MeshSession
 import Networking
 import Pieces
 import Platform
 import Primitives
 import Runtime
-import Service
 import Store
 import Wire
 import Workloads
@@ -43,6 +45,7 @@ enum NodeCommand: Command {
         try settings.addCircle(to: &given, ofNodeIn: directory)
         remember(settings.invitation(), in: directory, log)
         given.warn = { log.write("model", $0) }
+        given.openLedger = LedgerWriter.open
         given.logLedger = { log.write("ledger", $0) }
         var loop = try start(keys: keys, given, store: store)
         try loop.watchSignals()
@@ -108,7 +111,7 @@ enum NodeCommand: Command {
             guard error.code == EADDRINUSE else { throw error }
             let port = settings.listen.port
             let other = "--listen [::]:\(port == 7778 ? 7779 : 7778)"
-            guard ServiceFollowing.node()?.address.port == port else {
+            guard RunningNode.ofInstalledService()?.address.port == port else {
                 throw CommandError(
                     "\(error). Stop the program that has the port, or pass \(other).")
             }

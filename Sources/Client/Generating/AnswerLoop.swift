@@ -1,0 +1,168 @@
+import Chats
+import Engine
+import Mailboxes
+import MeshNode
+import MeshSession
+import Platform
+import Primitives
+import Runtime
+import TextGeneration
+
+/// The event loop of `AnswerService`. It takes each request through its phases as the node's events
+/// arrive: `AnswerLoop+Prompts.swift` opens its model and tokenizes it, `AnswerLoop+Images.swift`
+/// encodes its images, and `AnswerLoop+Decoding.swift` generates its responses.
+struct AnswerLoop: ~Copyable {
+    /// A closure that another thread posts to run on the mesh client's event loop.
+    typealias Message = @Sendable (inout AnswerLoop) -> Void
+
+    var session: SessionLoop
+    let messages: Mailbox<Message>
+    let settings: AnswerSettings
+    var models: ModelCache
+    var encoders: EncoderCache
+    /// The queue and cache of images. Its threads start with the first request that has one.
+    var images: ImageQueue?
+    /// A worker thread that tokenizes long prompts, taking turns between API clients, so that short
+    /// prompts are not delayed.
+    let longReader: FairWorker
+    var requests: [ClientRequestID: RunningRequest] = [:]
+    var scheduler = AnswerScheduler()
+    /// Finished responses that wait for the receipts of their stages.
+    var closing: [ClosingAnswer] = []
+    var defaults = DefaultModelQueue()
+    private var observers = Observers()
+
+    init(
+        _ settings: AnswerSettings, _ session: consuming SessionLoop, _ messages: Mailbox<Message>,
+        _ longReader: FairWorker
+    ) {
+        self.longReader = longReader
+        self.settings = settings
+        self.messages = messages
+        encoders = EncoderCache(settings, messages)
+        models = ModelCache(
+            ModelOpener(settings: settings, pool: session.loop.engine.pool), messages,
+            session.reader)
+        self.session = session
+    }
+
+    /// Serves requests until the client is shut down.
+    mutating func run() {
+        while !session.isLeaving {
+            var events: [NodeEvent] = []
+            do throws(SystemError) { events = try session.turn(until: nextDeadline) } catch {
+                for id in requests.keys { fail(id, .connectionFailed(error)) }
+            }
+            for message in messages.takeAll() { message(&self) }
+            advance(events)
+            for (id, name) in defaults.takeDecided(session.loop.node) { want(name, for: id) }
+            for (id, outcome) in models.advance(&session.loop) { read(id, outcome) }
+            for (id, outcome) in encoders.advance(events, &session.loop) { read(id, outcome) }
+            for (id, outcome) in images?.takeOutcomes() ?? [] { read(id, outcome) }
+            scheduler.startWaiting(of: requests, on: &session.loop)
+            closing = closing.compactMap { answer in
+                var answer = answer
+                return answer.take(events) ? nil : answer
+            }
+            for completion in observers.takeReady(events, session.loop.node) {
+                models.look(&session.loop) { [counters = images?.counters] view in
+                    var view = view
+                    view.images = counters ?? view.images
+                    completion(view)
+                }
+            }
+        }
+    }
+
+    private var nextDeadline: Instant {
+        var deadline = min(
+            models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline)
+        for answer in closing { deadline = min(deadline, answer.deadline) }
+        for place in scheduler.polled {
+            let generation = requests[place.request]?.answers[place.answer].generation
+            deadline = min(deadline, generation?.nextDeadline ?? .never)
+        }
+        return deadline
+    }
+
+    consuming func finish() {
+        for id in Array(requests.keys) { fail(id, .shuttingDown) }
+        for index in closing.indices { closing[index].deliver() }
+        let (longReader, imageWorkers) = (longReader, images?.workers)
+        session.finish {
+            longReader.finish()
+            imageWorkers?.finish()
+        }
+    }
+
+    // MARK: messages
+
+    mutating func begin(_ request: RunningRequest) {
+        requests[request.id] = request
+        guard requests.count <= Limits.openRequestCount, hasRoomForImages(of: request) else {
+            return fail(request.id, .overloaded(.requests))
+        }
+        want(request.modelName, for: request.id)
+    }
+
+    /// Interrupts a request. A response that has its first token finishes with the text so far;
+    /// otherwise the request fails as canceled.
+    mutating func interrupt(_ id: ClientRequestID) {
+        guard let request = requests[id] else { return }
+        guard let answer = request.answers.first, answer.generation.hasFirstToken else {
+            return fail(id, .cancelled)
+        }
+        scheduler.release(answer.generation.request)
+        answer.generation.cancel(on: &session.loop)
+        end(AnswerPlace(request: id, answer: 0))
+    }
+
+    /// Pauses or resumes generation of a request's responses, as backpressure from a slow reader.
+    mutating func hold(_ id: ClientRequestID, _ isHeld: Bool) {
+        guard let request = requests[id] else { return }
+        for index in request.answers.indices where !request.answers[index].hasEnded {
+            request.answers[index].generation.isHeld = isHeld
+            if !isHeld { sendNext(AnswerPlace(request: id, answer: index)) }
+        }
+    }
+
+    mutating func look(_ completion: @escaping @Sendable (MeshView) -> Void) {
+        observers.add(completion, on: &session.loop)
+    }
+
+    // MARK: ending requests
+
+    /// Removes a generation request from the client, and frees its KV caches on the stages.
+    @discardableResult
+    mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
+        guard let request = requests.removeValue(forKey: id) else { return nil }
+        request.account?.settle()
+        encoders.forget(id)
+        images?.remove(id)
+        scheduler.remove(id)
+        for index in request.answers.indices where request.answers[index].isUnderWay {
+            scheduler.release(request.answers[index].generation.request)
+            request.answers[index].generation.cancel(on: &session.loop)
+        }
+        return request
+    }
+
+    mutating func fail(_ id: ClientRequestID, _ error: AnswerError) {
+        let model = requests[id]?.model?.traits.name ?? ""
+        let (hasPeers, names) = (session.loop.node.peerCount > 0, session.loop.node.names)
+        fail(id, .generation(error, model: model, hasPeers: hasPeers, names: names))
+    }
+
+    mutating func fail(_ id: ClientRequestID, _ error: RequestError) {
+        guard let request = remove(id) else { return }
+        request.fail(error)
+        release(request)
+    }
+
+    /// Deallocates a large API request on a worker thread instead of the event loop. Its tool
+    /// definitions can consist of a hundred thousand objects, which are slow to free.
+    func release(_ request: RunningRequest) {
+        guard request.isLong else { return }
+        _ = longReader.submit(request.id, of: request.client, byteCount: 0) { _ = request }
+    }
+}

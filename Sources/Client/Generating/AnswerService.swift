@@ -1,0 +1,121 @@
+public import Chats
+import Mailboxes
+public import MeshSession
+public import Platform
+public import Primitives
+import Runtime
+
+/// The client behind `bored prompt`, `chat`, `serve` and `batch`. It runs many generation requests
+/// concurrently, over one connection to the mesh or locally.
+///
+/// One thread runs the node's loop, and a worker thread opens models and tokenizes prompts. Two
+/// more decode and encode images. Methods can be called from any thread. Callers choose request
+/// IDs, which must be unique among active requests.
+public final class AnswerService: Sendable {
+    /// A callback that receives the progress of an API request, such as generated text. It runs on
+    /// the client's event loop, so it must be fast and must not block.
+    public typealias UpdateHandler = @Sendable (AnswerUpdate<RequestError>) -> Void
+    /// A callback that receives the progress of opening a model, or of generating from a tokenized
+    /// prompt. It runs on the client's event loop, so it must be fast and must not block.
+    public typealias Watch = @Sendable (GenerationEvent) -> Void
+
+    private let messages: Mailbox<AnswerLoop.Message>
+    private let thread: SessionThread
+
+    /// The service's session, which can also run tasks.
+    public var session: SessionLink { thread.link }
+
+    /// Starts a mesh client: binds its node's UDP socket, and starts its event loop and worker
+    /// threads. Throws if the system can't provide them.
+    public init(_ settings: AnswerSettings) throws(SystemError) {
+        let session = try SessionLoop(settings.session)
+        let messages = Mailbox<AnswerLoop.Message>(
+            capacity: Limits.answerMessageCount, doorbell: session.loop.doorbell)
+        let longReader = try FairWorker(
+            jobLimit: Limits.longRequestCount, byteLimit: Limits.longRequestsByteCount)
+        thread = try SessionThread(session) { session in
+            var answers = AnswerLoop(settings, session, messages, longReader)
+            answers.run()
+            answers.finish()
+        }
+        self.messages = messages
+    }
+
+    /// Opens a model ahead of its first request, downloading pieces from peers if necessary.
+    ///
+    /// - Parameter name: the model's name or digest, or empty for the default model.
+    public func preload(_ name: String = "") { messages.require { $0.want(name, for: nil) } }
+
+    /// Opens a model for a caller that tokenizes its prompts itself. The events end with
+    /// `modelOpened` or `failed`.
+    ///
+    /// - Parameters:
+    ///   - name: the model's name or digest, or empty for the default model.
+    ///   - withVision: whether the prompts have images, so that the model must accept them.
+    public func open(
+        _ name: String, withVision: Bool = false, id: ClientRequestID, watch: @escaping Watch
+    ) {
+        begin(RunningRequest(id, .open(model: name, withVision: withVision, watch)))
+    }
+
+    /// Generates the response to a tokenized prompt. The events end with `finished` or `failed`.
+    public func generate(
+        _ prompt: TokenPrompt, with model: OpenedModel, id: ClientRequestID, watch: @escaping Watch
+    ) {
+        begin(RunningRequest(id, .generate(model: model.requestedName, prompt, watch)))
+    }
+
+    /// Interrupts the opening of a model or the generation of a response. A response that has its
+    /// first token is reported as finished with the text so far; otherwise the request fails as
+    /// canceled.
+    public func interrupt(_ id: ClientRequestID) { messages.require { $0.interrupt(id) } }
+
+    /// Starts generating the responses to an API request. The callback's events end with one
+    /// `ended` per response, or with `failed`.
+    ///
+    /// - Parameter account: The customer to charge, or nil for the owner.
+    public func ask(
+        _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
+        onUpdate: @escaping UpdateHandler
+    ) {
+        begin(RunningRequest(id, .answer(request, onUpdate), account: account))
+    }
+
+    /// Counts the tokens in an API request's prompt after the chat template is applied, and passes
+    /// the result to the callback once. Nothing is charged.
+    public func countTokens(
+        _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
+        completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
+    ) {
+        begin(RunningRequest(id, .count(request, completion), account: account))
+    }
+
+    private func begin(_ request: RunningRequest) {
+        let isTaken = messages.post(
+            { $0.begin(request) }, leaving: Limits.answerMessageCount / 2)
+        if !isTaken { request.fail(.overloaded(.requests)) }
+    }
+
+    /// Cancels a generation request and frees its state on the stages. Its callback may still
+    /// receive events that were already in flight.
+    public func cancel(_ id: ClientRequestID) { messages.require { $0.remove(id) } }
+
+    /// Pauses or resumes generation for a request, to apply backpressure from a slow client.
+    public func hold(_ id: ClientRequestID, _ isHeld: Bool) {
+        messages.require { $0.hold(id, isHeld) }
+    }
+
+    /// Takes a snapshot of the mesh's nodes and models as this client sees them, and passes it to
+    /// the callback once.
+    public func look(completion: @escaping @Sendable (MeshView) -> Void) {
+        messages.require { $0.look(completion) }
+    }
+
+    /// Shuts the client down: fails all active requests and leaves the mesh gracefully.
+    ///
+    /// - Parameter waitsForWorkers: false in a process that is about to exit, which need not wait
+    ///   for threads that are loading a model or computing a step.
+    public func finish(waitsForWorkers: Bool = true) {
+        thread.finish(waitsForWorkers: waitsForWorkers)
+    }
+}

@@ -1,0 +1,47 @@
+import Chats
+public import Primitives
+
+/// Limits on the requests and responses that one client process handles at once.
+extension Limits {
+    /// The maximum number of requests that a client handles at once. Further clients are told
+    /// to retry.
+    public static let openRequestCount = 256
+    /// The maximum number of queued completions across all open API requests. A client whose
+    /// request would exceed this is told to retry.
+    public static let waitingAnswerCount = 4 * answersPerRequest
+    /// The maximum number of messages queued for the thread that generates responses. New
+    /// requests may use only half, which reserves the rest for messages that end or pause a
+    /// request.
+    public static let answerMessageCount = 65_536
+    /// The capacity of the queue of response events for the thread that delivers them to API
+    /// clients. Each open request has at most one per token, so the queue cannot overflow.
+    public static let answerEventCount = openRequestCount * longCachePositionCount
+    /// The maximum number of large requests that wait to be tokenized, and their total size.
+    /// Further clients are told to retry.
+    static let longRequestCount = 512
+    static let longRequestsByteCount = 128 * 1_024 * 1_024
+    /// The memory for the image files and embeddings of a client's open requests. Beyond it, a
+    /// request with images is told to retry, unless it is the only one.
+    static let openImageByteCount = 1_024 * 1_024 * 1_024
+    /// The maximum number of images that wait for the vision encoder. Further clients are told to
+    /// retry.
+    static let waitingImageCount = 4_096
+    /// The memory for decoded images that wait for the vision encoder. Beyond it, decoding pauses.
+    static let decodedImageByteCount = 128 * 1_024 * 1_024
+    /// The memory in which a client caches the embeddings of recent images.
+    public static let imageCacheByteCount = 512 * 1_024 * 1_024
+    /// The maximum number of images whose embeddings a client caches.
+    static let cachedImageCount = 4_096
+    /// The number of concurrent responses at which a batch may be split into two halves, so that
+    /// the entry computes the logits of one half while the chain's stages run the other.
+    public static let halvedAnswerCount = 4
+    /// The maximum number of grammars per model whose matcher states are cached for later
+    /// constrained responses. The least recently used is evicted.
+    public static let keptGrammarCount = 16
+    /// The maximum number of tokens per batch in a model's output head. With a vocabulary of
+    /// 150,000, their logits take 19 MB.
+    public static let endsBatchRowCount = 32
+    /// Once this many responses are queued or running, new ones draft speculative tokens without
+    /// the model's multi-token prediction (MTP) layer.
+    public static let mtpAnswerCount = 4
+}

@@ -1,0 +1,382 @@
+import Chats
+import Mailboxes
+import MeshNode
+import MeshSession
+import Platform
+import Primitives
+import Runtime
+import Store
+import Tensors
+import TextGeneration
+import Wire
+import Workloads
+
+/// The models that a mesh client has opened or is searching for, keyed by the names that requests
+/// use.
+struct ModelCache {
+    /// An update for a request that waits for its model: the opened model, a failure or a status
+    /// line.
+    enum Outcome {
+        case success(OpenedModel)
+        case failure(RequestError)
+        /// A status line about the download of a request's model. The request keeps waiting.
+        case notice(String)
+    }
+
+    /// The buffers for a model's embedding and output head, boxed because they are noncopyable.
+    final class Buffers {
+        var ends: HeadBuffers
+
+        init(_ model: OpenedModel, _ kernels: Kernels) {
+            ends = HeadBuffers(
+                model.text, kernels: kernels, rowCountMaximum: Limits.endsBatchRowCount)
+        }
+    }
+
+    /// The state of a model: being searched for, or ready to use.
+    private enum State {
+        case searching(ModelSearch)
+        case ready(OpenedModel, Buffers?)
+    }
+
+    /// A cached model and the requests that wait for it.
+    private struct Entry {
+        var state: State
+        /// The requests that wait for a model to be opened. They fail at `waitDeadline` if it is
+        /// still downloading.
+        var waiting: [ClientRequestID] = []
+        var waitDeadline: Instant
+        var usedAt: Instant
+        /// Whether a search for a model has already waited once for the names of the peers' models.
+        var hasAwaitedNames = false
+        var hasWantedMTPLayer = false
+        /// How many of the model's pieces the node last heard are on disk; nil if that is unchanged
+        /// since the model was opened.
+        var storedPieceCount: Int?
+    }
+
+    private let opener: ModelOpener
+    private var settings: AnswerSettings { opener.settings }
+    private let messages: Mailbox<AnswerLoop.Message>
+    /// The worker thread that reads the store.
+    private let reader: WorkerThread
+    private var entries: [String: Entry] = [:]
+
+    init(_ opener: ModelOpener, _ messages: Mailbox<AnswerLoop.Message>, _ reader: WorkerThread) {
+        self.opener = opener
+        self.messages = messages
+        self.reader = reader
+    }
+
+    /// The earliest timeout of any search for a model, or of a request that waits for a model's
+    /// download.
+    var nextDeadline: Instant {
+        entries.values.reduce(.never) { earliest, entry in
+            guard case .searching(let search) = entry.state else { return earliest }
+            let isSettled = entry.waiting.isEmpty || search.fetched == nil
+            return min(earliest, search.deadline, isSettled ? .never : entry.waitDeadline)
+        }
+    }
+
+    // MARK: lookups
+
+    /// Returns a model if it is already open. Otherwise starts searching the store and the mesh for
+    /// it, and the request gets the outcome later. A nil request ID only preloads the model.
+    mutating func want(
+        _ name: String, for id: ClientRequestID?, isInUse: (Digest) -> Bool, _ loop: inout NodeLoop
+    ) -> Outcome? {
+        let now = SystemClock.now()
+        if case .ready(let model, _) = entries[name]?.state {
+            entries[name]?.usedAt = now
+            return .success(model)
+        }
+        if entries[name] == nil {
+            guard makeRoom(isInUse, &loop) else {
+                return .failure(.overloaded(.models(inUse: entries.count)))
+            }
+            let search = newSearch(for: name, loop.node)
+            entries[name] = Entry(state: .searching(search), waitDeadline: .never, usedAt: now)
+            open(name)
+        }
+        if let id {
+            // Later requests don't extend the first one's timeout.
+            if entries[name]?.waiting.isEmpty == true {
+                let end = settings.waitsForDownloads ? .never : now + settings.session.timeout
+                entries[name]?.waitDeadline = end
+                if case .searching(var search) = entries[name]?.state {
+                    search.hurry(at: now)
+                    entries[name]?.state = .searching(search)
+                }
+            }
+            entries[name]?.waiting.append(id)
+        }
+        guard case .searching(let search) = entries[name]?.state else { return nil }
+        return search.notice.map(Outcome.notice)
+    }
+
+    /// Starts a search for a model, spelling its name as the known peers do.
+    private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
+        ModelSearch(
+            ModelName.find(name, among: node.namedModels) ?? name,
+            isAlone: settings.session.isAlone,
+            timeouts: settings.searchTimeouts, at: SystemClock.now())
+    }
+
+    /// The buffers for a model's embedding and output head, allocated on first use.
+    mutating func buffers(for model: OpenedModel, _ kernels: Kernels) -> Buffers {
+        for (name, entry) in entries {
+            guard case .ready(let ready, let buffers) = entry.state, ready.digest == model.digest
+            else { continue }
+            if let buffers { return buffers }
+            let made = Buffers(model, kernels)
+            entries[name]?.state = .ready(ready, made)
+            return made
+        }
+        return Buffers(model, kernels)
+    }
+
+    /// Evicts the least recently used idle model if the cache is full. Returns false if none can be
+    /// evicted.
+    private mutating func makeRoom(
+        _ isInUse: (Digest) -> Bool, _ loop: inout NodeLoop
+    ) -> Bool {
+        guard entries.count >= Limits.modelsPerNode else { return true }
+        var oldest: (name: String, model: OpenedModel, usedAt: Instant)?
+        for (name, entry) in entries {
+            guard case .ready(let model, _) = entry.state, !isInUse(model.digest),
+                entry.usedAt < oldest?.usedAt ?? .never
+            else { continue }
+            oldest = (name, model, entry.usedAt)
+        }
+        guard let oldest else { return false }
+        entries[oldest.name] = nil
+        if !ready.contains(where: { $0.digest == oldest.model.digest }) {
+            loop.with { node, now, outbox in
+                node.forgetModel(oldest.model.digest, at: now, into: &outbox)
+            }
+        }
+        return true
+    }
+
+    /// Tells the node about pieces of a model that another process, such as the local node, has
+    /// stored since the model was opened, so that this process can run those layers itself.
+    mutating func update(_ model: OpenedModel, pieces: [PieceStatus], _ loop: inout NodeLoop) {
+        let count = pieces.count { $0 == .complete }
+        let known = entries[model.requestedName]?.storedPieceCount
+        guard count != known ?? model.pieces.count(where: { $0 == .complete }) else { return }
+        entries[model.requestedName]?.storedPieceCount = count
+        loop.with { node, now, outbox in
+            node.addModel(model.signed, pieces: pieces, isServed: false, at: now, into: &outbox)
+        }
+    }
+
+    private var ready: [OpenedModel] {
+        entries.values.compactMap { entry in
+            if case .ready(let model, _) = entry.state { model } else { nil }
+        }
+    }
+
+    // MARK: events
+
+    /// Caches a model that was opened from the store, or continues the search for it if opening
+    /// failed. Returns the outcomes for the requests that wait for it.
+    mutating func take(
+        _ result: Result<OpenedModel, OpenFailure>, for name: String, _ loop: inout NodeLoop
+    ) -> [(ClientRequestID, Outcome)] {
+        switch result {
+        case .success(let model):
+            loop.with { node, now, outbox in
+                node.addModel(
+                    model.signed, pieces: model.pieces, isServed: false, at: now, into: &outbox)
+                if case .all = model.localLayers {
+                    node.loadAllLayers(of: model.digest, at: now, into: &outbox)
+                }
+            }
+            entries[name]?.state = .ready(model, nil)
+            fetchMTPLayer(of: model, name, &loop)
+            return takeWaiting(name).map { ($0, .success(model)) }
+        case .failure(let reason):
+            guard case .searching(var search) = entries[name]?.state else { return [] }
+            let step = search.missed(reason, at: SystemClock.now())
+            return take(step, of: search, for: name, &loop)
+        }
+    }
+
+    /// Passes a node event, such as a downloaded piece, to all searches for models. Returns the
+    /// outcomes for the requests that wait for those models.
+    mutating func take(
+        _ event: NodeEvent, _ loop: inout NodeLoop
+    ) -> [(ClientRequestID, Outcome)] {
+        if case .pieceReady(let digest, let index) = event {
+            for (name, entry) in entries where entry.hasWantedMTPLayer {
+                guard case .ready(let model, _) = entry.state, model.digest == digest else {
+                    continue
+                }
+                if index == model.text.manifest.mtpIndex { open(name) }
+            }
+        }
+        var outcomes: [(ClientRequestID, Outcome)] = []
+        for (name, entry) in entries {
+            guard case .searching(var search) = entry.state else { continue }
+            if case .manifestMissing = event, !entry.hasAwaitedNames, !loop.node.knowsItsModels {
+                // The peers' own names are needed to correct the spelling or to list the choices,
+                // and arrive before the search's next attempt.
+                entries[name]?.hasAwaitedNames = true
+                continue
+            }
+            let step = search.take(event, at: SystemClock.now())
+            outcomes += take(step, of: search, for: name, &loop)
+        }
+        return outcomes
+    }
+
+    /// Checks the timeouts of all searches for models. Requests that have waited too long fail, but
+    /// their model's download continues.
+    mutating func advance(_ loop: inout NodeLoop) -> [(ClientRequestID, Outcome)] {
+        var outcomes: [(ClientRequestID, Outcome)] = []
+        for (name, entry) in entries {
+            guard case .searching(var search) = entry.state else { continue }
+            let step = loop.look(after: &search)
+            outcomes += take(step, of: search, for: name, &loop)
+            guard entry.waitDeadline <= SystemClock.now(), let (model, summary) = search.fetched
+            else { continue }
+            let error = RequestError.download(
+                "Still downloading \(search.subject) of \(model.name) from peers (\(summary)). Try "
+                    + "again shortly.")
+            outcomes += takeWaiting(name).map { ($0, .failure(error)) }
+        }
+        return outcomes
+    }
+
+    /// Performs the next action of a search for a model, such as opening or downloading it. Returns
+    /// the outcomes for the requests that wait for it.
+    private mutating func take(
+        _ step: ModelSearch.Step, of search: ModelSearch, for name: String, _ loop: inout NodeLoop
+    ) -> [(ClientRequestID, Outcome)] {
+        entries[name]?.state = .searching(search)
+        loop.take(step, of: search)
+        switch step {
+        case .open: open(name)
+        case .fetch:
+            guard let notice = search.notice else { break }
+            return notifyWaiting(name, notice)
+        case .report(let line): return notifyWaiting(name, line)
+        case .fail(let failure):
+            // Peers that joined during the search may spell the name differently.
+            let retry = newSearch(for: name, loop.node)
+            if case .unknown = failure, retry.name != search.name, retry.name != name {
+                return take(.open, of: retry, for: name, &loop)
+            }
+            let error = error(failure, of: search, name, loop.node)
+            defer { entries[name] = nil }
+            return takeWaiting(name).map { ($0, .failure(error)) }
+        case .wait, .ask: break
+        }
+        return []
+    }
+
+    private func open(_ name: String) {
+        reader.require { [messages, opener] in
+            let result = Result { () throws(OpenFailure) in try opener.open(name) }
+            messages.require { $0.opened(name, result) }
+        }
+    }
+
+    private func notifyWaiting(_ name: String, _ notice: String) -> [(ClientRequestID, Outcome)] {
+        (entries[name]?.waiting ?? []).map { ($0, .notice(notice)) }
+    }
+
+    private mutating func takeWaiting(_ name: String) -> [ClientRequestID] {
+        let waiting = entries[name]?.waiting ?? []
+        entries[name]?.waiting = []
+        return waiting
+    }
+
+    /// Downloads a model's multi-token prediction (MTP) layer in the background. Requests don't
+    /// wait for it, but later ones use it for speculative decoding.
+    private mutating func fetchMTPLayer(
+        of model: OpenedModel, _ name: String, _ loop: inout NodeLoop
+    ) {
+        guard let index = model.text.manifest.mtpIndex, model.text.mtpLayer == nil,
+            case .automatic = model.draft, settings.fetchesMTPLayers, !settings.session.isAlone,
+            entries[name]?.hasWantedMTPLayer == false
+        else { return }
+        entries[name]?.hasWantedMTPLayer = true
+        loop.with { node, now, outbox in
+            node.fetch(model: model.digest, pieceIndex: index, at: now, into: &outbox)
+        }
+    }
+
+    private func error(
+        _ failure: ModelSearch.Failure, of search: ModelSearch, _ name: String,
+        _ node: borrowing Node
+    ) -> RequestError {
+        switch failure {
+        case .unknown(let stored):
+            let own = settings.computesText ? [EmbeddedModel.name] : []
+            let others = own + stored + ready.map(\.traits.name) + node.namedModels
+            return .unknownModel(name, available: others, isAlone: settings.session.isAlone)
+        case .noPeers: return .noPeers
+        case .noSource(let model):
+            return .download(
+                "Can't download \(search.subject) of \(model): no peer that has them is "
+                    + "responding.")
+        case .stalled(let model, let summary):
+            return .download(
+                "The download of \(search.subject) of \(model) stalled at \(summary). Try again "
+                    + "to resume.")
+        case .encoder(let model): return .encoder(model: model)
+        case .reranker(let model): return .reranker(model: model)
+        case .unusable(let sentence): return .unusable(sentence)
+        }
+    }
+
+    // MARK: listing
+
+    /// Lists the models that a client can use: those on the mesh, and those that it can run from
+    /// its store. The callback runs on a worker thread, and the built-in model comes last.
+    func look(_ loop: inout NodeLoop, _ completion: @escaping @Sendable (MeshView) -> Void) {
+        let view = MeshView(
+            health: HealthReport(loop.node, states: loop.node.workingStates),
+            models: loop.node.askableModels)
+        reader.require { [store = settings.session.store, computesText = settings.computesText] in
+            var view = view
+            for stored in store.models() where stored.hasAllPieces && stored.isReadable {
+                guard computesText || stored.sequencePurpose != nil else { continue }
+                let traits = ModelTraits(stored.manifest, chatTemplate: nil)
+                // Its name means another import of the same model.
+                guard stored.supersededBy == nil else {
+                    view.models.removeAll { $0 == traits }
+                    continue
+                }
+                if !view.models.contains(traits) { view.models.append(traits) }
+                if computesText, stored.generatesText { view.ownModels.append(traits.name) }
+            }
+            let builtIn = view.models.partition { $0.name == EmbeddedModel.name }
+            view.models[..<builtIn].sort { $0.name < $1.name }
+            completion(view)
+        }
+    }
+}
+
+extension ModelSearch {
+    /// The status line that announces a download of a model's pieces from peers; nil if none is
+    /// active.
+    var notice: String? {
+        guard let model = fetched?.model else { return nil }
+        let byteCount = awaitedPieces.reduce(0) { $0 + model.pieces[$1].byteCount }
+        return "fetching \(subject) of \(model.name), \(FailureText.size(byteCount)), from peers"
+    }
+}
+
+extension Node {
+    /// The models whose layers all have an available holder.
+    fileprivate var askableModels: [ModelTraits] {
+        HealthReport(self, states: workingStates).models.compactMap { line in
+            guard line.missing.isEmpty, let manifest = manifest(line.digest)?.manifest else {
+                return nil
+            }
+            return ModelTraits(manifest, chatTemplate: nil)
+        }
+    }
+}

@@ -1,0 +1,56 @@
+import MeshNode
+import Platform
+import Primitives
+import Runtime
+import Wire
+
+extension AnswerSettings {
+    /// How long a newly started client waits for its first peer before it reports on the mesh.
+    fileprivate static let firstLookTime = Interval.seconds(2)
+}
+
+/// The callers waiting for a mesh snapshot. An ephemeral client only knows what peers tell it, so
+/// it queries them first, unless it just did.
+struct Observers {
+    private var waiting: [@Sendable (MeshView) -> Void] = []
+    private var askedAt: Instant?
+    private var hasAnswer = false
+    /// The end of a client's startup period, during which a mesh snapshot waits longer for the
+    /// first peer.
+    private let startEnd = SystemClock.now() + AnswerSettings.firstLookTime
+    /// The time at which waiting callers get a snapshot of the mesh even if peers have not replied.
+    private(set) var deadline = Instant.never
+
+    mutating func add(_ completion: @escaping @Sendable (MeshView) -> Void, on loop: inout NodeLoop)
+    {
+        let now = SystemClock.now()
+        if waiting.isEmpty {
+            let isNew = loop.node.isTransient && loop.node.peerCount == 0
+            deadline = max(now + AnswerSettings.lookTime, isNew ? startEnd : .origin)
+        }
+        waiting.append(completion)
+        if let askedAt, now < askedAt + AnswerSettings.lookInterval { return }
+        askedAt = now
+        hasAnswer = false
+        loop.with { node, now, outbox in node.askStates(at: now, into: &outbox) }
+    }
+
+    /// Removes and returns the callbacks that wait for a mesh snapshot, once peers have replied or
+    /// the timeout has passed.
+    mutating func takeReady(
+        _ events: [NodeEvent], _ node: borrowing Node
+    ) -> [@Sendable (MeshView) -> Void] {
+        for case .statesArrived in events { hasAnswer = true }
+        guard !waiting.isEmpty else { return [] }
+        let isKnown = node.workingStates.flatMap(\.state.holdings).allSatisfy {
+            node.manifest($0.model) != nil
+        }
+        let isReady = !node.isTransient || (hasAnswer && isKnown)
+        guard isReady || deadline <= SystemClock.now() else { return [] }
+        defer {
+            waiting = []
+            deadline = .never
+        }
+        return waiting
+    }
+}

@@ -1,0 +1,170 @@
+public import Identity
+public import JSON
+public import MeshNode
+public import Primitives
+public import Wire
+
+/// A summary of the mesh: the known nodes, and the number of holders of each layer of each model.
+public struct HealthReport: Sendable {
+    /// One node's state and connectivity in a mesh health report.
+    public struct NodeLine: Sendable {
+        public var state: NodeState
+        /// The node's name, which only its circle knows.
+        public var name: String?
+        public var region: String
+        /// Whether the node is publicly reachable. Nil if it does not know, or if its version does
+        /// not report it.
+        public var isOpen: Bool?
+        public var roundTrip: Interval?
+        /// The node's own measurement of its uplink.
+        public var uplink: UplinkClaim?
+        /// The version of the program that a node runs, or nil if the node does not report it.
+        public var software: SoftwareVersion?
+    }
+
+    /// One model's replication across the mesh.
+    public struct ModelLine: Sendable {
+        public var digest: Digest
+        public var name: String
+        /// The number of available holders of each layer.
+        public var holderCounts: [Int]
+
+        public var missing: [Int] { holderCounts.indices.filter { holderCounts[$0] == 0 } }
+        public var atRisk: [Int] { holderCounts.indices.filter { holderCounts[$0] < 2 } }
+    }
+
+    public private(set) var nodes: [NodeLine] = []
+    public private(set) var models: [ModelLine] = []
+    public let nodeCountEstimate: Int
+
+    /// Creates the health report of a mesh without nodes.
+    public init() { nodeCountEstimate = 0 }
+
+    /// Builds a mesh health report from the node states that one node has seen.
+    ///
+    /// - Parameter states: the nodes to count; by default all that `node` knows.
+    public init(_ node: borrowing Node, states: [SignedState]? = nil) {
+        let (states, names) = (states ?? node.knownStates, node.names)
+        // The estimate includes the observer's own node, so subtract it.
+        nodeCountEstimate = max(node.nodeCountEstimate - 1, states.count)
+        var counts = OrderedTable<Digest, [Int]>()
+        for holding in states.flatMap(\.state.holdings) where counts[holding.model] == nil {
+            let layerCount =
+                node.manifest(holding.model)?.manifest.layerCount
+                ?? Self.layerCount(of: holding.model, in: states)
+            counts[holding.model] = Array(repeating: 0, count: layerCount)
+        }
+        for signed in states {
+            let state = signed.state
+            nodes.append(
+                NodeLine(
+                    state: state, name: names[state.id], region: signed.record.region,
+                    isOpen: signed.record.reach.flatMap { reach in
+                        reach.isOpen ? true : reach.isHidden ? false : nil
+                    },
+                    roundTrip: node.roundTrip(to: state.id), uplink: signed.record.uplink,
+                    software: signed.record.software))
+            for holding in state.holdings {
+                guard var known = counts[holding.model] else { continue }
+                // A node may claim layers that the model does not have.
+                for layer in holding.layers.range where layer < known.count && state.isWorking {
+                    known[layer] += 1
+                }
+                counts[holding.model] = known
+            }
+        }
+        for (digest, known) in zip(counts.keys, counts.values) {
+            let name = node.manifest(digest)?.manifest.name ?? digest.short
+            models.append(ModelLine(digest: digest, name: name, holderCounts: known))
+        }
+    }
+
+    /// The layer count that most nodes claim, for a model whose manifest is unknown.
+    private static func layerCount(of model: Digest, in states: [SignedState]) -> Int {
+        let claims = states.flatMap(\.state.holdings).filter { $0.model == model }.map(\.layerCount)
+        var (best, bestCount) = (0, 0)
+        for claim in Set(claims).sorted() {
+            let count = claims.count { $0 == claim }
+            if count > bestCount { (best, bestCount) = (claim, count) }
+        }
+        return best
+    }
+
+    /// Whether every layer of every model in a health report has an available holder.
+    public var isComplete: Bool { models.allSatisfy { $0.missing.isEmpty } }
+    public var idleCount: Int { nodes.count { $0.state.isWorking } }
+
+    /// The mesh health report as `bored health --json` prints it.
+    public var json: JSONLine {
+        var line = JSONLine()
+        line.add("nodeCount", nodes.count)
+        line.add("idleCount", idleCount)
+        line.add("nodeCountEstimate", nodeCountEstimate)
+        line.add("complete", isComplete)
+        line.add("nodes", nodes.map(json))
+        line.add(
+            "models",
+            models.map { model in
+                var object = JSONLine()
+                object.add("name", model.name)
+                object.add("digest", model.digest.description)
+                object.add("holders", model.holderCounts)
+                object.add("missing", model.missing)
+                object.add("atRisk", model.atRisk)
+                return object
+            })
+        return line
+    }
+
+    private func json(_ node: NodeLine) -> JSONLine {
+        var line = JSONLine()
+        let state = node.state
+        line.add("id", state.id.description)
+        if let name = node.name { line.add("name", name) }
+        line.add("presence", state.presence.word)
+        line.add("region", node.region)
+        if let software = node.software { line.add("version", software.description) }
+        if let isOpen = node.isOpen { line.add("callable", isOpen) }
+        line.add("requests", state.activeRequestCount)
+        line.add("memoryMebibytes", state.memoryMebibytes)
+        line.add("memoryUsedMebibytes", state.memoryUsedMebibytes)
+        line.add("layerMicroseconds", state.layerMicroseconds)
+        if let time = node.roundTrip { line.add("roundTripMilliseconds", time.seconds * 1_000) }
+        if let uplink = node.uplink {
+            line.add("uplinkBitsPerSecond", uplink.bytesPerSecond * 8)
+            if let loss = uplink.lossPerMillion { line.add("loss", Double(loss) / 1e6) }
+        }
+        line.add(
+            "holdings",
+            state.holdings.filter { !$0.layers.isEmpty }.map { holding in
+                var object = JSONLine()
+                object.add("model", holding.model.description)
+                object.add("layers", [holding.layers.lower, holding.layers.upper])
+                return object
+            })
+        return line
+    }
+}
+
+extension NodeState {
+    public var isWorking: Bool { presence == .idle }
+}
+
+extension Node {
+    /// The names of all models that neighboring nodes serve, whether or not those nodes are idle.
+    public var namedModels: [String] {
+        HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
+    }
+
+    /// Whether neighbors have announced models and all their manifests are known.
+    public var knowsItsModels: Bool {
+        let models = HealthReport(self).models
+        return !models.isEmpty && models.allSatisfy { manifest($0.digest) != nil }
+    }
+
+    /// The names of the models on the mesh whose layers all have an idle holder.
+    public var answeringModels: [String] {
+        HealthReport(self, states: workingStates).models
+            .filter { $0.missing.isEmpty && manifest($0.digest) != nil }.map(\.name)
+    }
+}

@@ -1,0 +1,422 @@
+public import Grammars
+import Mailboxes
+public import MeshNode
+public import Pipelines
+import Platform
+public import Primitives
+public import Runtime
+import Tensors
+public import Transformers
+import Wire
+
+/// The reason a prompt produced no response.
+public enum AnswerError: Error, Hashable, Sendable {
+    case generation(GenerationError)
+    /// The prompt fits the model's context, but exceeds the largest KV cache that nodes allocate.
+    case promptTooLongForNodes(tokenCount: Int, limit: Int)
+    case request(RequestEnd)
+    /// The memory for the KV caches of the private layers is used up.
+    case privateCacheFull
+    /// The user interrupted the request before its first token was generated.
+    case cancelled
+}
+
+/// Generates a response on a chain of stages. The stages run the layers; this process runs the
+/// embedding, the output head and sampling.
+///
+/// The value is driven by the node's events, so one loop can serve many responses. `begin` opens
+/// the chain, `take` handles each event, the hidden states that it returns go to `accept` with
+/// their logits, and `sendNext` sends the next tokens.
+public struct DistributedGeneration {
+    /// Hidden states returned by the chain, from whose logits the next tokens are sampled.
+    public struct ReturnedRows: Sendable {
+        let rows: Generation.Rows
+        let bytes: [UInt8]
+        let begunAt: Instant
+        var count: Int { rows.yieldingRowCount }
+        var numbers: [Float] {
+            var buffer = FloatBuffer(count: bytes.count / 4)
+            buffer.write(littleEndian: bytes)
+            return buffer.array()
+        }
+    }
+
+    public let model: TextModel
+    private var generation: Generation
+    private let drafter: (any Drafter)?
+    private var writer: AnswerText
+    public private(set) var answer: Answer
+    /// The ID under which the client's node tracks a response's chain; nil before the chain is
+    /// requested.
+    public private(set) var request: RequestID?
+    private let timeout: Interval
+    /// The floats that each token carries after its activations to tell stages about images; 0 for
+    /// a prompt without images.
+    private let imageValueCount: Int
+    /// The capacity of the chain's KV caches, in positions.
+    private var openedPositionCount = 0
+    /// A response's steps that are passing through its chain, oldest first, with the times they
+    /// were sent and their drafting began.
+    private var inFlight: [(rows: Generation.Rows, sentAt: Instant, begunAt: Instant)] = []
+    /// Whether a response's first stage is another node, which makes it worthwhile to send token
+    /// embeddings in the model's compact storage format.
+    private var packsEmbeddings = false
+    /// The tokens of a response's next step, held back because its chain has too many steps in
+    /// flight.
+    private var waiting: Generation.Rows?
+    private var startedAt = Instant.origin
+    private var firstAt: Instant?
+    private let pace: Interval
+    /// The earliest time for a response's next step, if a demo has set a minimum time between
+    /// tokens.
+    private var nextAt = Instant.origin
+    /// Whether a response's next step is delayed to keep a demo's minimum time between tokens.
+    private var isResting = false
+    private let localLayers: LocalLayers
+    /// The only peers that may run layers of the response, or nil for any. Set before `begin`.
+    public var allowedPeers: [NodeID]?
+    /// The customer that a response is billed to, and whose prefix cache it uses. Set before
+    /// `begin`.
+    public var customer = CustomerID.owner
+    /// A response's steps and KV caches in the first and last layers, which `--private` runs in
+    /// this process; nil without such layers.
+    private var privateSequence: PrivateSequence?
+    /// Backpressure: while set, a response sends no more steps to its chain, because the consumer
+    /// of its text is slow.
+    public var isHeld = false
+
+    /// Prepares to generate a response to a tokenized prompt on a chain. Throws if the prompt is
+    /// invalid or too long.
+    ///
+    /// - Parameters:
+    ///   - timeout: how long to wait, each time, for layers that no node holds.
+    ///   - pace: the minimum time between tokens, for demos.
+    public init(
+        _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
+        draftedBy drafter: (any Drafter)?, localLayers: LocalLayers, timeout: Interval,
+        pace: Interval, onText: @escaping (String) -> Void
+    ) throws(AnswerError) {
+        var settings = settings
+        imageValueCount = settings.images.isEmpty ? 0 : model.shape.imageValueCount
+        let rowLimit = Step.rowCountMaximum(hiddenSize: model.shape.rowSize + imageValueCount)
+        settings.prefillRowCount = min(
+            settings.prefillRowCount, Limits.promptStepRowCount, rowLimit)
+        settings.lastStepRowCount = Limits.promptLastStepRowCount
+        settings.draftCountMaximum = min(settings.draftCountMaximum, rowLimit - 1)
+        var limit = Limits.longCachePositionCount
+        if case .all = localLayers { limit = Limits.positionCount }
+        do {
+            generation = try Generation(
+                promptIDs: promptIDs, settings: settings,
+                vocabularySize: model.shape.vocabularySize,
+                contextLength: min(model.shape.contextLength, limit),
+                originalContextLength: model.shape.rotation.originalContextLength,
+                firstCachePositionCount: Limits.cachePositionCount, shape: model.shape)
+        } catch .promptTooLong(let tokenCount, let limit) where limit < model.shape.contextLength {
+            throw .promptTooLongForNodes(tokenCount: tokenCount, limit: limit)
+        } catch {
+            throw .generation(error)
+        }
+        self.model = model
+        writer = AnswerText(
+            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
+        answer = Answer(
+            promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
+        self.drafter = drafter
+        self.localLayers = localLayers
+        self.timeout = timeout
+        self.pace = pace
+    }
+
+    private var activations: ActivationFormat { generation.settings.activations }
+
+    /// Whether the first and last layers of a response run in this process, outside its chain.
+    public var hasPrivateLayers: Bool { privateLayers != nil }
+    /// Whether every layer of the response runs in this process.
+    public var isLocal: Bool { if case .all = localLayers { true } else { false } }
+    /// Whether a response must be polled in every iteration of the event loop, because it has
+    /// private layers or a minimum time between tokens.
+    public var needsPolling: Bool { privateLayers != nil || pace > .zero }
+    /// When a response with a minimum time between tokens must be polled to send its next step.
+    public var nextDeadline: Instant { isResting && !isHeld ? nextAt : .never }
+
+    private var privateLayers: PrivateLayers? {
+        if case .ends(let layers) = localLayers { layers } else { nil }
+    }
+
+    /// Whether a response has generated its last token, in which case the caller should close it.
+    public var isFinished: Bool { generation.finishReason != nil }
+    public var hasFirstToken: Bool { firstAt != nil }
+    public var generatedTokenCount: Int { generation.answerIDs.count }
+    /// The logprobs of the tokens generated so far, if the settings request them.
+    public var likelihoods: [LogProbabilities] { generation.likelihoods }
+    /// The logprobs of the prompt's tokens from the second on, if the settings request them.
+    public var promptLikelihoods: [LogProbabilities] { generation.promptLikelihoods }
+    /// A response's current position in its grammar, if it uses constrained decoding.
+    public var matcher: GrammarMatcher? { generation.matcher }
+    /// The conditions on a response's text that end generation: the request's stop strings, unless
+    /// the caller replaces them before generation starts.
+    public var stops: any TextStops {
+        get { writer.stops }
+        set { writer.stops = newValue }
+    }
+    /// The stop string that ended a response, if any.
+    public var stopString: String? { writer.stopString }
+
+    /// Asks the node for a chain to generate a response on, and closes the response's previous
+    /// chain, if any.
+    public mutating func begin(on loop: inout NodeLoop) {
+        if startedAt == .origin { startedAt = SystemClock.now() }
+        let (digest, old, timeout) = (model.manifest.digest, request, timeout)
+        let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
+        let limit = generation.cachePositionCount
+        openedPositionCount = limit
+        var load = RequestLoad(
+            activations: activations, promptTokenCount: generation.ids.count,
+            responseTokenCount: generation.positionCountMaximum - generation.ids.count)
+        load.customer = customer
+        load.imageValueCount = imageValueCount
+        restartPrivateSequence(on: loop)
+        request = loop.with { node, now, outbox in
+            if let old { node.closeRequest(old, at: now, into: &outbox) }
+            return node.openRequest(
+                model: digest, layers: layers, positionLimit: limit, load: load, patience: timeout,
+                isLocal: isLocal, allowed: allowed, at: now, into: &outbox)
+        }
+    }
+
+    /// Frees a response's chain and KV caches but keeps its tokens, so that `begin` can resume it.
+    public mutating func suspend(on loop: inout NodeLoop) {
+        (inFlight, waiting) = ([], nil)
+        generation.rewind()
+        privateSequence.take()?.end(on: loop)
+        guard let old = request.take() else { return }
+        loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
+    }
+
+    private mutating func restartPrivateSequence(on loop: borrowing NodeLoop) {
+        privateSequence.take()?.end(on: loop)
+        guard let privateLayers else { return }
+        privateSequence = PrivateSequence(
+            privateLayers, positionLimit: openedPositionCount, activations: activations,
+            customer: customer, on: loop)
+    }
+
+    /// Does the work on a response that no node event triggers: sends a paced step that is due, and
+    /// advances the private layers. Returns hidden states that need logits.
+    public mutating func poll(
+        on loop: inout NodeLoop, _ buffers: inout HeadBuffers
+    ) throws(AnswerError) -> ReturnedRows? {
+        if let failure = generation.failure { throw .generation(failure) }
+        if isResting { sendNext(on: &loop, &buffers) }
+        while let step = try privateSequence?.advance(on: &loop) {
+            if let returned = receive(step) { return returned }
+            sendNext(on: &loop, &buffers)
+        }
+        return nil
+    }
+
+    /// Advances a response with a node event, such as an opened chain or a completed step, and
+    /// returns any hidden states that need logits. Events of other requests are ignored.
+    public mutating func take(
+        _ event: NodeEvent, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
+    ) throws(AnswerError) -> ReturnedRows? {
+        switch event {
+        case .requestOpened(request, let stages):
+            take(stages)
+            packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
+            sendNext(on: &loop, &buffers)
+        case .requestRepaired(request, let stages):
+            take(stages)
+            answer.stats.repairCount += 1
+        case .requestRewound(request):
+            // The steps in flight are lost, so the new chain recomputes the sequence so far.
+            inFlight = []
+            waiting = nil
+            generation.rewind()
+            restartPrivateSequence(on: loop)
+            sendNext(on: &loop, &buffers)
+        case .stepDone(let step) where step.request == request:
+            if let failure = generation.failure { throw .generation(failure) }
+            // Stages check their own output, but older or dishonest ones may not.
+            guard Step.isFinite(step.rows) else {
+                throw .generation(.notFinite(nodes: answer.chain.map(\.node.short)))
+            }
+            if let privateSequence {
+                privateSequence.receive(step)
+                return nil
+            }
+            if let returned = receive(step) { return returned }
+            sendNext(on: &loop, &buffers)
+        case .requestFailed(request, let end):
+            if let failure = generation.failure { throw .generation(failure) }
+            if end.isComputeFailure(at: loop.node.id) { throw .generation(.notFinite(nodes: [])) }
+            guard firstAt != nil, end.isWantOfMemory else { throw .request(end) }
+            // Keep the partial response, as if it had reached its length limit.
+            answer.isCutShort = true
+            request = nil
+            generation.cut()
+        default: break
+        }
+        return nil
+    }
+
+    private mutating func take(_ stages: [StageAssignment]) {
+        if !isLocal { answer.chain = stages }
+    }
+
+    private mutating func receive(_ step: Step) -> ReturnedRows? {
+        precondition(!inFlight.isEmpty, "steps come back in the order in which they left")
+        let (rows, sentAt, begunAt) = inFlight.removeFirst()
+        guard rows.yieldingRowCount > 0 else {
+            generation.accept(rows)
+            return nil
+        }
+        if firstAt != nil, !isLocal {
+            answer.stats.chainMicroseconds += SystemClock.now().since(sentAt).microseconds
+            answer.stats.computeMicroseconds += step.stageMicroseconds.reduce(0) { $0 + UInt64($1) }
+        }
+        return ReturnedRows(rows: rows, bytes: withoutImageValues(step.rows), begunAt: begunAt)
+    }
+
+    /// The size in bytes of one token's activations in a response's steps.
+    private var rowByteCount: Int { 4 * (model.shape.rowSize + imageValueCount) }
+
+    private func withoutImageValues(_ rows: [UInt8]) -> [UInt8] {
+        guard imageValueCount > 0 else { return rows }
+        return stride(from: 0, to: rows.count, by: rowByteCount)
+            .flatMap { rows[$0..<$0 + 4 * model.shape.rowSize] }
+    }
+
+    /// Whether another step fits beside those in flight. Steps with image values can be so large
+    /// that a full window of them would overflow a session's send queue.
+    private func hasRoom(for rows: Generation.Rows) -> Bool {
+        guard imageValueCount > 0, !inFlight.isEmpty else { return true }
+        let rowCount = inFlight.reduce(rows.rowCount) { $0 + $1.rows.rowCount }
+        return rowCount * rowByteCount <= PipelineSettings.imageFlightByteCount
+    }
+
+    /// Samples a response's next tokens from the logits of the hidden states that its chain
+    /// returned.
+    public mutating func accept(_ returned: ReturnedRows, logits: Span<Float>) {
+        drafter?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
+        generation.accept(
+            returned.rows, logits: logits,
+            microseconds: SystemClock.now().since(returned.begunAt).microseconds
+        ) { id in
+            let tokenAt = SystemClock.now()
+            firstAt = firstAt ?? tokenAt
+            nextAt = tokenAt + pace
+            answer.stats.tokenMicroseconds.append(tokenAt.since(startedAt).microseconds)
+            return writer.append(id)
+        }
+    }
+
+    /// Sends as many of a response's steps as its chain accepts, so that a long prompt keeps all
+    /// stages busy.
+    public mutating func sendNext(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
+        if generation.failure != nil, let request { return loop.abandon(request) }
+        guard !isFinished, !isHeld, let request else { return }
+        guard generation.cachePositionCount == openedPositionCount else {
+            // The sequence has outgrown its KV caches, so recompute it in larger ones.
+            generation.rewind()
+            return begin(on: &loop)
+        }
+        var begunAt = SystemClock.now()
+        isResting = begunAt < nextAt
+        if isResting { return }
+        if generation.hasPromptRows {
+            generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: begunAt)
+        }
+        while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
+            waiting = rows
+            guard hasRoom(for: rows) else { return }
+            let (ids, images) = (generation.ids(of: rows), generation.images)
+            var step = Step(
+                request: request, index: 0, position: rows.start, rowCount: ids.count,
+                resultCount: rows.yieldingRowCount,
+                rows: buffers.embed(ids, images: images, start: rows.start))
+            if packsEmbeddings {
+                step.embeddings = buffers.packedEmbeddings(of: ids, images: images, in: step)
+            }
+            // Stages may have cached the prompt in an earlier chat turn, but not the per-token
+            // outputs that prompt logprobs need.
+            let mayBeCached =
+                !rows.foretellsPrompt && rows.start + ids.count <= generation.promptCount
+            guard send(step, mayBeCached: mayBeCached, on: &loop) else { return }
+            waiting = nil
+            let sentAt = SystemClock.now()
+            inFlight.append((rows, sentAt, begunAt))
+            begunAt = sentAt
+        }
+    }
+
+    /// Sends a step to the chain, by way of any private first layers. Returns false if the maximum
+    /// number of steps is already in flight.
+    private func send(_ step: Step, mayBeCached: Bool, on loop: inout NodeLoop) -> Bool {
+        guard let privateSequence else {
+            return loop.with { node, now, outbox in
+                node.step(
+                    step.request, position: step.position, rowCount: step.rowCount,
+                    resultCount: step.resultCount, rows: step.rows, embeddings: step.embeddings,
+                    mayBeCached: mayBeCached,
+                    at: now, into: &outbox)
+            }
+        }
+        guard inFlight.count < Limits.stepsInFlight else { return false }
+        privateSequence.send(step)
+        // The loop must not sleep before `poll` has started the step.
+        loop.doorbell.ring()
+        return true
+    }
+
+    /// Ends a response after the tokens that it has just sampled, as if at its length limit.
+    public mutating func cut() { if !isFinished { generation.cut() } }
+
+    /// Cancels the response and releases the stages' resources. The text so far is kept.
+    public mutating func cancel(on loop: inout NodeLoop) {
+        answer.finish = .cancelled
+        privateSequence.take()?.end(on: loop)
+        guard let old = request else { return }
+        request = nil
+        loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
+    }
+
+    /// Releases a response's chain and returns the finished response. The stages' signed receipts
+    /// arrive later.
+    public mutating func close(on loop: inout NodeLoop) -> Answer {
+        privateSequence.take()?.end(on: loop)
+        writer.finish()
+        let end = SystemClock.now()
+        let isCancelled = answer.finish == .cancelled
+        answer.take(generation, writer)
+        if isCancelled { answer.finish = .cancelled }
+        answer.stats.firstTokenMicroseconds = (firstAt ?? end).since(startedAt).microseconds
+        answer.stats.decodeMicroseconds = end.since(firstAt ?? end).microseconds
+        answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
+        if isLocal {
+            answer.stats.tokenMicroseconds = []
+        } else {
+            answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
+        }
+        if let request {
+            answer.stats.uploadTime = loop.node.promptUploadTime(of: request, at: end)
+            loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
+        }
+        return answer
+    }
+}
+
+extension RequestEnd {
+    /// Whether the request failed because the given node could not compute one of its steps.
+    fileprivate func isComputeFailure(at node: NodeID) -> Bool {
+        guard case .failed(.stageLost(let loss)) = self else { return false }
+        return loss.node == node && loss.cause == .failed(.computeFailed)
+    }
+
+    /// Whether the request failed because the available nodes lack the memory for it.
+    fileprivate var isWantOfMemory: Bool {
+        guard case .failed(.stageLost(let loss)) = self else { return false }
+        return loss.cause == .refused(.memory) || loss.cause == .failed(.memory)
+    }
+}

@@ -1,0 +1,488 @@
+import Chats
+import Gateway
+import Generating
+import HTTP
+import JSON
+import Mailboxes
+import MeshSession
+import Platform
+public import Primitives
+import Runtime
+import Sensors
+import Store
+import Tensors
+import TextGeneration
+import Tokenizers
+import Wire
+
+/// The API server, which connects the HTTP server, the gateway's APIs and the `AnswerService`. The
+/// thread that calls `run` owns the connections, and receives responses from the service's thread
+/// through a mailbox.
+public struct GatewayServer: ~Copyable {
+    /// A closure that another thread posts to run on the API server's HTTP thread.
+    private typealias Message = @Sendable (inout GatewayServer) -> Void
+
+    private var http: HTTPServer
+    private let service: AnswerService
+    private let embedder: Embedder
+    private let reader: FairWorker
+    private let actions: ModelActions
+    private let messages: Mailbox<Message>
+    private let settings: GatewaySettings
+    private var exchanges: [ClientRequestID: Exchange] = [:]
+    /// HTTP requests that wait for changed API keys to be read, and the time until which they do.
+    private var unchecked: [HTTPRequest] = []
+    private var uncheckedUntil = Instant.never
+    private var metrics = ServiceMetrics()
+    private var notices = AnswerSettings.noticeRate
+    /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
+    /// until such a signal arrives.
+    private var stopAt = Instant.never
+
+    public var addresses: [PeerAddress] { http.addresses }
+
+    /// Creates the API server: binds its listening addresses, and starts the mesh client and the
+    /// worker threads.
+    public init(_ settings: GatewaySettings) throws {
+        // Everything that can throw must come before the first property is set.
+        let http = try HTTPServer(listen: settings.listen) { [settings] head in
+            // Reject unauthorized requests before their body is received.
+            guard settings.customers.checkIsCurrent(),
+                case .refused(let error, let headers) = settings.verdict(for: head)
+            else { return nil }
+            return HTTPRefusal(Gateway.reply(to: head.path, error), headers)
+        }
+        let messages = Mailbox<Message>(capacity: Limits.answerEventCount, doorbell: http.doorbell)
+        var inner = settings.service
+        inner.waitsForDownloads = false
+        inner.session.onSignal = { messages.require { $0.stop() } }
+        let embedder = try Embedder(inner.session)
+        let reader = try FairWorker(
+            jobLimit: Limits.httpConnectionCount, byteLimit: Limits.httpBodiesByteCount)
+        service = try AnswerService(inner)
+        service.preload()
+        actions = ModelActions(
+            program: ChildProcess.ownPath, options: settings.commandOptions,
+            store: inner.session.store,
+            isAlone: inner.session.isAlone)
+        self.reader = reader
+        self.embedder = embedder
+        self.messages = messages
+        self.http = http
+        self.settings = settings
+    }
+
+    /// Serves API requests until SIGTERM or SIGINT, then gives running responses a grace period to
+    /// finish.
+    public consuming func run() {
+        while stopAt == .never || (!exchanges.isEmpty && SystemClock.now() < stopAt) {
+            let events = http.turn(until: nextDeadline, now: SystemClock.now())
+            for event in events { handle(event) }
+            beginUnchecked(at: SystemClock.now())
+            for message in messages.takeAll() { message(&self) }
+            keepAlive(at: SystemClock.now())
+        }
+        for id in Array(exchanges.keys) { fail(id, .shuttingDown) }
+        // Flush the remaining output.
+        let end = SystemClock.now() + GatewaySettings.flushTime
+        while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
+        actions.finish()
+        reader.finish()
+        embedder.finish()
+        service.finish()
+    }
+
+    private var nextDeadline: Instant {
+        let poll =
+            unchecked.isEmpty ? .never : SystemClock.now() + GatewaySettings.keyReloadPollInterval
+        return exchanges.values.reduce(min(stopAt, poll)) { min($0, $1.nextDeadline) }
+    }
+
+    // MARK: requests
+
+    private mutating func handle(_ event: HTTPEvent) {
+        switch event {
+        case .request(let request):
+            if unchecked.isEmpty {
+                uncheckedUntil = SystemClock.now() + GatewaySettings.keyReloadTime
+            }
+            unchecked.append(request)
+        case .left(let id):
+            unchecked.removeAll { $0.id == id }
+            guard let exchange = exchanges.removeValue(forKey: id) else { return }
+            reader.forget(id)
+            embedder.cancel(id)
+            if exchange.isAnswered { service.cancel(id) }
+            metrics.closed(id, at: SystemClock.now())
+        case .drained(let id):
+            guard exchanges[id]?.isHeld == true else { return }
+            exchanges[id]?.isHeld = false
+            service.hold(id, false)
+        }
+    }
+
+    /// Begins the API server's graceful shutdown on SIGTERM or SIGINT. A second signal ends the
+    /// grace period for running responses.
+    private mutating func stop() {
+        stopAt = stopAt == .never ? SystemClock.now() + GatewaySettings.stopTime : .origin
+        http.stopListening()
+        actions.cancel()
+    }
+
+    /// Handles the HTTP requests that have arrived, once the API keys in memory are current. A key
+    /// therefore works, or stops working, as soon as the command that changed it has returned.
+    private mutating func beginUnchecked(at now: Instant) {
+        guard !unchecked.isEmpty, settings.customers.checkIsCurrent() || uncheckedUntil <= now
+        else { return }
+        for request in exchange(&unchecked, with: []) { begin(request) }
+    }
+
+    private mutating func begin(_ request: HTTPRequest) {
+        var exchange = Exchange(
+            path: request.path, client: request.head.client, at: SystemClock.now())
+        let verdict = settings.verdict(for: request.head)
+        if case .customer(let customer, _) = verdict { exchange.customer = customer }
+        switch verdict {
+        case .allowed(let headers), .customer(_, let headers):
+            exchange.headers = headers
+            exchanges[request.id] = exchange
+            do throws(GatewayError) { try receive(request) } catch { fail(request.id, error) }
+        case .preflight(let headers):
+            http.reply(to: request.id, status: 204, headers: Array(headers), body: [])
+        case .refused(let error, let headers):
+            exchange.headers = headers
+            exchanges[request.id] = exchange
+            fail(request.id, error)
+        }
+    }
+
+    /// Handles an authorized HTTP request. A compressed body is first decompressed on another
+    /// thread, since even a small one can expand to the size limit.
+    private mutating func receive(_ request: HTTPRequest) throws(GatewayError) {
+        guard let coding = try request.coding() else { return try answer(request) }
+        let (id, client) = (request.id, exchanges[request.id]?.client ?? "")
+        let isTaken = reader.submit(id, of: client, byteCount: request.body.count) {
+            [messages] in
+            let plain = Result { () throws(GatewayError) in try request.decompressed(coding) }
+            messages.require { server in
+                // The client may have disconnected in the meantime.
+                guard server.exchanges[id] != nil else { return }
+                do throws(GatewayError) {
+                    try server.answer(try plain.get())
+                } catch {
+                    server.fail(id, error)
+                }
+            }
+        }
+        guard isTaken else { throw .tooManyRequests }
+    }
+
+    private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
+        let (id, call) = (request.id, GatewayCall(request))
+        guard let builtin = Gateway.builtin(method: call.method, path: call.path) else {
+            return try read(call, id)
+        }
+        switch builtin {
+        case .home, .asset:
+            let part = Gateway.page(
+                at: call.path, accept: call.headers["accept"], known: call.headers["if-none-match"])
+            // An unknown file gets the same 404 as any unknown route.
+            guard let part else { return try read(call, id) }
+            finish(id, part)
+        case .health:
+            finish(id, GatewayReply(body: #"{"status":"ok"}"#))
+        case .metrics:
+            // The built-in model is available without a mesh even before it is in the store.
+            let builtIn = settings.service.session.isAlone ? [EmbeddedModel.name] : []
+            let tallies = settings.customers.tallies
+            service.look { [metrics, complete = completion(for: id)] view in
+                let names = view.models.filter(\.generatesText).map(\.name) + builtIn
+                var text = MetricsText()
+                metrics.listing(names).write(to: &text)
+                text.add(images: view.images)
+                text.add(customers: tallies)
+                text.add(view.health)
+                complete(
+                    .success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
+            }
+        case .mesh where exchanges[id]?.customer != nil:
+            finish(id, GatewayReply(body: #"{"isCustomer":true}"#))
+        case .mesh:
+            service.look { [settings, complete = completion(for: id)] view in
+                let page = view.page(
+                    settings, energy: settings.findEnergy(), price: settings.price)
+                complete(.success(page))
+            }
+        case .fetch, .load, .unload:
+            try actions.begin(
+                try ModelAction(builtin, body: call.body, isName: ModelStore.isUsableName))
+            finishWithAction(id, status: 202)
+        case .cancel:
+            actions.cancel()
+            finishWithAction(id, status: 202)
+        case .action: finishWithAction(id, status: 200)
+        case .earnings: try report(settings.findEarnings, for: id, of: request.head.client)
+        case .jobs: try report(settings.findJobs, for: id, of: request.head.client)
+        }
+    }
+
+    /// Completes an HTTP request with a JSON report for the owner, which another thread reads.
+    private func report(
+        _ find: @escaping @Sendable () throws -> String, for id: ClientRequestID, of client: String
+    ) throws(GatewayError) {
+        let isTaken = reader.submit(id, of: client, byteCount: 0) {
+            [complete = completion(for: id)] in
+            do {
+                var reply = GatewayReply(body: try find())
+                reply.headers["Cache-Control"] = "no-store"
+                complete(.success(reply))
+            } catch { complete(.failure(GatewayError(.failed, "\(error)"))) }
+        }
+        guard isTaken else { throw .tooManyRequests }
+    }
+
+    /// Completes an HTTP request with the progress of the latest model download, load or unload.
+    private mutating func finishWithAction(_ id: ClientRequestID, status: Int) {
+        var reply = GatewayReply(status: status, body: actions.status)
+        reply.headers["Cache-Control"] = "no-store"
+        finish(id, reply)
+    }
+
+    /// Parses an API request. Large bodies are parsed on another thread, so that they don't delay
+    /// other clients.
+    private mutating func read(_ call: GatewayCall, _ id: ClientRequestID) throws(GatewayError) {
+        let (byteCount, client) = (call.body.count, exchanges[id]?.client ?? "")
+        guard byteCount > Limits.briefBodyByteCount else {
+            return try perform(try Gateway.action(for: call), id, byteCount: byteCount)
+        }
+        let isTaken = reader.submit(id, of: client, byteCount: byteCount) {
+            [messages] in
+            let action = Result { () throws(GatewayError) in try Gateway.action(for: call) }
+            messages.require { server in
+                do throws(GatewayError) {
+                    try server.perform(try action.get(), id, byteCount: byteCount)
+                } catch {
+                    server.fail(id, error)
+                }
+            }
+        }
+        guard isTaken else { throw .tooManyRequests }
+    }
+
+    private mutating func perform(
+        _ action: GatewayAction, _ id: ClientRequestID, byteCount: Int
+    ) throws(GatewayError) {
+        // The client may have disconnected while its request was being parsed.
+        guard let client = exchanges[id]?.client else { return }
+        let (complete, customer) = (completion(for: id), exchanges[id]?.customer)
+        switch action {
+        case .answer(var request, let writer):
+            (request.client, request.byteCount) = (client, byteCount)
+            guard stopAt == .never else { throw .shuttingDown }
+            let meter = try meter(for: customer, model: request.model)
+            let count = request.prompts.count * request.answerCount
+            exchanges[id]?.expect(writer, answerCount: count)
+            metrics.asked(id, answerCount: count, at: SystemClock.now())
+            service.ask(request, id: id, account: meter) { [messages] update in
+                let event = update.mapFailure { GatewayError($0) }
+                messages.require { $0.pass(event, to: id) }
+            }
+        case .countTokens(let request, let reply):
+            try customer?.check(requestedModel: request.model)
+            let account = customer.map(settings.customers.account)
+            service.countTokens(request, id: id, account: account) { result in
+                complete(result.map(reply).mapError { GatewayError($0) })
+            }
+        case .embed(let request, let reply): try compute(.embed(request, reply: reply), id)
+        case .rerank(let request, let reply): try compute(.rerank(request, reply: reply), id)
+        case .models(nil, let reply):
+            service.look { view in
+                complete(
+                    Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
+            }
+        case .models(let name?, let reply):
+            service.look { [reader, store = settings.service.session.store] view in
+                let isTaken = reader.submit(id, of: client, byteCount: 0) {
+                    let models = view.models(for: customer).map { store.described($0, if: name) }
+                    complete(Result { () throws(GatewayError) in try reply(models) })
+                }
+                if !isTaken { complete(.failure(.tooManyRequests)) }
+            }
+        case .reply(let reply): finish(id, reply)
+        }
+    }
+
+    private func compute(_ call: SequenceCall, _ id: ClientRequestID) throws(GatewayError) {
+        embedder.begin(
+            Embedder.Job(
+                id: id, client: exchanges[id]?.client ?? "", call: call,
+                meter: try meter(for: exchanges[id]?.customer, model: call.modelName),
+                session: service.session, complete: completion(for: id)))
+    }
+
+    private func meter(for customer: Customer?, model: String) throws(GatewayError) -> UsageMeter? {
+        guard let customer else { return nil }
+        return try settings.customers.meter(for: customer, model: model)
+    }
+
+    /// Returns a callback through which another thread can complete an HTTP request with a reply or
+    /// an error.
+    private func completion(
+        for id: ClientRequestID
+    ) -> @Sendable (Result<GatewayReply, GatewayError>) -> Void {
+        { [messages] result in
+            messages.require { server in
+                switch result {
+                case .success(let reply): server.finish(id, reply)
+                case .failure(let error): server.fail(id, error)
+                }
+            }
+        }
+    }
+
+    // MARK: responses
+
+    private mutating func pass(_ event: AnswerEvent, to id: ClientRequestID) {
+        let now = SystemClock.now()
+        guard var exchange = exchanges[id], exchange.writer != nil else { return }
+        if case .notice(let text) = event {
+            if notices.take(at: now) { settings.log(text) }
+            return
+        }
+        metrics.note(event, of: id, at: now)
+        if case .failed(let error) = event, !exchange.hasBegun { return fail(id, error) }
+        if exchange.isStream, !exchange.hasBegun { exchange.begin(id, on: &http) }
+        let text = exchange.write(event, at: now)
+        if !text.isEmpty { http.send(Array(text.utf8), to: id) }
+        exchanges[id] = exchange
+        if exchange.hasEnded {
+            conclude(id)
+        } else if !exchange.isHeld, http.unsentByteCount(of: id) > Limits.httpUnsentByteCount {
+            // A slow client pauses only its own request.
+            exchanges[id]?.isHeld = true
+            service.hold(id, true)
+        }
+    }
+
+    /// Sends the end of an HTTP reply, after all the request's generated responses have ended or
+    /// one has failed.
+    private mutating func conclude(_ id: ClientRequestID) {
+        guard var exchange = exchanges.removeValue(forKey: id) else { return }
+        let rest = exchange.finish()
+        if exchange.hasBegun {
+            if !rest.isEmpty { http.send(Array(rest.utf8), to: id) }
+            http.end(id)
+        } else {
+            reply(id, exchange, GatewayReply(contentType: exchange.contentType, body: rest))
+        }
+        metrics.closed(id, at: SystemClock.now())
+    }
+
+    private mutating func finish(_ id: ClientRequestID, _ reply: GatewayReply) {
+        guard let exchange = exchanges.removeValue(forKey: id) else { return }
+        self.reply(id, exchange, reply)
+        metrics.closed(id, at: SystemClock.now())
+    }
+
+    private mutating func fail(_ id: ClientRequestID, _ error: GatewayError) {
+        guard let exchange = exchanges[id] else { return }
+        let error = exchange.disclosing(error)
+        if case .busy = error.kind, !error.isOverQuota { metrics.refused() }
+        if exchange.hasBegun {
+            service.cancel(id)
+            return pass(.failed(error), to: id)
+        }
+        finish(id, Gateway.reply(to: exchange.path, error))
+    }
+
+    private mutating func reply(
+        _ id: ClientRequestID, _ exchange: Exchange, _ reply: GatewayReply
+    ) {
+        var headers = exchange.headers.merging(reply.headers) { _, new in new }
+        headers["Content-Type"] = reply.contentType
+        http.reply(
+            to: id, status: reply.status, headers: headers.sorted { $0.key < $1.key },
+            body: reply.body)
+    }
+
+    /// Sends a keepalive comment on idle server-sent event streams, so that proxies don't close
+    /// them. Also sends the HTTP headers of streams whose chain is slow to form.
+    private mutating func keepAlive(at now: Instant) {
+        for id in Array(exchanges.keys) {
+            guard var exchange = exchanges[id], exchange.nextDeadline <= now else { continue }
+            if !exchange.hasBegun { exchange.begin(id, on: &http) }
+            if exchange.isEventStream { http.send(Array(": waiting\n\n".utf8), to: id) }
+            exchange.spokeAt = now
+            exchanges[id] = exchange
+        }
+    }
+}
+
+extension AccessRules {
+    func verdict(for head: HTTPHead, customers: CustomerKeys = CustomerKeys()) -> Verdict {
+        verdict(
+            method: head.method, path: head.path, isLoopback: head.peer.isLoopback,
+            customers: customers, today: .ofQuotas, header: { head.headers[$0] })
+    }
+}
+
+extension GatewaySettings {
+    fileprivate func verdict(for head: HTTPHead) -> AccessRules.Verdict {
+        access.verdict(for: head, customers: customers.keys)
+    }
+}
+
+extension MeshView {
+    /// The available models that a customer may use, or all of them for the owner.
+    func models(for customer: Customer?) -> [ModelTraits] {
+        models.filter { customer?.mayUse(model: $0.name, digest: $0.digest) ?? true }
+    }
+}
+
+extension HTTPRefusal {
+    fileprivate init(_ reply: GatewayReply, _ headers: [String: String]) {
+        var all = headers.merging(reply.headers) { _, new in new }
+        all["Content-Type"] = reply.contentType
+        self.init(
+            status: reply.status, headers: all.sorted { $0.key < $1.key }, body: reply.text)
+    }
+}
+
+extension HTTPHead {
+    /// An HTTP client's identity for fair scheduling: its address and some headers. Programs on one
+    /// computer differ by user agent and API key. Forging these headers gains no more than opening
+    /// extra connections does.
+    fileprivate var client: String {
+        let names = ["X-Forwarded-For", "User-Agent", "Authorization", "X-Api-Key"]
+        return ([peer.host] + names.map { String((headers[$0] ?? "").prefix(100)) })
+            .joined(separator: "\n")
+    }
+}
+
+extension ModelStore {
+    /// Adds the chat template and recommended sampling settings to a model's description, if it is
+    /// the named model and its tokenizer is in the store.
+    fileprivate func described(_ model: ModelTraits, if name: String) -> ModelTraits {
+        guard ModelName.find(name, among: [model.name]) != nil,
+            let stored = models(matching: model.digest).first(where: { $0.isComplete[0] }),
+            let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: self)
+        else { return model }
+        var traits = ModelTraits(stored.manifest, chatTemplate: tokens.chatTemplate)
+        traits.advisedSampling = SamplingOverrides(advisedSampling(of: stored.manifest.digest))
+        return traits
+    }
+}
+
+extension GatewayCall {
+    fileprivate init(_ request: HTTPRequest) {
+        let words = SystemEntropy.bytes(12).map {
+            String($0 >> 4, radix: 16) + String($0 & 15, radix: 16)
+        }
+        let headers = request.headers.fields.map { ($0.name.lowercased(), $0.value) }
+        self.init(
+            method: request.method, path: request.path,
+            headers: Dictionary(headers) { first, _ in first }, body: request.body,
+            drawnSeed: SystemEntropy.bytes(4).reduce(0) { $0 << 8 | UInt64($1) } >> 1,
+            identifier: words.joined(), secondsSince1970: Int(SystemClock.wallSeconds()))
+    }
+}

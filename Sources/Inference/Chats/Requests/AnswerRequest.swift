@@ -1,0 +1,61 @@
+public import JSON
+public import Primitives
+public import Transformers
+
+/// A generation request, independent of the API it arrived through.
+public struct AnswerRequest: Hashable, Sendable {
+    /// The model's input: a chat, raw text or token IDs.
+    public enum Prompt: Hashable, Sendable {
+        case chat(Chat)
+        /// A raw text prompt, which the model continues without a chat template.
+        case text(String)
+        case tokens([Int])
+    }
+
+    /// The model name that the client sent. Empty selects the default model.
+    public var model: String
+    /// The request's prompts. Only text completions can have more than one.
+    public var prompts: [Prompt]
+    /// The number of responses per prompt. They use consecutive seeds from `sampling.seed`.
+    public var answerCount = 1
+    /// The request's sampling settings as they apply to a model that recommends no defaults of its
+    /// own.
+    public var sampling: SamplingSettings
+    /// The sampling settings that the client set explicitly. The rest come from the model's
+    /// recommendations or the server's defaults.
+    public var overrides: SamplingOverrides
+    /// The number format in which activations travel between nodes (f32, bf16 or q8), or nil for
+    /// the server's default.
+    public var activations: ActivationFormat?
+    /// The token limit per response, or nil to generate until the context is full.
+    public var maximumTokenCount: Int?
+    public var stopStrings: [String] = []
+    /// The number of top alternatives to report with each generated token's logprob, or nil to
+    /// report no logprobs.
+    public var likelihoodCount: Int?
+    /// Whether to report logprobs for the prompt too.
+    public var wantsPromptLikelihoods = false
+    public var form = ResponseFormat.text
+    /// Whether an overlong chat drops its oldest messages instead of being rejected.
+    public var cutsLongChats = false
+    /// Identifies the client for fair scheduling. Empty if unknown.
+    public var client = ""
+    /// The size of the request's HTTP body in bytes, or 0 if it did not arrive over HTTP.
+    public var byteCount = 0
+
+    public init(model: String, prompts: [Prompt], sampling: SamplingSettings) {
+        self.model = model
+        self.prompts = prompts
+        self.sampling = sampling
+        overrides = SamplingOverrides(sampling)
+    }
+}
+
+/// The format that a response is constrained to (structured outputs).
+public enum ResponseFormat: Hashable, Sendable {
+    case text
+    /// The response is constrained to be a JSON object, with any contents.
+    case json
+    /// The response is constrained to JSON that matches the given JSON Schema.
+    case schema(JSONValue)
+}

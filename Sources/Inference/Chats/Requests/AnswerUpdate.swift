@@ -1,0 +1,117 @@
+/// A progress event of a generation request, independent of the API that serializes it. A request
+/// can have several responses: `answer` numbers them from zero, with all responses to the first
+/// prompt first.
+public enum AnswerUpdate<Failure: Error>: Sendable {
+    /// The vision encoder is working on a request's images, before any response begins.
+    case encoding(ImageProgress)
+    /// The chain of nodes for a response is ready, and prefill has started.
+    case began(answer: Int, AnswerBeginning)
+    /// The logprobs of the prompt's tokens, if the request asked for them. The first token has no
+    /// probability.
+    case prompt(answer: Int, [TokenReport])
+    /// Newly generated text in whole characters, with its tokens' logprobs if the request asked for
+    /// them.
+    case text(answer: Int, String, [TokenReport])
+    /// A failover replaced lost stages of the chain that computes a response. The output is
+    /// unaffected.
+    case repaired(answer: Int)
+    /// A status line for the waiting user. It is not part of the response.
+    case notice(String)
+    case ended(answer: Int, AnswerEnd)
+    /// An error that ends the whole request.
+    case failed(Failure)
+
+    /// The same event, with its error, if any, in a frontend's own terms.
+    public func mapFailure<Other>(_ convert: (Failure) -> Other) -> AnswerUpdate<Other> {
+        switch self {
+        case .encoding(let progress): .encoding(progress)
+        case .began(let answer, let beginning): .began(answer: answer, beginning)
+        case .prompt(let answer, let tokens): .prompt(answer: answer, tokens)
+        case .text(let answer, let text, let tokens): .text(answer: answer, text, tokens)
+        case .repaired(let answer): .repaired(answer: answer)
+        case .notice(let text): .notice(text)
+        case .ended(let answer, let end): .ended(answer: answer, end)
+        case .failed(let error): .failed(convert(error))
+        }
+    }
+}
+
+/// The facts about a response that are known before its first token.
+public struct AnswerBeginning: Hashable, Sendable {
+    /// The model that generates the response, under its canonical name rather than the one that the
+    /// client used.
+    public var model: ModelTraits
+    public var promptTokenCount: Int
+    public var seed: UInt64
+    /// The prompt's last tokens as text, including control tokens. Some chat templates open the
+    /// reasoning block there.
+    public var promptEnd: String
+
+    public init(
+        model: ModelTraits, promptTokenCount: Int, seed: UInt64, promptEnd: String = ""
+    ) {
+        self.promptEnd = promptEnd
+        self.model = model
+        self.promptTokenCount = promptTokenCount
+        self.seed = seed
+    }
+}
+
+/// The finish reason and statistics of a completed response.
+public struct AnswerEnd: Hashable, Sendable {
+    /// The reason why generation stopped.
+    public enum Reason: Hashable, Sendable {
+        /// Generation stopped because the model emitted an end-of-sequence token.
+        case stop
+        /// Generation stopped because the output reached this stop string.
+        case stopString(String)
+        /// Generation stopped because the output reached the token limit or filled the context.
+        case length
+    }
+
+    public var reason: Reason
+    public var tokenCount: Int
+    /// A response's latency in microseconds: from the request to the first token, and from the
+    /// first token to the last.
+    public var firstTokenMicroseconds: UInt64
+    public var decodeMicroseconds: UInt64
+    /// The computers that ran the layers of a response: `this computer`, or a short node ID.
+    public var computers: [String]
+
+    public init(
+        reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
+        computers: [String] = []
+    ) {
+        self.computers = computers
+        self.reason = reason
+        self.tokenCount = tokenCount
+        self.firstTokenMicroseconds = firstTokenMicroseconds
+        self.decodeMicroseconds = decodeMicroseconds
+    }
+}
+
+/// The logprobs at one position of a sequence: the chosen token and the top alternatives.
+public struct TokenReport: Hashable, Sendable {
+    /// A token and its logprob.
+    public struct Candidate: Hashable, Sendable {
+        /// The token's bytes, which may be a partial UTF-8 character.
+        public var bytes: [UInt8]
+        /// The natural logarithm of a token's probability. Nil for the first token of a sequence,
+        /// which has no prediction.
+        public var logProbability: Double?
+
+        public init(bytes: [UInt8], logProbability: Double?) {
+            self.bytes = bytes
+            self.logProbability = logProbability
+        }
+    }
+
+    public var chosen: Candidate
+    /// The most likely tokens at one position, with their logprobs, most likely first.
+    public var best: [Candidate]
+
+    public init(chosen: Candidate, best: [Candidate]) {
+        self.chosen = chosen
+        self.best = best
+    }
+}

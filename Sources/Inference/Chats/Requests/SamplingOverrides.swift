@@ -1,0 +1,62 @@
+public import Transformers
+
+/// A partial set of sampling settings, from a client's request or from a model's recommended
+/// defaults.
+public struct SamplingOverrides: Hashable, Sendable {
+    public var temperature: Float?
+    public var topK: Int?
+    public var topP: Float?
+    public var minP: Float?
+    public var repetitionPenalty: Float?
+    public var frequencyPenalty: Float?
+    public var presencePenalty: Float?
+
+    public init() {}
+
+    /// Creates partial sampling settings from the defaults that a model's publisher recommends.
+    public init(_ advised: SamplingDefaults) {
+        temperature = advised.temperature
+        topK = advised.topK
+        topP = advised.topP
+        minP = advised.minP
+        repetitionPenalty = advised.repetitionPenalty
+    }
+
+    /// Creates sampling overrides in which every value is set, copied from `settings`.
+    init(_ settings: SamplingSettings) {
+        temperature = settings.temperature
+        topK = settings.topK
+        topP = settings.topP
+        minP = settings.minP
+        repetitionPenalty = settings.repetitionPenalty
+        frequencyPenalty = settings.frequencyPenalty
+        presencePenalty = settings.presencePenalty
+    }
+
+    /// Resolves a request's final sampling settings. This is the only place where unset values are
+    /// filled in: first from the model's recommendation, then from the standard values.
+    /// Throws if a value is out of range.
+    public func settings(
+        advised: SamplingOverrides, biases: [SamplingSettings.Bias], seed: UInt64
+    ) throws(GenerationError) -> SamplingSettings {
+        try SamplingSettings(
+            temperature: temperature ?? advised.temperature ?? SamplingDefaults.standardTemperature,
+            topK: topK ?? advised.topK ?? 0,
+            topP: topP ?? advised.topP ?? SamplingDefaults.standardTopP,
+            minP: minP ?? advised.minP ?? 0,
+            repetitionPenalty: repetitionPenalty ?? advised.repetitionPenalty ?? 1,
+            frequencyPenalty: frequencyPenalty ?? advised.frequencyPenalty ?? 0,
+            presencePenalty: presencePenalty ?? advised.presencePenalty ?? 0, biases: biases,
+            seed: seed)
+    }
+}
+
+extension AnswerRequest {
+    /// The effective sampling settings for `model`.
+    public func sampling(for model: ModelTraits) -> SamplingSettings {
+        // A model's recommendation is ignored if it is out of range.
+        let advised = try? overrides.settings(
+            advised: model.advisedSampling, biases: sampling.biases, seed: sampling.seed)
+        return advised ?? sampling
+    }
+}
