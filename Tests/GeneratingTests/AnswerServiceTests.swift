@@ -202,11 +202,7 @@ final class Asked: Sendable {
         return events.withLock { $0.failure }
     }
 
-    /// The timeout is generous, because it only guards against hangs.
-    private func wait(_ isDone: (Events) -> Bool) {
-        let limit = SystemClock.now() + .seconds(60)
-        while SystemClock.now() < limit, !events.withLock({ isDone($0) }) {
-            Thread.sleep(forTimeInterval: 0.002)
-        }
+    private func wait(_ isDone: (Events) -> Bool) throws {
+        try eventually(within: .seconds(60)) { events.withLock { isDone($0) } }
     }
 }

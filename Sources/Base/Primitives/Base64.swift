@@ -1,5 +1,3 @@
-import Primitives
-
 /// Converts between bytes and base64 text (RFC 4648).
 public enum Base64 {
     private static let alphabet = Array(

@@ -1,9 +1,6 @@
-internal import Policies
 public import Primitives
 
 extension Limits {
-    /// The most renewed fleet certificates that one call of `Node.send` takes.
-    public static let certificatesPerMessage = renewalsPerMessage
     /// The most pieces without a manifest that a node tracks. Further ones are refused.
     static let depositCount = 2 * layerCount
     /// The most ended requests that wait for their steps in flight. Further ones end at once.

@@ -2,7 +2,7 @@ public import Images
 public import Primitives
 import Synchronization
 public import Tasks
-import Tensors
+public import Tensors
 public import Vision
 import Workloads
 

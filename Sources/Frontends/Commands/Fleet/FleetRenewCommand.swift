@@ -3,6 +3,7 @@ import JSON
 import MeshNode
 import MeshSession
 import Platform
+import Policies
 import Primitives
 import Runtime
 import Store
@@ -85,8 +86,8 @@ enum FleetRenewCommand: Command {
         throws
     {
         let holders = nodes.filter { session.loop.node.hasPeer($0) }.shuffled().prefix(holderCount)
-        for start in stride(from: 0, to: absent.count, by: Limits.certificatesPerMessage) {
-            let some = Array(absent[start...].prefix(Limits.certificatesPerMessage))
+        for start in stride(from: 0, to: absent.count, by: Limits.renewalsPerMessage) {
+            let some = Array(absent[start...].prefix(Limits.renewalsPerMessage))
             for id in holders { session.loop.with { $0.send(some, to: id, at: $1, into: &$2) } }
             // This keeps within the nodes' rate limits, and allows for a retransmission.
             try session.wait(for: .seconds(1))
