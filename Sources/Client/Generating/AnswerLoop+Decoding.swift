@@ -101,6 +101,7 @@ extension AnswerLoop {
         }
         for place in returned.map(\.place) {
             requests[place.request]?.chargeTokens(of: place.answer)
+            requests[place.request]?.holdIfDue(place.answer)
             sendNext(place)
         }
         for place in returned.map(\.place) {

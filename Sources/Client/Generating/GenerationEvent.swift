@@ -26,6 +26,8 @@ public enum GenerationEvent: Sendable {
     case chainRepaired([StageAssignment])
     /// The text that one token adds to the response, in whole characters.
     case text(String)
+    /// The response has reached `TokenPrompt.heldTokenCount`.
+    case held
     case finished(Answer)
     case failed(RequestError)
 }

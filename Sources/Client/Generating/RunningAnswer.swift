@@ -25,6 +25,8 @@ final class RunningAnswer: @unchecked Sendable {
     var computers: [String] = []
     /// The number of a response's tokens that have been charged to its customer's quota.
     var chargedCount = 0
+    /// The number of tokens after which the response is held, until that has happened.
+    var heldTokenCount: Int?
     var hasBegun = false
     var hasReportedPrompt = false
     var hasEnded = false
@@ -39,6 +41,7 @@ final class RunningAnswer: @unchecked Sendable {
         let collector = Collector()
         self.collector = collector
         self.model = model.text
+        heldTokenCount = prompt.heldTokenCount
         generation = try DistributedGeneration(
             model.text, promptIDs: prompt.ids, settings: prompt.settings, draftedBy: drafter,
             localLayers: model.localLayers, timeout: timeout, pace: prompt.pace,

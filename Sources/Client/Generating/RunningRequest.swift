@@ -164,6 +164,14 @@ final class RunningRequest: @unchecked Sendable {
         if !account.charge(responseTokenCount: count) { answer.generation.cut() }
     }
 
+    /// Holds a response that has reached the token at which its caller wanted it held.
+    func holdIfDue(_ index: Int) {
+        let answer = answers[index]
+        guard answer.generation.generatedTokenCount >= answer.heldTokenCount ?? .max else { return }
+        (answer.heldTokenCount, answer.generation.isHeld) = (nil, true)
+        report(.held)
+    }
+
     func reportText(of index: Int) {
         guard wantsText else { return }
         let parts = answers[index].collector.take()

@@ -15,6 +15,9 @@ public struct TokenPrompt: Sendable {
     var settings: GenerationSettings
     /// The minimum time between the tokens of a response, which demos use to slow down generation.
     public var pace = Interval.zero
+    /// The number of tokens after which the response is held until `AnswerService.hold` releases
+    /// it. Tests use this to inject a fault at a chosen token.
+    public var heldTokenCount: Int?
     /// How many of the oldest messages were left out so that a chat fits in the context.
     var droppedMessageCount = 0
 

@@ -19,6 +19,7 @@ final class PromptClient {
     private let doorbell: Doorbell
     /// The current request's events. Nil stands for SIGINT or SIGTERM.
     private let events: Mailbox<GenerationEvent?>
+    private let testHold = TestHold()
     private var requestCount: UInt64 = 0
     /// Whether a signal has arrived. If it came too late for one request, it ends the next.
     private var isInterrupted = false
@@ -67,7 +68,10 @@ final class PromptClient {
     func generate(
         _ prompt: TokenPrompt, with model: OpenedModel, watch: (GenerationEvent) -> Void
     ) throws -> Answer {
-        try wait(for: { service.generate(prompt, with: model, id: $0, watch: $1) }) { event in
+        var prompt = prompt
+        prompt.heldTokenCount = testHold?.tokenCount
+        return try wait(for: { service.generate(prompt, with: model, id: $0, watch: $1) }) {
+            event in
             watch(event)
             guard case .finished(let answer) = event else { return nil }
             return answer
@@ -98,6 +102,10 @@ final class PromptClient {
                 }
                 if case .encoding(let progress) = event { bar.show(progress) } else { bar.clear() }
                 if case .failed(let error) = event { throw commandError(error) }
+                if case .held = event {
+                    testHold?.wait()
+                    service.hold(id, false)
+                }
                 if case .notice(let text) = event { Console.note("(\(text))") }
                 if let value = take(event) { return value }
             }
