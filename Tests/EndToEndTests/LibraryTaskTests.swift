@@ -3,6 +3,7 @@ import BoredInference
 import Primitives
 import Synchronization
 import TestGuests
+import TestProcesses
 import Testing
 
 /// Tests the embeddings, jobs and fleet membership of `MeshClient` against real nodes.
