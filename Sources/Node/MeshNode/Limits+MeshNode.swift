@@ -1,4 +1,4 @@
-public import Primitives
+internal import Primitives
 
 extension Limits {
     /// The most pieces without a manifest that a node tracks. Further ones are refused.
