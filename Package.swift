@@ -19,7 +19,7 @@ let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration:
 
 /// The modules that only parse options, word messages or wait for I/O. They must contain no loop
 /// over a file's bytes, a vector or a vocabulary.
-let unoptimizedModules: Set = ["Commands", "Downloads"]
+let unoptimizedModules: Set = ["Commands", "Downloads", "FleetAdministration"]
 
 /// A Swift module in Sources. `path` is its group and its name: "Protocols/Gossip".
 func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
@@ -199,6 +199,7 @@ let package = Package(
         module("Host/ImageDecoding", ["Images", "CImage"]),
 
         // MARK: Client: what a program does on a mesh, whichever frontend asks for it
+        module("Client/TextInput", ["Primitives", "JSON", "Platform"]),
         module(
             "Client/MeshSession",
             [
@@ -226,7 +227,14 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Checkpoints", "Tokenizers",
                 "Transformers", "Adapters", "Training", "Datasets", "Chats", "Platform", "Store",
-                "Workloads", "Runtime", "MeshSession", "TextGeneration",
+                "Workloads", "Runtime", "MeshSession", "TextGeneration", "JSON", "TextInput",
+            ]),
+        module(
+            "Client/FleetAdministration",
+            [
+                "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Accounting",
+                "Policies", "MeshNode", "Platform", "Store", "Ledger", "Statements", "Runtime",
+                "TextInput", "MeshSession",
             ]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
@@ -241,7 +249,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Policies", "MeshNode", "Tokenizers",
                 "Transformers", "Chats", "Mailboxes", "Platform", "Store", "Sensors", "Customers",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
-                "TaskRunning", "Gateway", "HTTP", "Tensors",
+                "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
             ]),
         module(
             "Frontends/Commands",
@@ -253,7 +261,7 @@ let package = Package(
                 "TextGeneration", "Gateway", "HTTP", "APIServer", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
-                "Generating", "TaskRunning",
+                "Generating", "TaskRunning", "TextInput", "FleetAdministration",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -473,7 +481,7 @@ let package = Package(
                 "Primitives", "Wire", "Presence", "Pipelines", "Platform", "Store", "Sensors",
                 "Runtime", "TestHost", "TestProcesses",
             ]),
-        tests("Commands", ["Primitives", "Discovery", "Commands"]),
+        tests("Commands", ["Primitives", "Discovery", "TaskRunning", "Commands"]),
         // These run the built programs as real processes.
         tests(
             "EndToEnd",
@@ -503,12 +511,13 @@ extension Package {
     }
 }
 
-// A program that uses the client needs no HTTP server, no SQLite and no frontend.
+// A program that uses the client needs no HTTP server, no SQLite and no frontend. Only fleet
+// administration may use SQLite, for the ledger and the books.
 let frontends = package.targets.filter { $0.path?.hasPrefix("Sources/Frontends/") == true }
 for target in package.targets
 where ["Sources/Client/", "Sources/Libraries/"].contains(where: (target.path ?? "").hasPrefix) {
-    let banned = package.closure(of: [target.name])
-        .intersection(frontends.map(\.name) + ["CEvent", "CSQLite"])
+    let libraries = target.name == "FleetAdministration" ? ["CEvent"] : ["CEvent", "CSQLite"]
+    let banned = package.closure(of: [target.name]).intersection(frontends.map(\.name) + libraries)
     precondition(banned.isEmpty, "\(target.name) must not depend on \(banned.sorted())")
 }
 

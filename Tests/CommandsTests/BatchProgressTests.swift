@@ -1,5 +1,6 @@
 import Commands
 import Primitives
+import TaskRunning
 import Testing
 
 /// Tests the progress line and time estimate of a batch.
@@ -13,8 +14,8 @@ struct BatchProgressTests {
         seconds: UInt64, count: Int, words: String
     ) {
         let start = Instant(nanoseconds: 5)
-        var progress = BatchProgress(requestCount: 120, doneCount: 20, at: start)
-        for _ in 0..<count { progress.addDone() }
-        #expect(progress.words(at: start + .seconds(Int(seconds))) == words)
+        var progress = RunProgress(taskCount: 120, resumedCount: 20, at: start)
+        for _ in 0..<count { progress.add(succeeded: true, at: start) }
+        #expect(progress.words(at: start + .seconds(Int(seconds)), showsRate: false) == words)
     }
 }

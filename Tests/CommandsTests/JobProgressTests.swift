@@ -1,5 +1,6 @@
 import Commands
 import Primitives
+import TaskRunning
 import Testing
 
 /// Tests the parts of `bored job run` that do no I/O: index lists, the rate and the job's map.
@@ -20,7 +21,7 @@ struct JobProgressTests {
 
     @Test func `the rate ignores resumed tasks and follows a change of pace`() {
         var now = Instant.origin
-        var progress = JobProgress(taskCount: 1_000, resumedCount: 400, at: now)
+        var progress = RunProgress(taskCount: 1_000, resumedCount: 400, at: now)
         #expect(progress.words(at: now) == "400 of 1000")
         for _ in 0..<400 {
             now = now + .milliseconds(250)

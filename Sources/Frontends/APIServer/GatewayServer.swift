@@ -210,7 +210,7 @@ public struct GatewayServer: ~Copyable {
         case .mesh:
             service.look { [settings, complete = completion(for: id)] view in
                 let page = view.page(
-                    settings, energy: settings.findEnergy(), price: settings.price)
+                    settings, energy: LocalReports(settings).energy(), price: settings.price)
                 complete(.success(page))
             }
         case .fetch, .load, .unload:
@@ -221,8 +221,9 @@ public struct GatewayServer: ~Copyable {
             actions.cancel()
             finishWithAction(id, status: 202)
         case .action: finishWithAction(id, status: 200)
-        case .earnings: try report(settings.findEarnings, for: id, of: request.head.client)
-        case .jobs: try report(settings.findJobs, for: id, of: request.head.client)
+        case .earnings:
+            try report(LocalReports(settings).earnings, for: id, of: request.head.client)
+        case .jobs: try report(LocalReports(settings).jobs, for: id, of: request.head.client)
         }
     }
 

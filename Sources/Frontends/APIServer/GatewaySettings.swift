@@ -1,21 +1,19 @@
 public import Gateway
 public import Generating
 public import Primitives
-public import Sensors
+public import Store
 
 /// The configuration of the API server, `bored serve`.
 public struct GatewaySettings: Sendable {
     public var listen: [PeerAddress]
     public var access = AccessRules()
     public let customers: CustomerAccounts
-    /// Returns the local node's energy counters. It may block briefly on the node.
-    public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
+    /// The data directory whose node, ledger and jobs the server reports on.
+    public let data: DataDirectory
+    /// This machine's power at full load, from which energy is estimated if it can't be measured.
+    public var watts: Double?
     /// The price of a kilowatt-hour, in any currency.
     public var price: Double?
-    /// Returns the local node's recent earnings as JSON. It may block briefly on the ledger.
-    public var findEarnings: @Sendable () throws -> String = { "{}" }
-    /// Returns the progress of the jobs that this computer has submitted, as JSON. It reads files.
-    public var findJobs: @Sendable () -> String = { #"{"jobs":[]}"# }
     /// Receives the API server's log lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: AnswerSettings
@@ -26,7 +24,11 @@ public struct GatewaySettings: Sendable {
     /// which the API server runs its data directory and swarm.
     public var commandOptions: [String] = []
 
-    public init(listen: [PeerAddress], service: AnswerSettings, customers: CustomerAccounts) {
+    public init(
+        listen: [PeerAddress], service: AnswerSettings, customers: CustomerAccounts,
+        data: DataDirectory
+    ) {
+        self.data = data
         self.customers = customers
         self.listen = listen
         self.service = service

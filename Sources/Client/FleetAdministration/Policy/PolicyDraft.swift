@@ -1,84 +1,30 @@
-import Policies
-import Presence
-import Primitives
-import Store
-import Wire
+public import Policies
+public import Store
+public import Wire
 
 /// The contents of a fleet's policy, before it is signed or after it is decoded.
-struct PolicyDraft: Equatable {
-    var rollout = Rollout()
-    var payment: PaymentTerms?
+public struct PolicyDraft: Equatable {
+    public private(set) var rollout = Rollout()
+    public private(set) var payment: PaymentTerms?
 
     /// Decodes a fleet's signed policy. Without one, the contents are empty.
-    init(_ policy: SignedPolicy?) throws {
+    init(_ policy: SignedPolicy?) throws(FleetError) {
         guard let policy else { return }
         guard let rollout = try? Rollout(decoding: policy.rules) else {
-            throw CommandError(
-                "The fleet's policy \(policy.sequence) was signed by a newer version of bored. "
-                    + "Update this computer.")
+            throw .policyTooNew(sequence: policy.sequence)
         }
         (self.rollout, payment) = (rollout, policy.payment)
     }
 
-    /// Describes how a fleet's policy differs from an earlier one, with one line per setting.
-    func changes(from old: PolicyDraft, in roster: Roster) -> [PolicyChange] {
-        let (before, after) = (old.settings(roster), settings(roster))
-        let names =
-            after.map(\.name) + before.map(\.name).filter { !after.map(\.name).contains($0) }
-        return names.compactMap { name in
-            let values = [before, after].map { $0.first { $0.name == name }?.value ?? "none" }
-            return values[0] == values[1]
-                ? nil : PolicyChange(setting: name, old: values[0], new: values[1])
-        }
+    /// Replaces the whole policy with what a policy file says, at a time in Unix seconds.
+    public mutating func apply(_ file: PolicyFile, in roster: Roster, at now: UInt64) throws {
+        rollout = rollout.advanced(to: file.rules, percent: file.percent)
+        payment = try file.terms(after: payment, in: roster, at: now)
     }
 
-    private func settings(_ roster: Roster) -> [(name: String, value: String)] {
-        let rules = rollout.current
-        var all: [(name: String, value: String?)] = rules.models.map { model in
-            (
-                "model \(model.digest.short)",
-                model.replicaCount.map { counted($0, "replica") } ?? "served"
-            )
-        }
-        let hours = rules.hours.map { Hours(start: $0.start, end: $0.end).description }
-        all += [
-            ("hours", hours.isEmpty ? "always" : hours.joined(separator: ", ")),
-            ("memory", rules.memoryByteLimit.map(size) ?? "no limit"),
-            ("threads", rules.threadLimit.map { "\($0)" } ?? "no limit"),
-            ("daily data", rules.dailyByteLimit.map(size) ?? "no limit"),
-            ("rollout", "\(rollout.percent)% of the nodes"),
-            ("rate", payment.flatMap(Self.rate)),
-            ("requests from", payment?.servesOnlyGateways == true ? "gateways" : "all members"),
-        ]
-        let gateways = payment?.gateways ?? []
-        for (index, gateway) in gateways.enumerated()
-        where !gateways[(index + 1)...].contains(where: { $0.member == gateway.member }) {
-            let name = roster.members.first { $0.id == gateway.member }?.name ?? ""
-            let (first, last) = (gateway.days.lowerBound, gateway.days.upperBound)
-            all.append(
-                (
-                    "gateway \(gateway.member.short)" + (name.isEmpty ? "" : " (\(name))"),
-                    "paid from \(first)" + (last == .last ? "" : " through \(last)")
-                ))
-        }
-        return all.compactMap { name, value in value.map { (name, $0) } }
+    /// Returns to the previous rules, and keeps the payment terms.
+    public mutating func rollBack() throws(FleetError) {
+        guard rollout.previous != rollout.current else { throw .noPreviousRules }
+        rollout = rollout.rolledBack
     }
-
-    private static func rate(of terms: PaymentTerms) -> String? {
-        func amount(_ micros: UInt64) -> String {
-            var text = Money(micros: micros).description
-            for _ in 0..<4 where text.hasSuffix("0") { text.removeLast() }
-            return "\(text) \(terms.currency)"
-        }
-        return terms.rates.last.map {
-            "price \(amount($0.price)), payout \(amount($0.payout)) from \($0.from)"
-        }
-    }
-}
-
-/// One setting that differs between two versions of a fleet's policy, in words.
-struct PolicyChange {
-    var setting: String
-    var old: String
-    var new: String
 }

@@ -1,6 +1,12 @@
 import JSON
 import Primitives
+import TextInput
 import Wire
+
+/// A mistake in a policy file, in a sentence that names the file and the key.
+public struct PolicyFileError: Error, CustomStringConvertible {
+    public let description: String
+}
 
 /// One value in a fleet's policy file. Its errors name the file, the key and what is expected.
 struct PolicyField {
@@ -9,12 +15,13 @@ struct PolicyField {
     /// The keys that lead to a value in a policy file, such as `limits.memory`.
     var path = ""
 
-    func fault(_ predicate: String) -> CommandError {
-        CommandError((path.isEmpty ? file : "In \(file), \(path)") + " \(predicate)")
+    func fault(_ predicate: String) -> PolicyFileError {
+        PolicyFileError(
+            description: (path.isEmpty ? file : "In \(file), \(path)") + " \(predicate)")
     }
 
-    func expected(_ what: String) -> CommandError {
-        fault("must be \(what), not \(TerminalText.shown(value.kind)).")
+    func expected(_ what: String) -> PolicyFileError {
+        fault("must be \(what), not \(ControlCharacters.escaped(value.kind)).")
     }
 
     /// Checks that a value in a policy file is an object without unknown keys.
@@ -27,7 +34,7 @@ struct PolicyField {
         let advice =
             (hints[folded] ?? nearest(to: folded, among: known)).map { "Did you mean '\($0)'?" }
             ?? "Its keys are \(known.joined(separator: ", "))."
-        throw fault("has the unknown key '\(TerminalText.shown(key))'. \(advice)")
+        throw fault("has the unknown key '\(ControlCharacters.escaped(key))'. \(advice)")
     }
 
     /// A member of an object in a policy file, or nil if it is missing or null.
@@ -61,7 +68,7 @@ struct PolicyField {
     /// A size in a policy file, in bytes. One below a mebibyte is taken for a forgotten unit.
     func byteCount() throws -> UInt64 {
         let count =
-            value.integer ?? text.flatMap { Settings.byteCount(of: $0.filter { $0 != " " }) }
+            value.integer ?? text.flatMap { parseByteCount($0.filter { $0 != " " }) }
         guard let count, (1 << 20..<1 << 60).contains(count) else {
             throw expected("a size of at least 1M, such as \"512M\" or \"8G\"")
         }

@@ -4,10 +4,11 @@ import Policies
 import Presence
 import Primitives
 import Store
+import TextInput
 import Wire
 
 /// The checked contents of the JSON file that `bored fleet apply` turns into a fleet's policy.
-struct PolicyFile {
+public struct PolicyFile {
     private(set) var rules = NodeRules()
     private(set) var percent = 100
     /// What a policy file says about payment, without its gateways, which need the fleet's roster.
@@ -15,10 +16,14 @@ struct PolicyFile {
     private var gateways: [PolicyField] = []
     private var stolen: [(gateway: PolicyField, since: CalendarDay)] = []
 
-    init(path: String) throws {
-        let (name, bytes) = (path == "-" ? "Standard input" : path, try TextFile.read(path).utf8)
-        let root = PolicyField(value: try TextFile.json(Array(bytes), of: name), file: name)
-        guard (try? JSONValue(parsing: Array(bytes), refusesRepeatedNames: true)) != nil else {
+    /// Parses and checks a policy file.
+    ///
+    /// - Parameters:
+    ///   - name: What errors call the file.
+    ///   - now: The time in Unix seconds.
+    public init(_ bytes: [UInt8], named name: String, at now: UInt64) throws {
+        let root = PolicyField(value: try TextDecoding.json(bytes, of: name), file: name)
+        guard (try? JSONValue(parsing: bytes, refusesRepeatedNames: true)) != nil else {
             throw root.fault("has the same key twice in one object. Remove one of them.")
         }
         try root.requireKeys(
@@ -39,7 +44,7 @@ struct PolicyFile {
         }
         if let limits = root["limits"] { try readLimits(limits) }
         percent = try root["rollout"]?.integer(in: 0...100) ?? 100
-        if let payment = root["payment"] { try readPayment(payment) }
+        if let payment = root["payment"] { try readPayment(payment, at: now) }
     }
 
     private mutating func readModel(_ model: PolicyField) throws {
@@ -68,7 +73,7 @@ struct PolicyFile {
         rules.dailyByteLimit = try limits["daily_data"]?.byteCount()
     }
 
-    private mutating func readPayment(_ field: PolicyField) throws {
+    private mutating func readPayment(_ field: PolicyField, at now: UInt64) throws {
         try field.requireKeys(among: [
             "currency", "price", "payout", "gateways", "only_gateways", "stolen",
         ])
@@ -87,7 +92,7 @@ struct PolicyFile {
             try $0.requireKeys(among: ["gateway", "since"])
             let since = try $0.required("since")
             guard let day = since.text.flatMap({ CalendarDay($0) }),
-                day <= CalendarDay(unixSeconds: WallTime.now().seconds)
+                day <= CalendarDay(unixSeconds: now)
             else { throw since.expected("a date up to today, such as \"2027-01-10\"") }
             return (try $0.required("gateway"), day)
         }
@@ -109,7 +114,8 @@ struct PolicyFile {
         guard var plan = payment ?? PaymentPlan(latestOf: old) else { return nil }
         plan.servesOnlyGateways = payment?.servesOnlyGateways ?? false
         plan.gateways = try gateways.flatMap { field in
-            try Self.members(meantBy: field, in: roster, known: old?.gateways.map(\.member) ?? [])
+            try Self.members(
+                meantBy: field, in: roster, known: old?.gateways.map(\.member) ?? [], at: seconds)
         }
         for (field, since) in stolen {
             let word = field.text?.lowercased() ?? ""
@@ -128,21 +134,7 @@ struct PolicyFile {
         do throws(PaymentPlan.Conflict) {
             return try plan.applied(to: old, on: CalendarDay(unixSeconds: seconds))
         } catch {
-            switch error {
-            case .currency(let currency):
-                throw CommandError(
-                    "The fleet's past days are accounted for in \(currency), so the currency "
-                        + "can't change. Keep it, or create a new fleet.")
-            case .clockBehind(let day):
-                throw CommandError(
-                    "The payment terms were changed on \(day), which this computer's clock has "
-                        + "not reached. Set the clock.")
-            case .historyFull:
-                throw CommandError(
-                    "A policy holds at most \(PaymentTerms.rateCountLimit) rates and "
-                        + "\(PaymentTerms.gatewayCountLimit) gateways, past ones included. Keep "
-                        + "the current ones, or create a new fleet.")
-            }
+            throw FleetError.paymentConflict(error)
         }
     }
 
@@ -150,7 +142,9 @@ struct PolicyFile {
     /// that was invited and later renewed has two.
     ///
     /// - Parameter known: The gateways of the current policy, which a restored roster may lack.
-    private static func members(meantBy field: PolicyField, in roster: Roster, known: [NodeID])
+    private static func members(
+        meantBy field: PolicyField, in roster: Roster, known: [NodeID], at now: UInt64
+    )
         throws -> [NodeID]
     {
         guard let word = field.text?.lowercased() else {
@@ -163,7 +157,7 @@ struct PolicyFile {
             found = roster.members.filter { !ids.isDisjoint(with: $0.ids) }
         }
         if found.isEmpty, let id = known.first(where: { $0.description == word }) { return [id] }
-        let shown = TerminalText.shown(field.text ?? "")
+        let shown = ControlCharacters.escaped(field.text ?? "")
         guard !found.isEmpty else {
             let advice = nearest(to: word, among: roster.members.map { $0.name.lowercased() })
             throw field.fault(
@@ -174,7 +168,7 @@ struct PolicyFile {
             throw field.fault("names '\(shown)', which was revoked. Remove it.")
         }
         // A name can be used again once its member has expired.
-        let current = found.filter { !$0.isRevoked && $0.until > WallTime.now().seconds }
+        let current = found.filter { !$0.isRevoked && $0.until > now }
         return (current.isEmpty ? found.filter { !$0.isRevoked }.suffix(1) : current).map(\.id)
     }
 }

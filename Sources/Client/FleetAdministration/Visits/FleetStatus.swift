@@ -1,34 +1,32 @@
 import Identity
-import JSON
-import MeshNode
+public import MeshNode
 import Policies
-import Presence
-import Primitives
-import Store
-import Wire
+public import Primitives
+public import Store
+public import Wire
 
-/// The result of `bored fleet status`: a fleet's roster, joined with the reports of its nodes and
+/// A fleet's roster, joined with the reports of its nodes and
 /// with earlier sightings.
-struct FleetStatus {
+public struct FleetStatus {
     /// One node of a fleet, or a member whose node has never been seen.
-    private struct Row {
-        var member: NodeID
-        var name: String
-        var sighting: Sighting?
+    public struct Row {
+        public var member: NodeID
+        public var name: String
+        public var sighting: Sighting?
         /// What a fleet's node has just reported, or nil if it is not online.
-        var report: MemberReport?
+        public var report: MemberReport?
     }
 
     /// The latest sighting of each of a fleet's nodes, including those of this visit.
-    let sightings: [Sighting]
-    private var rows: [Row] = []
-    private let memberCount: Int
-    private let policy: (sequence: UInt64, percent: Int)
-    private let isSample: Bool
-    private let estimate: Estimate?
-    private let now: UInt64
+    public let sightings: [Sighting]
+    public private(set) var rows: [Row] = []
+    public let memberCount: Int
+    public let policy: (sequence: UInt64, percent: Int)
+    public let isSample: Bool
+    public let estimate: Estimate?
+    public let now: UInt64
 
-    init(
+    public init(
         _ roster: Roster, reports: [MemberReport], earlier: [Sighting], policy: SignedPolicy?,
         isSample: Bool, estimate: Estimate?, at now: UInt64
     ) {
@@ -65,108 +63,5 @@ struct FleetStatus {
         }
     }
 
-    private var onlineCount: Int { rows.count { $0.report != nil } }
-
-    private static func words(for overrides: OwnerOverrides) -> [String] {
-        let all: [(OwnerOverrides, String)] = [
-            (.models, "models"), (.hours, "hours"), (.memory, "memory"), (.threads, "threads"),
-            (.dailyTraffic, "daily_data"),
-        ]
-        return all.filter { overrides.contains($0.0) }.map(\.1)
-    }
-
-    /// A node's work in units, with three decimal places.
-    private static func units(_ status: MemberStatus) -> String {
-        "\(status.milliunits / 1_000)." + String(1_000 + status.milliunits % 1_000).dropFirst()
-    }
-
-    // MARK: text
-
-    var text: String {
-        var title = "\(counted(memberCount, "member")), \(counted(onlineCount, "node")) online"
-        if isSample {
-            title = "\(counted(memberCount, "member")); a sample of \(counted(onlineCount, "node"))"
-            if let estimate { title += ", of about \(decimal(estimate.value, 0)) online" }
-        }
-        let staged = policy.percent < 100 ? ", rolled out to \(policy.percent)%" : ""
-        title += policy.sequence == 0 ? ". No policy." : ". Policy \(policy.sequence)\(staged)."
-        let header = [
-            "member", "node", "state", "version", "policy", "owner overrides", "layers", "units",
-            "requests", "failures",
-        ]
-        return ([title, ""] + columns([header] + rows.map(cells))).joined(separator: "\n") + "\n"
-    }
-
-    private func cells(_ row: Row) -> [String] {
-        let status = row.report?.status
-        var state = "never seen"
-        if row.report != nil {
-            let presence = status?.presence ?? .idle
-            state = presence == .idle ? "online" : "online, \(presence.word)"
-        } else if let seconds = row.sighting?.seconds {
-            state = "seen \(durationText(seconds: Int(clamping: now - min(now, seconds)))) ago"
-        }
-        var policy = row.sighting.map { $0.policySequence == 0 ? "none" : "\($0.policySequence)" }
-        if status?.followsPreviousRules == true { policy? += ", previous rules" }
-        if let report = row.report, status == nil {
-            policy = report.followsPolicies ? "no reply" : "needs an update"
-        }
-        let cells: [String?] = [
-            row.name.isEmpty ? row.member.short : row.name, row.sighting?.node.short, state,
-            row.sighting?.version, policy,
-            status.map { Self.words(for: $0.overrides).joined(separator: ", ") },
-            status?.models.compactMap(Self.layers).joined(separator: ", "), status.map(Self.units),
-            status.map { "\($0.requestCount)" }, status.map { "\($0.failureCount)" },
-        ]
-        return cells.map { $0.flatMap { $0.isEmpty ? nil : TerminalText.shown($0) } ?? "-" }
-    }
-
-    private static func layers(_ model: MemberStatus.Model) -> String? {
-        guard !model.name.isEmpty else { return "\(model.digest.short) not found" }
-        return model.layers.isEmpty ? nil : "\(model.name) \(model.layers.inclusiveText)"
-    }
-
-    // MARK: JSON
-
-    var json: JSONLine {
-        var line = JSONLine()
-        line.add("policy", raw: "\(policy.sequence)")
-        line.add("rollout", policy.percent)
-        line.add("memberCount", memberCount)
-        line.add("onlineCount", onlineCount)
-        line.add("sampled", isSample)
-        if let estimate { line.add("onlineEstimate", estimate.value) }
-        line.add("members", rows.map(Self.json))
-        return line
-    }
-
-    private static func json(_ row: Row) -> JSONLine {
-        var line = JSONLine()
-        line.add("name", row.name)
-        line.add("member", row.member.description)
-        line.add("online", row.report != nil)
-        guard let sighting = row.sighting else { return line }
-        line.add("node", sighting.node.description)
-        line.add("lastSeen", raw: "\(sighting.seconds)")
-        line.add("version", sighting.version)
-        line.add("policy", raw: "\(sighting.policySequence)")
-        guard let status = row.report?.status else { return line }
-        line.add("previousRules", status.followsPreviousRules)
-        line.add("presence", status.presence.word)
-        line.add("overrides", words(for: status.overrides))
-        line.add(
-            "models",
-            status.models.map { model -> JSONLine in
-                var object = JSONLine()
-                object.add("name", model.name)
-                object.add("digest", model.digest.description)
-                object.add("layers", Array(model.layers.range))
-                return object
-            })
-        line.add("units", raw: units(status))
-        line.add("tokens", raw: "\(status.tokenCount)")
-        line.add("requests", raw: "\(status.requestCount)")
-        line.add("failures", raw: "\(status.failureCount)")
-        return line
-    }
+    public var onlineCount: Int { rows.count { $0.report != nil } }
 }

@@ -1,41 +1,25 @@
-import Discovery
-import Identity
-import MeshNode
-import MeshSession
+public import Identity
+public import MeshNode
+public import MeshSession
 import Platform
-import Primitives
+public import Primitives
 import Runtime
-import Store
+public import Store
 import Wire
 
-/// A short connection to a fleet by the holder of its key. The key certifies a temporary member for
-/// it, so it works whatever the state of this machine's membership.
-struct FleetVisit {
-    /// The options of a client that joins a fleet as a temporary member.
-    let settings: Settings
-    let directory: DataDirectory
+/// A short connection to a fleet by the holder of its key, as a temporary member.
+public struct FleetVisit: ~Copyable {
+    public var session: MeshSession
+    let peers: BootstrapPeers
+    /// How long each step waits for the fleet's nodes.
+    let timeout: Interval
 
-    /// Prepares a connection to a fleet through `--peer`, or else the local node.
-    ///
-    /// - Parameter looksAround: Whether to search the local network if there is neither.
-    init(to roster: Roster, from directory: DataDirectory, _ given: Settings, looksAround: Bool)
-        throws
+    /// - Parameter session: An observer that joins the fleet through `peers`.
+    public init(_ session: consuming MeshSession, through peers: BootstrapPeers, timeout: Interval)
     {
-        let secret = Bytes32(SystemEntropy.bytes(32))
-        var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
-        invitation.secret = secret
-        invitation.certificate = Certificate(
-            member: NodeKeys(onlySigningWith: secret).id, region: "",
-            until: WallTime.now().seconds + 86_400, fleet: roster.signer)
-        var arguments = ["--join", invitation.text, "--data", directory.path]
-        arguments += ["--wait", given.string("wait") ?? "5"]
-        arguments += given.list("peer").flatMap { ["--peer", $0] }
-        if !looksAround { arguments.append("--no-local-discovery") }
-        settings = try Settings(
-            PromptCommand.specification, arguments: arguments,
-            environment: { $0 == "BORED_NO_LOCAL_DISCOVERY" ? environmentValue($0) : nil },
-            readFile: { _ in nil })
-        self.directory = directory
+        self.session = session
+        self.peers = peers
+        self.timeout = timeout
     }
 
     /// Updates a fleet's roster with the revocations that its nodes know and the certificates that
@@ -45,51 +29,57 @@ struct FleetVisit {
     ///   - word: The ID or ID prefix of a node to contact even in a large fleet.
     ///   - sign: Given the updated roster and the IDs that responded, returns a revocation list to
     ///     send to the fleet.
-    func update(
-        _ roster: inout Roster, seeking word: String = "",
-        publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations? = { _, _ in nil }
+    public mutating func update(
+        _ roster: inout Roster, seeking word: String,
+        publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations?
     ) throws {
-        let contacts = try settings.bootstrapPeers(directory)
-        var session = try settings.joinMesh(through: contacts.addresses, isObserver: true)
-        guard try session.health(within: try settings.seconds("wait")) != nil else {
-            throw CommandError(noResponseFrom: contacts)
-        }
-        let ids = try Self.seek(word, &session) + session.loop.node.knownStates.map(\.state.id)
+        guard try session.health(within: timeout) != nil else { throw FleetError.noResponse(peers) }
+        let ids = try seek(word) + session.loop.node.knownStates.map(\.state.id)
         let presented = ids.compactMap { id in
             session.loop.node.certificate(of: id).map { (id, $0) }
         }
         roster.note(presented)
         let seen = Set(presented.flatMap { [$0, $1.member] })
-        roster.catchUp(with: session.loop.node.revocations.lists)
+        catchUp(&roster)
         if let list = try sign(&roster, seen) {
             session.loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }
             // Allow time to retransmit a lost packet.
             try session.wait(for: .seconds(1))
             guard session.loop.node.peerCount > 0 else {
-                throw CommandError(
-                    "Only revoked nodes responded, so the fleet was not notified. Run the command "
-                        + "again with --peer and the address of another member.")
+                throw FleetError.onlyRevokedNodes
             }
         }
         try session.leave()
     }
 
-    /// Joins a fleet as a temporary member, and finds all the nodes that can be reached. Throws if
-    /// none responds.
-    func survey() throws -> MeshSession {
-        let contacts = try settings.bootstrapPeers(directory)
-        var session = try settings.joinMesh(
-            through: contacts.addresses,
-            stateLimit: Limits.surveyNodeCount, isObserver: true)
-        let timeout = try settings.seconds("wait")
+    /// Adds the revocations that the fleet's nodes know to its roster.
+    public func catchUp(_ roster: inout Roster) {
+        roster.catchUp(with: session.loop.node.revocations.lists)
+    }
+
+    /// Finds all the nodes that can be reached. Throws if none responds.
+    public mutating func survey() throws {
         guard try session.health(within: timeout, isSurvey: true) != nil else {
-            throw CommandError(noResponseFrom: contacts)
+            throw FleetError.noResponse(peers)
         }
-        return session
+    }
+
+    /// Asks each node that `discover` connects to for its status, and leaves the fleet.
+    public mutating func memberReports(discover: (inout FleetVisit) throws -> Void) throws
+        -> [MemberReport]
+    {
+        session.loop.with { node, _, _ in node.beginStatusPoll() }
+        try discover(&self)
+        try session.wait(atMost: Limits.surveyAnswerTime) { node in
+            node.memberReports.allSatisfy { $0.status != nil || !$0.followsPolicies }
+        }
+        let reports = session.loop.node.memberReports
+        try session.leave()
+        return reports
     }
 
     /// Connects to the nodes whose IDs start with `word`, and returns those IDs.
-    private static func seek(_ word: String, _ session: inout MeshSession) throws -> [NodeID] {
+    private mutating func seek(_ word: String) throws -> [NodeID] {
         guard word.count >= 8 else { return [] }
         var ids = session.loop.node.knownStates.map(\.state.id).filter {
             $0.description.hasPrefix(word)

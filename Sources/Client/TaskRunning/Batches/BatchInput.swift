@@ -1,22 +1,21 @@
 import Chats
 import Checkpoints
-import Glibc
 import Identity
-import JSON
-import Platform
+public import JSON
 import Primitives
+public import TextInput
 
 /// One request of a batch: an HTTP API call without a connection.
-struct BatchRequest: Sendable {
-    var customID: String
-    var method: String
-    var url: String
-    var body: JSONObject
+public struct BatchRequest: Sendable {
+    public var customID: String
+    public var method: String
+    public var url: String
+    public var body: JSONObject
     /// A hash of a batch request's input line. Results carry it so that an edited line can be
     /// detected.
-    var digest: BatchDigest
+    public var digest: BatchDigest
 
-    init(_ line: BatchLine) throws(BatchProblem) {
+    public init(_ line: FileLine) throws(BatchProblem) {
         let json: JSONValue
         do throws(JSONError) {
             json = try JSONValue(parsingRequest: line.bytes)
@@ -26,7 +25,7 @@ struct BatchRequest: Sendable {
             }
             throw BatchProblem(
                 line.number,
-                "is not valid JSON: \(TextFile.reason(for: error, in: line.bytes))")
+                "is not valid JSON: \(TextDecoding.reason(for: error, in: line.bytes))")
         }
         guard json.object != nil else {
             throw BatchProblem(line.number, "is \(json.kind), not an object")
@@ -51,7 +50,7 @@ struct BatchRequest: Sendable {
 }
 
 /// The reason that a line of a batch's input file is invalid.
-struct BatchProblem: Error, Hashable, CustomStringConvertible {
+public struct BatchProblem: Error, Hashable, CustomStringConvertible {
     var line: Int
     var sentence: String
 
@@ -60,12 +59,12 @@ struct BatchProblem: Error, Hashable, CustomStringConvertible {
         self.sentence = sentence
     }
 
-    var description: String { "line \(line) \(sentence)" }
+    public var description: String { "line \(line) \(sentence)" }
 }
 
 /// A 64-bit content hash that identifies a batch line or a custom ID.
-struct BatchDigest: Hashable, Sendable {
-    let value: UInt64
+public struct BatchDigest: Hashable, Sendable {
+    public let value: UInt64
 
     init(value: UInt64) { self.value = value }
 
@@ -74,81 +73,9 @@ struct BatchDigest: Hashable, Sendable {
     }
 }
 
-/// A non-blank line of a batch file.
-struct BatchLine: Hashable, Sendable {
-    /// A line's number in its batch file, starting at 1.
-    var number: Int
-    /// The bytes of a batch file's line, without leading and trailing whitespace.
-    var bytes: [UInt8]
-}
-
-/// Reads the non-blank lines of a file lazily, because the file may not fit in memory.
-struct BatchLines: ~Copyable {
-    private let file: File
-    private var reader = TextReader()
-    private var offset = 0
-    private var rest: [UInt8] = []
-    private var start = 0
-    private var number = 0
-    private var isAtEnd = false
-    /// Whether the last line read from a batch file had no trailing newline.
-    private(set) var isCutOff = false
-
-    /// The number of bytes of a batch file consumed so far. Only meaningful for a UTF-8 file.
-    var byteCount: Int { offset - (rest.count - start) }
-    var isUTF16: Bool { reader.isUTF16 }
-
-    init(path: String) throws {
-        let file: File
-        do throws(SystemError) { file = try File(path, O_RDONLY) } catch {
-            throw CommandError("Cannot read \(path): \(error.reason).")
-        }
-        guard file.isRegular else {
-            throw CommandError(
-                "\(path) is not a regular file. The input is read twice, so save it to a file "
-                    + "first.")
-        }
-        self.file = file
-    }
-
-    mutating func next() throws -> BatchLine? {
-        while true {
-            let end = rest[start...].firstIndex(of: UInt8(ascii: "\n"))
-            if end == nil, !isAtEnd {
-                try fill()
-                continue
-            }
-            guard end != nil || start < rest.count else { return nil }
-            number += 1
-            isCutOff = end == nil
-            let line = Self.trimmed(rest[start..<(end ?? rest.count)])
-            start = end.map { $0 + 1 } ?? rest.count
-            if !line.isEmpty { return BatchLine(number: number, bytes: Array(line)) }
-        }
-    }
-
-    private mutating func fill() throws {
-        rest.removeSubrange(..<start)
-        start = 0
-        guard rest.count <= Limits.batchLineByteCount else {
-            throw CommandError("Line \(number + 1) of \(file.path) exceeds 64 MiB.")
-        }
-        let bytes = try file.read(at: offset, count: max(262_144, rest.count))
-        offset += bytes.count
-        isAtEnd = bytes.isEmpty
-        rest += isAtEnd ? reader.finish() : reader.read(bytes)
-    }
-
-    static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0D }
-        let line = line.drop(while: isSpace)
-        return line[..<(line.lastIndex { !isSpace($0) }.map { $0 + 1 } ?? line.startIndex)]
-    }
-}
-
 extension JSONObject {
     /// Creates a JSON object with those members of another that satisfy a predicate.
-    init(_ object: JSONObject, where isWanted: (String, JSONValue) -> Bool) {
+    fileprivate init(_ object: JSONObject, where isWanted: (String, JSONValue) -> Bool) {
         self.init()
         for (name, value) in zip(object.keys, object.values) where isWanted(name, value) {
             add(value, for: name)

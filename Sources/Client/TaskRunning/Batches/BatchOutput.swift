@@ -2,9 +2,10 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import TextInput
 
 /// The outcome of one batch request: an HTTP response or an error.
-struct BatchResult: Sendable {
+public struct BatchResult: Sendable {
     var digest: BatchDigest
     var customID: String
     /// The HTTP status and body of a batch request's result, or nil if it got no response.
@@ -13,7 +14,16 @@ struct BatchResult: Sendable {
 
     /// The error code in a batch result when two chains computed different responses to the
     /// request.
-    static let differenceCode = "answers_differ"
+    public static let differenceCode = "answers_differ"
+
+    public init(
+        digest: BatchDigest, customID: String, response: (status: Int, body: String)? = nil,
+        error: (code: String, message: String)? = nil
+    ) {
+        (self.digest, self.customID, self.response, self.error) = (
+            digest, customID, response, error
+        )
+    }
 
     /// Whether a batch request succeeded: its response has a 2xx status.
     var isGood: Bool { response.map { (200..<300).contains($0.status) } ?? false }
@@ -48,48 +58,42 @@ struct BatchResult: Sendable {
 
 /// The results file of `bored batch`, which doubles as the journal for resuming: a request is done
 /// once it has a line here. Each line carries the digest of its input line.
-final class BatchOutput {
+public final class BatchOutput {
     static let prefix = "batch_req_"
     private static let start = "{\"id\":\"" + prefix
 
     private let lock: FileLock
     private var byteCount: Int
     /// The digests of the input lines that earlier runs of a batch completed.
-    private(set) var answered: Set<BatchDigest> = []
-    private(set) var failedCount = 0
+    public private(set) var answered: Set<BatchDigest> = []
+    public private(set) var failedCount = 0
 
-    static func name(of digest: BatchDigest) -> String {
+    public static func name(of digest: BatchDigest) -> String {
         let digits = String(digest.value, radix: 16)
         return String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
 
     /// Opens or creates a batch's results file, and drops a partial last line left by a killed run.
     /// Throws if another run is writing to the file or if it contains anything but results.
-    init(path: String) throws {
-        let file: File
-        do throws(SystemError) {
-            file = try File(path, O_RDWR | O_CREAT | O_APPEND, mode: 0o600)
-        } catch {
-            throw CommandError("Cannot write to \(path): \(error.reason).")
-        }
+    public init(path: String) throws {
+        let output = ResumableOutput(path: path, command: "bored batch")
+        let file = try output.open(journal: path, flags: O_APPEND)
         guard file.isRegular else {
-            throw CommandError("--output must be a regular file, because it also records progress.")
+            throw OutputError.unusable(
+                "--output must be a regular file, because it also records progress.")
         }
-        guard let lock = FileLock(file) else {
-            throw CommandError("Another bored batch is writing to \(path).")
-        }
-        self.lock = lock
+        lock = try output.lock(file)
         byteCount = 0
-        var lines = try BatchLines(path: path)
+        var lines = try FileLines(path: path)
         while let line = try lines.next() {
             guard !lines.isUTF16 else {
-                throw CommandError(
+                throw OutputError.unusable(
                     "\(path) has been converted to UTF-16. Save it as UTF-8 to resume.")
             }
             // A system crash can leave zero bytes at the end of the file.
             if lines.isCutOff ? Self.mayBegin(line.bytes) : line.bytes.first == 0 { break }
             guard let digest = Self.digest(of: line.bytes) else {
-                throw CommandError(
+                throw OutputError.unusable(
                     "\(path) already exists, and line \(line.number) is not a bored batch result. "
                         + "Use a different --output.")
             }
@@ -101,17 +105,17 @@ final class BatchOutput {
     }
 
     /// Appends a result to a batch's output file. A failed write leaves no partial line.
-    func add(_ result: BatchResult) throws(CommandError) {
+    public func add(_ result: BatchResult) throws(OutputError) {
         let line = result.json + "\n"
         do throws(SystemError) { try lock.file.append(line) } catch {
             try? lock.file.resize(byteCount)
-            throw CommandError("Cannot write to \(lock.file.path): \(error.reason).")
+            throw .cannotWrite(lock.file.path, error)
         }
         byteCount += line.utf8.count
         if !result.isGood { failedCount += 1 }
     }
 
-    func synchronize() { try? lock.file.synchronize() }
+    public func synchronize() { try? lock.file.synchronize() }
 
     /// Whether a line of a batch's output file could be the start of a result, possibly cut short
     /// by a crash.

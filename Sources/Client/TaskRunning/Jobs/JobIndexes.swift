@@ -1,5 +1,3 @@
-import Primitives
-
 /// The numbers of a job's tasks, stored as sorted ranges so that a long job takes no more memory
 /// than a short one.
 public struct JobIndexes: Hashable, Sendable {
@@ -24,25 +22,6 @@ public struct JobIndexes: Hashable, Sendable {
             count += range.count
         }
         (self.ranges, self.offsets, self.count) = (ranges, offsets, count)
-    }
-
-    /// Parses the value of `bored job run --each`, such as `1,5,10-20`.
-    public init(parsing text: String) throws(UsageError) {
-        var ranges: [ClosedRange<Int>] = []
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let words = part.split(separator: "-", omittingEmptySubsequences: false)
-            let ends = words.compactMap { UInt32($0.trimmingSpaces) }.map { Int($0) }
-            guard ends.count == words.count, ends.count <= 2, ends[0] <= ends[ends.count - 1] else {
-                throw UsageError(
-                    "--each takes numbers up to \(UInt32.max) and rising ranges, such as "
-                        + "1,5,10-20, not '\(part)'.")
-            }
-            ranges.append(ends[0]...ends[ends.count - 1])
-        }
-        self.init(ranges)
-        guard count <= Limits.jobTaskCount else {
-            throw UsageError("A job has at most \(Limits.jobTaskCount) tasks. Split --each.")
-        }
     }
 
     /// How many of a job's tasks have a lower number than this one, or nil if the job lacks it.

@@ -1,20 +1,20 @@
 import Glibc
-import JSON
+public import JSON
 import Platform
-import Primitives
-import Store
+public import Primitives
+public import Store
 
 /// The file in the data directory through which a running job reports its progress to the web UI.
 ///
-/// A job locks `jobs/N.lock` for the first free N, and writes `jobs/N.json`. The lock tells a
-/// running job from one that was killed, and reusing the numbers bounds the directory.
-final class JobStatusFile {
+/// A job locks `jobs/N.lock` for the first free N, and writes `jobs/N.json`. The lock distinguishes
+/// a running job from one that was killed, and reusing the numbers bounds the directory.
+public final class JobStatusFile {
     private let lock: FileLock
     private let path: String
 
     /// Claims a status file for a job. Nil if all are taken or the data directory is not writable,
     /// which does not keep the job from running.
-    init?(in directory: DataDirectory) {
+    public init?(in directory: DataDirectory) {
         try? Files.makeDirectory(directory.file("jobs"), mode: 0o700)
         for slot in 0..<Limits.shownJobCount {
             let stem = directory.file("jobs/\(slot)")
@@ -32,11 +32,11 @@ final class JobStatusFile {
     deinit { try? Files.remove(path) }
 
     /// Replaces the progress that the web UI shows for a running job. Errors are ignored.
-    func write(
-        _ job: JobPlan, output: String, _ progress: JobProgress, _ map: JobMap, at now: Instant
+    public func write(
+        module: String, output: String, _ progress: RunProgress, _ map: JobMap, at now: Instant
     ) {
         var line = JSONLine()
-        line.add("module", job.name)
+        line.add("module", module)
         line.add("output", output)
         line.add("taskCount", progress.taskCount)
         line.add("doneCount", progress.doneCount)
@@ -57,12 +57,12 @@ final class JobStatusFile {
         write(line)
     }
 
-    func write(_ line: JSONLine) {
+    public func write(_ line: JSONLine) {
         try? Files.write(Array(line.text.utf8), to: path, mode: 0o600, isDurable: false)
     }
 
     /// The progress of the jobs that run with a data directory, as the JSON of `GET /mesh/jobs`.
-    static func report(in directory: DataDirectory) -> String {
+    public static func report(in directory: DataDirectory) -> String {
         let jobs = (0..<Limits.shownJobCount).compactMap { slot -> String? in
             let stem = directory.file("jobs/\(slot)")
             guard let bytes = try? Files.read(stem + ".json", limit: Limits.jobStatusByteCount),

@@ -1,4 +1,3 @@
-import Glibc
 import Identity
 import Platform
 import Primitives
@@ -27,20 +26,12 @@ final class EmbeddingJournal {
         path = Self.path(for: output)
         self.model = model
         slotByteCount = 4 * dimensionCount + Self.checksumByteCount
-        let taken: FileLock?
-        do throws(SystemError) {
-            taken = FileLock(try File(path, O_RDWR | O_CREAT, mode: 0o600))
-        } catch {
-            throw CommandError("Cannot write to \(output): \(error.reason).")
-        }
-        guard let taken else {
-            throw CommandError("Another bored embed is writing to \(output).")
-        }
-        lock = taken
+        let output = ResumableOutput(path: output, command: "bored embed")
+        lock = try output.lock(try output.open(journal: path))
         let start = try lock.file.read(at: 0, count: Self.header.count)
         // A system crash can leave zero bytes in place of the header.
         guard Self.header.starts(with: start) || start.allSatisfy({ $0 == 0 }) else {
-            throw CommandError(
+            throw OutputError.unusable(
                 "\(path) already exists, and is not from bored embed. Use a different --output.")
         }
         try write(Self.header, at: 0)
@@ -58,7 +49,7 @@ final class EmbeddingJournal {
         return SequenceTask.numbers(in: bytes)
     }
 
-    func save(_ vector: [Float], at index: Int, text: [UInt8]) throws(CommandError) {
+    func save(_ vector: [Float], at index: Int, text: [UInt8]) throws(OutputError) {
         let bytes = SequenceTask.bytes(of: vector)
         try write(bytes + checksum(bytes[...], text), at: offset(of: index))
     }
@@ -74,10 +65,9 @@ final class EmbeddingJournal {
         SHA256.hash(model.bytes + text + vector).prefix(Self.checksumByteCount)
     }
 
-    private func write(_ bytes: [UInt8], at offset: Int) throws(CommandError) {
+    private func write(_ bytes: [UInt8], at offset: Int) throws(OutputError) {
         do throws(SystemError) { try lock.file.write(bytes, at: offset) } catch {
-            throw CommandError(
-                "Cannot write to \(path): \(error.reason). Run the same command to resume.")
+            throw .writeInterrupted(path, error)
         }
     }
 }

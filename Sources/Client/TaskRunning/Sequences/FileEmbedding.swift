@@ -2,16 +2,16 @@ import Glibc
 import Identity
 import JSON
 import Platform
-import Primitives
-import TaskRunning
-import Tasks
+public import Primitives
+public import Tasks
+import TextInput
 import Workloads
 
-/// `bored embed --file INPUT --output FILE`: embeds every line of a file of any size.
+/// Embeds every line of a file of any size.
 ///
 /// It reads the input three times: to check it and count what is left, to compute the missing
 /// embeddings into an `EmbeddingJournal`, and to write the output file in order.
-struct FileEmbedding {
+public struct FileEmbedding {
     /// A non-blank line of a file to embed.
     private struct Line {
         /// The line's position among the non-blank lines of the file to embed, starting at 0.
@@ -22,104 +22,97 @@ struct FileEmbedding {
         var hash: [UInt8]
     }
 
+    /// What a run is doing. It is reported often enough for the caller to interrupt it by throwing.
+    public enum Phase {
+        case reading
+        case computing(RunProgress)
+        /// The output file is being written, and this fraction of it is complete.
+        case writing(Double)
+    }
+
+    public typealias Observer = (Phase) throws -> Void
+
+    public private(set) var lineCount = 0
+    /// The number of lines that an earlier run finished.
+    public private(set) var resumedCount = 0
+    public private(set) var truncatedCount = 0
+    /// The number of lines that each worker computed.
+    public private(set) var shares: [String: Int] = [:]
     private let input: String
     private let output: String
-    private let client: SequenceClient
+    private let model: OpenedSequenceModel
     private let journal: EmbeddingJournal
-    private let signals: SignalPipe
-    private var bar = ProgressBar()
-    private var noteTime = SystemClock.now() + Limits.batchNoteInterval
-    private var (lineCount, resumedCount, truncatedCount) = (0, 0, 0)
 
-    static func run(_ settings: Settings, output: String) throws {
-        guard let input = settings.string("file"), settings.string("text") == nil, input != "-",
-            !output.isEmpty, output != "-"
-        else {
-            throw UsageError(
-                "--output needs the name of a file, and --file with the name of a file that has "
-                    + "one text per line. To use standard input, save it to a file first.")
-        }
-        var lines = try BatchLines(path: input)
+    /// Throws if the input has no text, or if the output exists and is not being resumed. Unlike
+    /// the initializer, this needs no model.
+    public static func check(input: String, output: String) throws {
+        var lines = try FileLines(path: input)
         guard try lines.next() != nil else {
-            throw CommandError("\(input) is empty. Give one text per line.")
+            throw DataError("\(input) is empty. Give one text per line.")
         }
         guard
             Files.byteCount(output) == nil
                 || Files.byteCount(EmbeddingJournal.path(for: output)) != nil
         else {
-            throw CommandError("\(output) already exists. Delete it, or use a different --output.")
+            throw OutputError.unusable(
+                "\(output) already exists. Delete it, or use a different --output.")
         }
-        let client = try SequenceClient(settings, for: .embedding)
-        defer { client.leave() }
-        let journal = try EmbeddingJournal(
-            for: output, model: client.model.program.digest,
-            dimensionCount: client.model.weights.outputCount)
-        var job = FileEmbedding(input, output, client, journal, try SignalPipe())
-        defer {
-            job.bar.clear()
-            journal.removeIfEmpty()
-        }
-        try job.run(computesLocally: !settings.flag("peers-only"))
     }
 
-    private init(
-        _ input: String, _ output: String, _ client: SequenceClient, _ journal: EmbeddingJournal,
-        _ signals: SignalPipe
-    ) {
-        (self.input, self.output, self.client) = (input, output, client)
-        (self.journal, self.signals) = (journal, signals)
+    /// Opens and locks the progress file of `output`.
+    public init(input: String, output: String, model: OpenedSequenceModel) throws {
+        (self.input, self.output, self.model) = (input, output, model)
+        journal = try EmbeddingJournal(
+            for: output, model: model.program.digest, dimensionCount: model.weights.outputCount)
     }
 
-    private mutating func run(computesLocally: Bool) throws {
-        let isLarge = try survey()
-        var shares: [String: Int] = [:]
+    /// Computes the missing embeddings and writes the output file.
+    ///
+    /// - Parameter openPool: Given whether the work is more than one task, opens the task pool. It
+    ///   is not called if nothing is missing.
+    public mutating func run(
+        computesLocally: Bool, now: () -> Instant, openPool: (Bool) throws -> any TaskPool,
+        observer: Observer
+    ) throws {
+        defer { journal.removeIfEmpty() }
+        let isLarge = try survey(observer)
         if resumedCount < lineCount {
-            let pool = try client.openPool(isLarge: isLarge)
-            shares = try compute(
-                SequenceFeed(client.model, pool: pool, computesLocally: computesLocally))
+            let pool = try openPool(isLarge)
+            try compute(
+                SequenceFeed(model, pool: pool, computesLocally: computesLocally), now: now,
+                observer)
         }
-        try writeOutput()
-        bar.clear()
-        if truncatedCount > 0 {
-            Console.note(
-                "(truncated \(counted(truncatedCount, "line")) to "
-                    + "\(client.model.weights.tokenCountMaximum) tokens)")
-        }
-        let parts =
-            (resumedCount > 0 ? ["\(resumedCount) from an earlier run"] : [])
-            + shares.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
-            .map { "\($0.value) on \(TerminalText.shown($0.key))" }
-        Console.note("(\(counted(lineCount, "embedding")): \(parts.joined(separator: ", ")))")
+        try writeOutput(observer)
     }
 
     /// Counts the lines of a file to embed, and those that an earlier run finished. Returns whether
     /// the others amount to more than one task.
-    private mutating func survey() throws -> Bool {
-        var lines = try BatchLines(path: input)
+    private mutating func survey(_ observer: Observer) throws -> Bool {
+        var lines = try FileLines(path: input)
         var size = 0.0
-        while let line = try next(of: &lines, at: lineCount) {
+        while let line = try next(of: &lines, at: lineCount, observer) {
             lineCount += 1
             if try journal.vector(at: line.index, text: line.hash) != nil {
                 resumedCount += 1
             } else if size <= 1 {
-                let model = client.model
                 size += model.size(of: model.input(truncating: model.ids(of: line.text)))
             }
         }
         return size > 1
     }
 
-    /// Computes the embeddings that the progress file lacks, and returns each worker's count.
-    private mutating func compute(_ feed: SequenceFeed<(index: Int, hash: [UInt8])>) throws
-        -> [String: Int]
-    {
-        var lines = try BatchLines(path: input)
-        var progress = BatchProgress(
-            requestCount: lineCount, doneCount: resumedCount, at: SystemClock.now())
+    /// Computes the embeddings that the progress file lacks.
+    private mutating func compute(
+        _ feed: SequenceFeed<(index: Int, hash: [UInt8])>, now: () -> Instant, _ observer: Observer
+    ) throws {
+        var lines = try FileLines(path: input)
+        var progress = RunProgress(taskCount: lineCount, resumedCount: resumedCount, at: now())
         var (readCount, remainingCount) = (0, lineCount - resumedCount)
         while readCount < lineCount || !feed.isEmpty {
             while readCount < lineCount, feed.hasRoom {
-                guard let line = try next(of: &lines, at: readCount) else { throw Self.changed }
+                guard let line = try next(of: &lines, at: readCount, observer) else {
+                    throw OutputError.inputChanged
+                }
                 readCount += 1
                 guard try journal.vector(at: line.index, text: line.hash) == nil else { continue }
                 remainingCount = max(0, remainingCount - 1)
@@ -129,79 +122,61 @@ struct FileEmbedding {
             }
             for (tag, vector) in feed.next(within: TaskPools.pollInterval) {
                 try journal.save(try vector.get(), at: tag.index, text: tag.hash)
-                progress.addDone()
+                progress.add(succeeded: true, at: now())
             }
-            try checkSignals()
-            show(progress.share, progress.words(at: SystemClock.now()))
+            try observer(.computing(progress))
         }
-        return feed.shares
+        shares = feed.shares
     }
 
     private mutating func tokens(of line: Line) throws -> TokenSequence {
-        let ids = client.model.ids(of: line.text)
+        let ids = model.ids(of: line.text)
         guard !ids.isEmpty else {
-            throw CommandError("Line \(line.number) of \(input) has no tokens. Remove it.")
+            throw DataError("Line \(line.number) of \(input) has no tokens. Remove it.")
         }
-        let sequence = client.model.input(truncating: ids)
+        let sequence = model.input(truncating: ids)
         if sequence.ids.count < ids.count { truncatedCount += 1 }
         return sequence
     }
 
     /// Writes the finished embeddings as JSON lines under a temporary name, renames that file to
     /// the output file, and deletes the progress file.
-    private mutating func writeOutput() throws {
+    private func writeOutput(_ observer: Observer) throws {
         let temporary = journal.path + ".new"
         defer { try? Files.remove(temporary) }
         do {
             let file = try File(temporary, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600)
-            var lines = try BatchLines(path: input)
+            var lines = try FileLines(path: input)
             var count = 0
-            while let line = try next(of: &lines, at: count) {
+            while let line = try next(of: &lines, at: count, observer) {
                 guard let vector = try journal.vector(at: line.index, text: line.hash) else {
-                    throw Self.changed
+                    throw OutputError.inputChanged
                 }
                 var object = JSONLine()
                 object.add("line", line.number)
                 object.add("embedding", vector)
                 try file.append(object.text + "\n")
                 count += 1
-                if count % 1_024 == 0 { show(Double(count) / Double(lineCount), "writing") }
+                if count % 1_024 == 0 { try observer(.writing(Double(count) / Double(lineCount))) }
             }
-            guard count == lineCount else { throw Self.changed }
+            guard count == lineCount else { throw OutputError.inputChanged }
             try file.synchronize()
             try Files.rename(temporary, to: output)
             try Files.remove(journal.path)
         } catch let error as SystemError {
-            throw CommandError(
-                "Cannot write to \(output): \(error.reason). Run the same command to resume.")
+            throw OutputError.writeInterrupted(output, error)
         }
     }
 
-    private func next(of lines: inout BatchLines, at index: Int) throws -> Line? {
-        if index % 1_024 == 0 { try checkSignals() }
+    private func next(of lines: inout FileLines, at index: Int, _ observer: Observer) throws
+        -> Line?
+    {
+        if index % 1_024 == 0 { try observer(.reading) }
         guard let line = try lines.next() else { return nil }
         guard let text = String(validating: line.bytes, as: UTF8.self) else {
-            throw CommandError(
+            throw DataError(
                 "\(input) is not valid UTF-8 (line \(line.number)). Save it as UTF-8.")
         }
         return Line(index: index, number: line.number, text: text, hash: SHA256.hash(line.bytes))
-    }
-
-    private func checkSignals() throws(CommandError) {
-        guard signals.take() != nil else { return }
-        throw CommandError("Interrupted. Run the same command to resume.", exitCode: 130)
-    }
-
-    private mutating func show(_ share: Double, _ words: String) {
-        if ProgressBar.isPossible {
-            bar.show(share, words)
-        } else if SystemClock.now() >= noteTime {
-            noteTime = SystemClock.now() + Limits.batchNoteInterval
-            Console.note("(\(words))")
-        }
-    }
-
-    private static var changed: CommandError {
-        CommandError("The input changed while it was being read. Run the same command to resume.")
     }
 }

@@ -2,9 +2,9 @@ import Primitives
 import Training
 
 /// A training run's losses, as an SVG picture and as a CSV table.
-struct LossCurve {
+public struct LossCurve {
     /// The most points of the training loss in a picture. Longer runs are averaged.
-    static let pointCount = 200
+    public static let pointCount = 200
     private static let plot = (left: 60.0, top: 40.0, width: 630.0, height: 310.0)
 
     private let history: LossHistory

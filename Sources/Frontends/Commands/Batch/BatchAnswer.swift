@@ -2,6 +2,7 @@ import Chats
 import Gateway
 import JSON
 import Platform
+import TaskRunning
 
 /// An in-flight batch request, which builds its HTTP response body from generation events.
 struct BatchAnswer {

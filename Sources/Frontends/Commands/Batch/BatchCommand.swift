@@ -1,6 +1,8 @@
 import Generating
 import MeshSession
 import Primitives
+import TaskRunning
+import TextInput
 import Trust
 
 /// `bored batch`: runs a file of requests.
@@ -34,7 +36,7 @@ enum BatchCommand: Command {
         guard !settings.flag("twice") || !settings.flag("alone") else {
             throw UsageError("--twice needs a mesh and cannot be combined with --alone.")
         }
-        var lines = try BatchLines(path: input)
+        var lines = try FileLines(path: input)
         let output = try BatchOutput(path: path)
         var plan = BatchPlan(answered: output.answered)
         while let line = try lines.next() { plan.add(line) }
@@ -49,7 +51,7 @@ enum BatchCommand: Command {
         let service = try AnswerService(try ServiceOptions.answering(settings, as: identity))
         defer { service.finish(waitsForWorkers: false) }
         var runner = try BatchRunner(
-            plan, BatchLines(path: input), output, service, BatchSequences(service.session),
+            plan, FileLines(path: input), output, service, BatchSequences(service.session),
             signals: SignalPipe(), choice
         )
         return try runner.run()
@@ -65,9 +67,9 @@ enum BatchCommand: Command {
                 "\(input) has \(count) invalid \(count == 1 ? "line" : "lines"), so no requests "
                     + "were sent.")
         }
-        guard plan.strangers.isEmpty else {
+        guard plan.unmatched.isEmpty else {
             throw CommandError(
-                "\(output) has results (\(plan.strangers.count)) for requests that are missing "
+                "\(output) has results (\(plan.unmatched.count)) for requests that are missing "
                     + "from \(input) or have changed. Use a different --output.")
         }
         guard plan.requestCount > 0 else { throw CommandError("\(input) has no requests.") }

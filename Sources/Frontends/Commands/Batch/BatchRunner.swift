@@ -7,6 +7,7 @@ import Mailboxes
 import Platform
 import Primitives
 import TaskRunning
+import TextInput
 
 /// The user's options for a batch run.
 struct BatchChoice {
@@ -29,12 +30,11 @@ struct BatchRunner: ~Copyable {
     private let events: Mailbox<Update>
     private let choice: BatchChoice
     private let isAnswered: [Bool]
-    private var lines: BatchLines
+    private var lines: FileLines
     private let output: BatchOutput
-    private var progress: BatchProgress
-    private var bar = ProgressBar()
+    private var progress: RunProgress
+    private var reporter = ProgressReporter(.everyMinute)
     private var notices = AnswerSettings.noticeRate
-    private var noteTime: Instant
     /// The number of requests read from a batch's input file so far.
     private var readCount = 0
     private var askedCount: UInt64 = 0
@@ -45,7 +45,7 @@ struct BatchRunner: ~Copyable {
     private var rest: BatchBackoff
 
     init(
-        _ plan: BatchPlan, _ lines: consuming BatchLines, _ output: consuming BatchOutput,
+        _ plan: BatchPlan, _ lines: consuming FileLines, _ output: consuming BatchOutput,
         _ service: AnswerService, _ sequences: BatchSequences, signals: SignalPipe,
         _ choice: BatchChoice
     ) throws {
@@ -59,9 +59,8 @@ struct BatchRunner: ~Copyable {
         isAnswered = plan.isAnswered
         self.lines = lines
         self.output = output
-        progress = BatchProgress(
-            requestCount: plan.requestCount, doneCount: plan.requestCount - plan.openCount, at: now)
-        noteTime = now + Limits.batchNoteInterval
+        progress = RunProgress(
+            taskCount: plan.requestCount, resumedCount: plan.requestCount - plan.openCount, at: now)
         rest = BatchBackoff(at: now)
     }
 
@@ -69,7 +68,7 @@ struct BatchRunner: ~Copyable {
     /// the exit code.
     mutating func run() throws -> Int32 {
         defer {
-            bar.clear()
+            reporter.clear()
             for id in running.keys { service.cancel(id) }
             sequences.close()
             output.synchronize()
@@ -84,33 +83,21 @@ struct BatchRunner: ~Copyable {
             }
             for update in events.takeAll() { try take(update) }
             if signal != nil {
-                bar.clear()
-                let words = progress.words(at: SystemClock.now())
-                Console.note("(stopped at \(words); run the same command to resume)")
+                let words = progress.words(at: SystemClock.now(), showsRate: false)
+                reporter.note("(stopped at \(words); run the same command to resume)")
                 return 130
             }
-            show()
+            reporter.show(progress.share, progress.words(at: SystemClock.now(), showsRate: false))
         }
-        bar.clear()
+        reporter.clear()
         let failed = output.failedCount
-        Console.note(Self.summary(progress.requestCount, failed: failed))
+        Console.note(Self.summary(progress.taskCount, failed: failed))
         return failed == 0 ? 0 : 1
     }
 
     static func summary(_ count: Int, failed: Int) -> String {
         "(\(counted(count, "request")) completed"
             + (failed == 0 ? ")" : ", \(failed) with an error)")
-    }
-
-    private mutating func show() {
-        let now = SystemClock.now()
-        let words = progress.words(at: now)
-        if ProgressBar.isPossible {
-            bar.show(progress.share, words)
-        } else if now >= noteTime {
-            noteTime = now + Limits.batchNoteInterval
-            Console.note("(\(words))")
-        }
     }
 
     // MARK: Requests
@@ -120,7 +107,7 @@ struct BatchRunner: ~Copyable {
             if let answer = refused.popFirst() {
                 ask(answer)
             } else if let line = try lines.next() {
-                guard readCount < isAnswered.count else { throw Self.changed }
+                guard readCount < isAnswered.count else { throw OutputError.inputChanged }
                 readCount += 1
                 if !isAnswered[readCount - 1] { try ask(line) }
             } else {
@@ -129,13 +116,11 @@ struct BatchRunner: ~Copyable {
         }
     }
 
-    private static var changed: CommandError {
-        CommandError("The input changed while it was being read. Run the same command to resume.")
-    }
-
-    private mutating func ask(_ line: BatchLine) throws {
+    private mutating func ask(_ line: FileLine) throws {
         let request: BatchRequest
-        do throws(BatchProblem) { request = try BatchRequest(line) } catch { throw Self.changed }
+        do throws(BatchProblem) { request = try BatchRequest(line) } catch {
+            throw OutputError.inputChanged
+        }
         let action: GatewayAction
         do throws(GatewayError) { action = try request.action() } catch {
             return try keep(request.result(error))
@@ -153,7 +138,7 @@ struct BatchRunner: ~Copyable {
         }
     }
 
-    private mutating func ask(_ request: BatchRequest, _ call: SequenceCall) throws(CommandError) {
+    private mutating func ask(_ request: BatchRequest, _ call: SequenceCall) throws(OutputError) {
         let result = sequences.add(
             request, call, line: readCount, remainingCount: isAnswered.count - readCount)
         if let result { try keep(result) }
@@ -174,8 +159,7 @@ struct BatchRunner: ~Copyable {
     private mutating func take(_ update: Update) throws {
         if case .notice(let text) = update.event {
             guard notices.take(at: SystemClock.now()) else { return }
-            bar.clear()
-            return Console.note("(\(text))")
+            return reporter.note("(\(text))")
         }
         if case .failed(let error) = update.event {
             guard let answer = running.removeValue(forKey: update.id) else { return }
@@ -192,8 +176,7 @@ struct BatchRunner: ~Copyable {
         case .unavailable where error.isDisputed && choice.isTwice:
             // Retrying would only ask the same two chains again.
             let (digest, id) = (answer.request.digest, answer.request.customID)
-            bar.clear()
-            Console.note("(\(TerminalText.shown(id)): \(error.message))")
+            reporter.note("(\(TerminalText.shown(id)): \(error.message))")
             try keep(
                 BatchResult(
                     digest: digest, customID: id,
@@ -201,8 +184,7 @@ struct BatchRunner: ~Copyable {
         case .busy, .unavailable:
             refused.append(answer)
             guard let reason = try rest.begin(after: error, at: SystemClock.now()) else { return }
-            bar.clear()
-            Console.note("(waiting: \(TerminalText.shown(reason)))")
+            reporter.note("(waiting: \(TerminalText.shown(reason)))")
         case .notFound:
             // The remaining requests would fail the same way, and a recorded failure is never
             // retried.
@@ -213,9 +195,9 @@ struct BatchRunner: ~Copyable {
         }
     }
 
-    private mutating func keep(_ result: BatchResult) throws(CommandError) {
+    private mutating func keep(_ result: BatchResult) throws(OutputError) {
         try output.add(result)
-        progress.addDone()
+        progress.add(succeeded: true, at: SystemClock.now())
     }
 }
 
@@ -242,7 +224,7 @@ struct BatchBackoff {
     /// differs from the previous one, and throws if no request has succeeded for a day.
     mutating func begin(after error: GatewayError, at now: Instant) throws(CommandError) -> String?
     {
-        guard now.since(lastSuccess) < Limits.batchPatience else {
+        guard now.since(lastSuccess) < Limits.batchRetryTimeout else {
             throw CommandError(
                 "No request has succeeded for a day: \(error.message) Run the same command to "
                     + "resume.")

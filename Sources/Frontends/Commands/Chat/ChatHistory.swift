@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TextInput
 
 /// The input history of `bored chat`: a file with one JSON string per line, readable only by its
 /// owner. Concurrent chats can append to it. I/O errors only disable the history.
@@ -18,7 +19,7 @@ struct ChatHistory {
         guard let byteCount = Files.byteCount(path) else { return [] }
         let start = max(0, byteCount - limit)
         guard let bytes = try? File(path, O_RDONLY).read(at: start, count: limit) else { return [] }
-        var all = bytes.split(separator: UInt8(ascii: "\n"))
+        var all = ByteLines.split(bytes)
         if start > 0 { all.removeFirst() }
         let newest = all.suffix(Limits.historyLineCount)
         if start > limit {

@@ -1,3 +1,4 @@
+import FleetAdministration
 import JSON
 import Ledger
 import Platform
@@ -27,7 +28,7 @@ enum EarningsCommand: Command {
         }
         let given = Electricity(watts: try settings.watts(), price: try settings.price())
         let report = try EarningsReport(
-            in: try folder(settings), on: try days(settings), electricity: given)
+            in: try directory(settings), on: try days(settings), electricity: given)
         if settings.flag("csv"), !settings.typedNames.contains("json") {
             Console.out(report.csv)
         } else if settings.wantsJSON {
@@ -42,7 +43,7 @@ enum EarningsCommand: Command {
     }
 
     /// The data directory whose ledger `bored earnings` reads.
-    private static func folder(_ settings: Settings) throws -> String {
+    private static func directory(_ settings: Settings) throws -> String {
         if let path = settings.string("data") {
             return path.hasSuffix("-#") ? try settings.dataDirectory().path : path
         }

@@ -1,4 +1,5 @@
 import Discovery
+import FleetAdministration
 import Identity
 import JSON
 import Platform
@@ -62,17 +63,18 @@ enum Admission {
     static func run(_ member: NodeID, secret: Bytes32?, _ settings: Settings) throws -> Int32 {
         let invitation = try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
-            var roster = try directory.currentRoster()
-            let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: false)
+            var roster = try directory.currentRoster(at: WallTime.now().seconds)
+            let access = try FleetAccess(to: roster, from: directory, settings, looksAround: false)
             if secret != nil {
-                try requireUnused(name(settings.string("name") ?? ""), in: roster)
+                try roster.requireUnused(
+                    name(settings.string("name") ?? ""), at: WallTime.now().seconds)
             } else if !roster.members.contains(where: { $0.ids.contains(member) }) {
                 // The node may be in the fleet already, with an invite code.
-                try? visit.update(&roster, seeking: member.description)
+                try? access.update(&roster, seeking: member.description)
             }
             var invitation = try admit(member, to: &roster, settings)
             invitation.secret = secret
-            invitation.addresses = try addresses(settings, visit)
+            invitation.addresses = try addresses(settings, access)
             try directory.keep(roster, holding: lock)
             return invitation
         }
@@ -127,59 +129,19 @@ enum Admission {
     }
 
     /// The addresses for a fleet's invite code: those of `--peer`, or else the local node's.
-    static func addresses(_ settings: Settings, _ visit: FleetVisit) throws -> [PeerAddress] {
+    static func addresses(_ settings: Settings, _ access: FleetAccess) throws -> [PeerAddress] {
         settings.list("peer").isEmpty
-            ? (try? InviteCommand.addresses(ofOwnNode: visit.settings)) ?? []
+            ? (try? InviteCommand.addresses(ofOwnNode: access.settings)) ?? []
             : Array(try settings.contacts(exitCode: 1).prefix(Limits.directAddressCount))
     }
 
-    static func requireUnused(_ wanted: String, in roster: Roster) throws {
-        let now = WallTime.now().seconds
-        guard roster.members(named: wanted).contains(where: { !$0.isRevoked && $0.until > now })
-        else { return }
-        throw CommandError(
-            "A member is already named '\(wanted)'. Choose another name, renew that member with "
-                + "bored fleet admit, or revoke it first.")
-    }
-
-    /// Adds a node to a fleet's member list and issues its certificate. A node that is a member
-    /// under any ID keeps its name and region unless new ones are given.
+    /// Admits a node to a fleet with the name, region and expiry that the options give.
     static func admit(_ id: NodeID, to roster: inout Roster, _ settings: Settings) throws
         -> Invitation
     {
-        let typedName = try settings.string("name").map(name)
-        let now = WallTime.now().seconds
-        // A node that takes a member's name is that member, so that the name revokes both.
-        for member in roster.members(named: typedName ?? "")
-        where !member.isRevoked && member.until > now { roster.link(id, to: member.id) }
-        let own = roster.members.first { $0.id == id }
-        let related = roster.members.filter { $0.ids.contains(id) }
-        guard !related.contains(where: \.isRevoked) else {
-            throw CommandError(
-                "\(id.short) was revoked, and its key cannot be readmitted. To get a new key, "
-                    + "delete the file 'key' in that computer's data directory. Then use bored "
-                    + "fleet invite.")
-        }
-        let known = own ?? related.last
-        let region = try region(settings) ?? known?.region ?? ""
+        let (name, region) = (try settings.string("name").map(name), try region(settings))
         let until = try until(settings, in: roster)
-        var member = Roster.Member(
-            id: id, name: typedName ?? known?.name ?? "", region: region,
-            until: max(until, own?.until ?? 0))
-        member.nodes = own?.nodes ?? []
-        roster.members.removeAll { $0.id == id }
-        roster.members.append(member)
-        var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
-        invitation.memberName = member.name.isEmpty ? nil : member.name
-        invitation.certificate = Certificate(
-            member: id, region: region, until: until, fleet: roster.signer)
-        return invitation
-    }
-}
-
-extension Roster {
-    /// The fleet members with this name, ignoring case. No member matches the empty name.
-    func members(named name: String) -> [Member] {
-        name.isEmpty ? [] : members.filter { $0.name.lowercased() == name.lowercased() }
+        return try roster.admit(
+            id, name: name, region: region, until: until, at: WallTime.now().seconds)
     }
 }

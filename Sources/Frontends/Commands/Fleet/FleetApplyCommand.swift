@@ -1,7 +1,7 @@
-import Identity
+import FleetAdministration
 import JSON
+import MeshSession
 import Platform
-import Policies
 import Primitives
 import Store
 import Wire
@@ -10,7 +10,7 @@ import Wire
 enum FleetApplyCommand: Command {
     static let specification = CommandSpecification(
         "fleet apply", "set the fleet's models, hours, limits and rates", operands: "FILE",
-        operandCount: 1...1, options: PolicyRevision.options,
+        operandCount: 1...1, options: PolicyUpdate.options,
         notes: [
             "FILE is JSON with the keys models, hours, limits, rollout and payment, or - for "
                 + "standard input. It replaces the whole policy. An owner's own limits always win.",
@@ -18,11 +18,12 @@ enum FleetApplyCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let file = try PolicyFile(path: settings.operands[0])
-        return try PolicyRevision.run(settings) { draft, roster in
-            draft.rollout = draft.rollout.advanced(to: file.rules, percent: file.percent)
-            draft.payment = try file.terms(
-                after: draft.payment, in: roster, at: WallTime.now().seconds)
+        let path = settings.operands[0]
+        let file = try PolicyFile(
+            Array(try TextFile.read(path).utf8), named: path == "-" ? "Standard input" : path,
+            at: WallTime.now().seconds)
+        return try PolicyUpdate.run(settings) { draft, roster in
+            try draft.apply(file, in: roster, at: WallTime.now().seconds)
         }
     }
 }
@@ -31,26 +32,26 @@ enum FleetApplyCommand: Command {
 enum FleetRollbackCommand: Command {
     static let specification = CommandSpecification(
         "fleet rollback", "return all nodes to the previous models, hours and limits",
-        options: PolicyRevision.options,
+        options: PolicyUpdate.options,
         notes: ["The payment terms stay as they are. A second rollback undoes the first."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try PolicyRevision.run(settings) { draft, _ in
-            guard draft.rollout.previous != draft.rollout.current else {
-                throw CommandError(
-                    "The fleet has no previous rules to return to. Set its policy with bored "
-                        + "fleet apply.")
-            }
-            draft.rollout = draft.rollout.rolledBack
-        }
+        try PolicyUpdate.run(settings) { draft, _ in try draft.rollBack() }
     }
 }
 
 /// Changes a fleet's policy: catches up with the fleet, signs and saves the change, hands it over,
 /// and reports the result.
-private struct PolicyRevision {
+private struct PolicyUpdate {
     static let options: [OptionSpecification] =
         [.init("dry-run", .flag, "show what would change, and sign nothing")] + Admission.ways
+
+    /// Whether the fleet has received its newest policy.
+    private enum Delivery {
+        case confirmed(nodeCount: Int)
+        /// No node has confirmed it, for the reason in this sentence.
+        case failed(String)
+    }
 
     let isDryRun: Bool
     /// The sequence number of the fleet's newest policy, or 0 if it has none.
@@ -61,25 +62,25 @@ private struct PolicyRevision {
     static func run(_ settings: Settings, change: (inout PolicyDraft, Roster) throws -> Void) throws
         -> Int32
     {
-        var revision = PolicyRevision(isDryRun: settings.flag("dry-run"))
+        var update = PolicyUpdate(isDryRun: settings.flag("dry-run"))
         let delivery = try FleetKeyDirectory(settings).use { directory in
-            let roster = try directory.currentRoster()
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let lock = try directory.lockRoster()
             let saved = DataDirectory.policy(of: roster.fleet, in: directory.path)
-            let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
-            let delivery = try visit.exchangePolicy(saved: saved) { newest in
+            let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
+            let delivery = try exchange(saved, through: access) { newest in
                 if let newest, newest != saved {
                     Console.note("(Continuing from the fleet's newer policy \(newest.sequence).)")
                 }
-                let policy = try revision.sign(after: newest, roster, change)
+                let policy = try update.sign(after: newest, roster, change)
                 if let policy { try directory.keep(policy) }
                 return policy
             }
             _ = consume lock
             return delivery
         }
-        if settings.wantsJSON { Console.line(revision.json(delivery).text) }
-        revision.show(delivery, isQuiet: settings.wantsJSON)
+        if settings.wantsJSON { Console.line(update.json(delivery).text) }
+        update.show(delivery, isQuiet: settings.wantsJSON)
         return 0
     }
 
@@ -87,21 +88,39 @@ private struct PolicyRevision {
         after newest: SignedPolicy?, _ roster: Roster,
         _ change: (inout PolicyDraft, Roster) throws -> Void
     ) throws -> SignedPolicy? {
-        let old = try PolicyDraft(newest)
-        var draft = old
-        try change(&draft, roster)
-        // Another administrator's policy is re-signed, in case that administrator is revoked.
-        let isForeign = newest?.signature.delegation.map { $0 != roster.delegation } ?? false
-        (sequence, isChanged) = (newest?.sequence ?? 0, draft != old || isForeign)
-        changes = draft.changes(from: old, in: roster)
-        guard isChanged, !isDryRun else { return nil }
-        sequence += 1
-        return SignedPolicy(
-            sequence: sequence, payment: draft.payment, rules: draft.rollout.encoded,
-            fleet: roster.signer)
+        var revision = try PolicyRevision(of: newest, in: roster)
+        try change(&revision.draft, roster)
+        changes = revision.draft.changes(from: revision.old, in: roster)
+        isChanged = revision.isChanged
+        let policy = isChanged && !isDryRun ? revision.signed() : nil
+        sequence = policy?.sequence ?? revision.oldSequence
+        return policy
     }
 
-    private func json(_ delivery: FleetVisit.Delivery) -> JSONLine {
+    /// Exchanges policies with the fleet. If no node is found, `revise` gets the saved policy.
+    private static func exchange(
+        _ saved: SignedPolicy?, through access: FleetAccess,
+        revise: (SignedPolicy?) throws -> SignedPolicy?
+    ) throws -> Delivery {
+        // An invalid --wait is reported even if no node is found.
+        _ = try access.settings.seconds("wait")
+        let peers: BootstrapPeers
+        do { peers = try access.peers() } catch is CommandError {
+            _ = try revise(saved)
+            return .failed("No node of the fleet was found.")
+        }
+        var visit = try access.visit(through: peers)
+        do {
+            return .confirmed(nodeCount: try visit.exchangePolicy(revise: revise))
+        } catch let error as FleetError {
+            switch error {
+            case .noResponse, .policyUnconfirmed: return .failed(error.sentence)
+            default: throw error
+            }
+        }
+    }
+
+    private func json(_ delivery: Delivery) -> JSONLine {
         var line = JSONLine()
         line.add("policy", raw: "\(sequence)")
         line.add("signed", isChanged && !isDryRun)
@@ -125,7 +144,7 @@ private struct PolicyRevision {
     /// Prints what changed in a fleet's policy and who has it.
     ///
     /// - Parameter isQuiet: Whether to print only warnings, because the result was given as JSON.
-    private func show(_ delivery: FleetVisit.Delivery, isQuiet: Bool) {
+    private func show(_ delivery: Delivery, isQuiet: Bool) {
         if !isQuiet {
             for change in changes {
                 Console.line("\(change.setting): \(change.old) -> \(change.new)")

@@ -1,13 +1,11 @@
+import FleetAdministration
 import Identity
 import JSON
 import MeshNode
-import MeshSession
 import Platform
 import Primitives
-import Runtime
 import Statements
 import Store
-import Wire
 
 /// `bored fleet collect`: fetches the vouchers of all reachable nodes into the fleet's books.
 enum FleetCollectCommand: Command {
@@ -23,62 +21,26 @@ enum FleetCollectCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         try FleetKeyDirectory(settings).use { directory in
-            let roster = try directory.currentRoster()
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let books = try directory.books(of: roster)
-            var counts = try books.addOwn(
-                in: directory.path, seconds: SystemClock.wallSeconds(),
-                isComplete: settings.flag("all"))
-            var collector = VoucherCollector([])
+            let isComplete = settings.flag("all")
+            var collection = VoucherCollection(
+                after: try books.addOwn(
+                    in: directory.path, seconds: SystemClock.wallSeconds(), isComplete: isComplete))
             // The vouchers that have been stored are reported even if the rest fails.
-            defer { show(counts, collector, settings) }
-            var session = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+            defer { show(collection, settings) }
+            var visit = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
                 .survey()
-            let today = CalendarDay(unixSeconds: SystemClock.wallSeconds())
-            let records = session.loop.node.knownStates.map(\.record)
-            collector = VoucherCollector(
-                try records.filter { $0.flags.contains(.keepsAccounts) }.map { record in
-                    let since = try books.firstUncollectedDay(of: record.id, today: today)
-                    return (record.id, settings.flag("all") ? .first : since)
-                })
-            try fetch(with: &collector, &session, signer: roster.signer) { page, node in
-                let day = page.status == .last ? today : page.vouchers.last?.tab.day ?? .first
-                let added = try books.add(page.vouchers, from: node, before: day)
-                if added.forged > 0 { Console.note("(Node \(node.short) sent forged vouchers.)") }
-                counts += added
-            }
-            try session.leave()
-            return counts.forged == 0 && collector.isDone ? 0 : 1
+            try collection.run(
+                on: &visit, into: books, signer: roster.signer,
+                today: CalendarDay(unixSeconds: SystemClock.wallSeconds()), isComplete: isComplete
+            ) { Console.note("(Node \($0.short) sent forged vouchers.)") }
+            return collection.counts.forged == 0 && collection.collector.isDone ? 0 : 1
         }
     }
 
-    /// Asks a fleet's nodes for their vouchers, and passes each page to `store`, until all nodes
-    /// are done or a signal arrives.
-    private static func fetch(
-        with collector: inout VoucherCollector, _ session: inout MeshSession,
-        signer: any FleetSigner,
-        store: (VoucherPage, NodeID) throws -> Void
-    ) throws {
-        let permit = CollectionPermit(for: session.loop.node.id, fleet: signer)
-        while !session.isInterrupted {
-            let due = collector.next(at: SystemClock.now()) { session.loop.node.hasPeer($0) }
-            for (peer, position) in due {
-                let query = VoucherQuery(after: position, permit: permit)
-                session.loop.with { node, now, outbox in
-                    node.send(query, to: peer, at: now, into: &outbox)
-                }
-            }
-            guard !collector.isDone else { return }
-            let events = try session.turn(until: collector.nextDeadline)
-            for case .vouchersArrived(let page, let peer) in events
-            where collector.take(page, from: peer, at: SystemClock.now()) {
-                try store(page, peer)
-            }
-        }
-    }
-
-    private static func show(
-        _ counts: ImportCounts, _ collector: VoucherCollector, _ settings: Settings
-    ) {
+    private static func show(_ collection: VoucherCollection, _ settings: Settings) {
+        let (counts, collector) = (collection.counts, collection.collector)
         var line = counts.json
         line.add("nodes", collector.completeCount)
         line.add("failed", collector.failed.map(\.description))

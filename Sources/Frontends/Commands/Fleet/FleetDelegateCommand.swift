@@ -1,4 +1,5 @@
 import Discovery
+import FleetAdministration
 import Identity
 import JSON
 import Platform
@@ -51,26 +52,19 @@ private enum Appointment {
         let keys = NodeKeys(onlySigningWith: Bytes32(SystemEntropy.bytes(32)))
         let code = try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
-            var roster = try directory.currentRoster()
-            guard roster.delegation == nil else {
-                throw CommandError("An administrator can't do this. Run it where the fleet key is.")
-            }
-            try Admission.requireUnused(name, in: roster)
-            let delegation = Delegation(
-                to: keys.signingKey, role: role, region: try Admission.region(settings) ?? "",
-                until: try Admission.until(settings, in: roster, years: years), fleet: roster.keys)
-            var code = Invitation(swarm: roster.fleet.swarmName, addresses: [])
-            (code.secret, code.delegation) = (keys.signingSeed, delegation)
+            var roster = try directory.currentRoster(at: WallTime.now().seconds)
+            try roster.checkAppointment(of: name, at: WallTime.now().seconds)
+            let region = try Admission.region(settings) ?? ""
+            let until = try Admission.until(settings, in: roster, years: years)
+            let appointment = roster.appoint(
+                keys, as: role, name: name, region: region, until: until)
+            var code = appointment.code
             if role == .enrollment {
-                let visit = try FleetVisit(
+                let access = try FleetAccess(
                     to: roster, from: directory, settings, looksAround: false)
-                code.addresses = try Admission.addresses(settings, visit)
-            } else {
-                code.memberName = roster.name
+                code.addresses = try Admission.addresses(settings, access)
             }
-            roster.members.append(
-                .init(id: keys.id, name: name, region: delegation.region, until: delegation.until))
-            try directory.add(delegation, holding: lock)
+            try directory.add(appointment.delegation, holding: lock)
             try directory.keep(roster, holding: lock)
             return code
         }
@@ -95,30 +89,15 @@ enum FleetAcceptCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let code = try FleetJoinCommand.code(settings.operands[0])
-        guard let fleet = Fleet(swarm: code.swarm), let seed = code.secret,
-            let delegation = code.delegation, delegation.role == .administrator,
-            delegation.isOf(fleet)
-        else {
-            throw UsageError(
-                "This code appoints no administrator. Get one from bored fleet delegate, or pass "
-                    + "this one to bored fleet join.")
-        }
-        var roster = Roster(name: code.memberName ?? "", seed: seed, of: fleet, under: delegation)
+        var roster = try wordingFleetErrors { try Roster.accepting(code) }
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
-            if let old = try directory.roster() {
-                guard old.delegation != nil, old.fleet == fleet else {
-                    throw CommandError(
-                        "This data directory already holds a key of fleet \(old.name). Use "
-                            + "another one with --data DIR.")
-                }
-                (roster.members, roster.sequence) = (old.members, old.sequence)
-            }
+            if let old = try directory.roster() { try roster.succeed(old) }
             try directory.keep(roster, holding: lock)
         }
-        let until = dateText(delegation.until)
+        let until = dateText(roster.delegation?.until ?? 0)
         var line = JSONLine()
-        line.add("fleet", fleet.key.description)
+        line.add("fleet", roster.fleet.key.description)
         line.add("until", until)
         let sentence = "Administrator of fleet \(roster.name) until \(until)."
         Console.line(settings.wantsJSON ? line.text : sentence)

@@ -1,3 +1,4 @@
+import FleetAdministration
 import Identity
 import JSON
 import MeshSession
@@ -57,7 +58,8 @@ enum FleetImportCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (counts, problems) = try FleetKeyDirectory(settings).use { directory in
-            try directory.books(of: try directory.currentRoster()).importFiles(settings.operands)
+            try directory.books(of: try directory.currentRoster(at: WallTime.now().seconds))
+                .importFiles(settings.operands)
         }
         var line = counts.json
         line.add("problems", problems)

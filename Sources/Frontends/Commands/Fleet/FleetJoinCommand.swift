@@ -78,9 +78,9 @@ enum FleetLeaveCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let folder =
+        let path =
             settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
-        let hasOwn = ModelFiles.isThere(DataDirectory.invitationPath(in: folder))
+        let hasOwn = ModelFiles.isThere(DataDirectory.invitationPath(in: path))
         let isServiceIn = ServiceMembership.isLeftOut(by: settings) && ServiceMembership.hasJoined
         let isOfService = settings.flag("service") || (!hasOwn && isServiceIn)
         let hadJoined = isOfService ? ServiceMembership.hasJoined : hasOwn

@@ -1,4 +1,3 @@
-import Identity
 import Platform
 import Primitives
 import Store
@@ -25,28 +24,6 @@ struct FleetKeyDirectory {
 
     /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.
     func use<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {
-        try user.act { try body(try DataDirectory(path)) }
-    }
-}
-
-extension DataDirectory {
-    /// The fleet's key and member list, with all revocations that this data directory knows of.
-    /// Throws if no fleet was created here.
-    func currentRoster() throws -> Roster {
-        guard var roster = try roster() else {
-            throw CommandError(
-                "This computer has no fleet key. Create one with bored fleet new NAME.")
-        }
-        roster.catchUp(with: Self.revocations(in: path))
-        if let own = roster.delegation {
-            let isRevoked = roster.members.contains { $0.id == own.id && $0.isRevoked }
-            guard !isRevoked, own.until > WallTime.now().seconds else {
-                let how = isRevoked ? "was revoked" : "ended on \(dateText(own.until))"
-                throw CommandError(
-                    "Your term as administrator \(how). Ask the holder of the fleet key for a new "
-                        + "code, and pass it to bored fleet accept.")
-            }
-        }
-        return roster
+        try wordingFleetErrors { try user.act { try body(try DataDirectory(path)) } }
     }
 }

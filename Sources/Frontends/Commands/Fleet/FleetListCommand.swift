@@ -1,3 +1,4 @@
+import FleetAdministration
 import Identity
 import JSON
 import MeshSession
@@ -13,8 +14,8 @@ enum FleetListCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let roster = try FleetKeyDirectory(settings).use { directory in
-            var roster = try directory.currentRoster()
-            try? FleetVisit(to: roster, from: directory, settings, looksAround: false)
+            var roster = try directory.currentRoster(at: WallTime.now().seconds)
+            try? FleetAccess(to: roster, from: directory, settings, looksAround: false)
                 .update(&roster)
             return roster
         }

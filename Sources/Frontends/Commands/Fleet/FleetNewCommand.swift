@@ -1,4 +1,5 @@
 import Discovery
+import FleetAdministration
 import Identity
 import Platform
 import Primitives
@@ -29,7 +30,7 @@ enum FleetNewCommand: Command {
                         "This data directory already holds the key of fleet \(old.name). Use "
                             + "--data DIR to create another fleet.")
                 }
-                roster = try directory.currentRoster()
+                roster = try directory.currentRoster(at: WallTime.now().seconds)
             }
             let own = try Admission.admit(
                 try serviceID ?? directory.keys().id, to: &roster, settings)

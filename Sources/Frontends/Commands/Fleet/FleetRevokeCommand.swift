@@ -1,3 +1,4 @@
+import FleetAdministration
 import Identity
 import Platform
 import Primitives
@@ -18,8 +19,8 @@ enum FleetRevokeCommand: Command {
         let word = settings.operands[0].trimmingSpaces.lowercased()
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
-            var roster = try directory.currentRoster()
-            let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+            var roster = try directory.currentRoster(at: WallTime.now().seconds)
+            let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
             var isSigned = false
             func sign(_ roster: inout Roster, _ seen: Set<NodeID>) throws -> Revocations {
                 isSigned = true
@@ -29,7 +30,7 @@ enum FleetRevokeCommand: Command {
                 return list
             }
             do {
-                try visit.update(&roster, seeking: word, publishing: sign)
+                try access.update(&roster, seeking: word, publishing: sign)
             } catch  where !isSigned {
                 // The local node spreads the saved list when it next starts.
                 _ = try sign(&roster, [])
@@ -47,41 +48,12 @@ enum FleetRevokeCommand: Command {
         -> Revocations
     {
         let now = WallTime.now().seconds
-        let ids = try meant(by: word, in: roster, at: now)
+        let ids = try roster.ids(meantBy: word, at: now)
         if roster.members(named: word).isEmpty, ids.count == 1, seen.isDisjoint(with: ids) {
             Console.note(
                 "(No node with this ID responded. If that computer also has a code from bored "
                     + "fleet invite, revoke that member too.)")
         }
-        roster.revoke(ids)
-        guard let list = roster.signRevocations(at: now) else {
-            throw CommandError(
-                "The limit of \(Limits.revokedMemberCount) revoked members has been reached. "
-                    + "Create a new fleet.")
-        }
-        return list
-    }
-
-    /// All IDs of the one fleet member that a name or an ID prefix stands for. A full ID needs no
-    /// entry in the roster, which may be a backup from before the member joined.
-    static func meant(by word: String, in roster: Roster, at now: UInt64) throws
-        -> Set<NodeID>
-    {
-        let named = roster.members(named: word)
-        // A name can be used again once its member has expired or been revoked.
-        let current = named.filter { !$0.isRevoked && $0.until > now }
-        var ids = Set((current.isEmpty ? named.suffix(1) : current).map(\.id))
-        if let bytes = Bytes32(hexadecimal: word) {
-            ids.insert(NodeID(bytes))
-        } else if word.count >= 8 {
-            ids.formUnion(roster.members.flatMap(\.ids).filter { $0.description.hasPrefix(word) })
-        }
-        let matches = Set(ids.map { roster.aliases(of: [$0]) })
-        guard let match = matches.first, matches.count == 1 else {
-            throw CommandError(
-                "'\(word)' matches \(matches.count) members. Use an ID from bored fleet list, or "
-                    + "the full ID that bored key prints on that computer.")
-        }
-        return match
+        return try roster.signRevocation(of: ids, at: now)
     }
 }

@@ -1,3 +1,4 @@
+import FleetAdministration
 import JSON
 import Platform
 import Primitives
@@ -30,7 +31,7 @@ enum FleetStatementCommand: Command {
         }
         let isOver = month.days.upperBound < CalendarDay(unixSeconds: SystemClock.wallSeconds())
         let totals = try FleetKeyDirectory(settings).use { directory in
-            let roster = try directory.currentRoster()
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
             return try directory.books(of: roster).writeStatements(
                 for: month, closes: isOver && !settings.flag("provisional"), to: output,
                 signer: roster.signer,

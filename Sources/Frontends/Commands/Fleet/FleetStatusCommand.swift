@@ -1,19 +1,15 @@
+import FleetAdministration
 import Identity
 import JSON
 import MeshNode
 import MeshSession
 import Platform
-import Policies
 import Primitives
-import Runtime
 import Store
 import Wire
 
 /// `bored fleet status`: shows which members are online, their policy, layers and work.
 enum FleetStatusCommand: Command {
-    /// The largest fleet in which `bored fleet status` asks every node instead of a sample.
-    private static let listedMemberCount = 1_000
-
     static let specification = CommandSpecification(
         "fleet status", "show who is online, with their policy, layers and work",
         options: [
@@ -36,14 +32,14 @@ enum FleetStatusCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (status, failure) = try FleetKeyDirectory(settings).use { directory in
-            let roster = try directory.currentRoster()
-            let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
+            let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
             let samples =
                 settings.flag("sample")
-                || roster.members.count { !$0.isRevoked } > listedMemberCount
+                || roster.members.count { !$0.isRevoked } > Limits.polledMemberCount
             var (findings, failure) = (Findings(), CommandError?.none)
             do {
-                findings = try ask(visit, samples: samples)
+                findings = try wordingFleetErrors { try ask(access, samples: samples) }
             } catch let error as CommandError { failure = error }
             let status = FleetStatus(
                 roster, reports: findings.reports, earlier: directory.sightings(),
@@ -60,28 +56,19 @@ enum FleetStatusCommand: Command {
     }
 
     /// Connects to all of a fleet's nodes or to a sample, and collects their status reports.
-    private static func ask(_ visit: FleetVisit, samples: Bool) throws -> Findings {
-        let settings = visit.settings
-        let contacts = try settings.bootstrapPeers(visit.directory)
-        var findings = Findings()
-        var session =
-            samples
-            ? try SwarmHealth.start(settings)
-            : try settings.joinMesh(
-                through: contacts.addresses,
-                stateLimit: Limits.surveyNodeCount, isObserver: true)
-        session.loop.with { node, _, _ in node.beginStatusPoll() }
-        if samples {
-            let census = try SwarmHealth.sample(&session, through: contacts, settings)
-            findings.estimate = census.report(at: SystemClock.now())?.nodeCount
-        } else if try session.health(within: try settings.seconds("wait"), isSurvey: true) == nil {
-            throw CommandError(noResponseFrom: contacts)
+    private static func ask(_ access: FleetAccess, samples: Bool) throws -> Findings {
+        let (settings, peers) = (access.settings, try access.peers())
+        guard samples else {
+            var visit = try access.visit(through: peers, isSurvey: true)
+            return Findings(reports: try visit.memberReports { try $0.survey() })
         }
-        try session.wait(atMost: Limits.surveyAnswerTime) { node in
-            node.memberReports.allSatisfy { $0.status != nil || !$0.followsPolicies }
+        let timeout = try settings.seconds("wait")
+        var visit = FleetVisit(try SwarmHealth.start(settings), through: peers, timeout: timeout)
+        var estimate: Estimate?
+        let reports = try visit.memberReports { visit in
+            let census = try SwarmHealth.sample(&visit.session, through: peers, settings)
+            estimate = census.report(at: SystemClock.now())?.nodeCount
         }
-        findings.reports = session.loop.node.memberReports
-        try session.leave()
-        return findings
+        return Findings(reports: reports, estimate: estimate)
     }
 }

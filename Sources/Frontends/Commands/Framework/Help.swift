@@ -1,3 +1,5 @@
+import TextInput
+
 /// Formats help text to the terminal's width, or to 80 columns without a terminal.
 public enum Help {
     /// The maximum width of help text in columns. Longer lines are hard to read, even on a wide

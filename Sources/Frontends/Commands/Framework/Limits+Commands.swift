@@ -1,22 +1,16 @@
 public import Primitives
 
-/// Limits and timeouts of `bored batch` and `bored chat`.
+/// Limits and timeouts of `bored batch`, `bored job run` and `bored chat`.
 extension Limits {
-    /// The maximum length of a line in the request file of `bored batch`. Longer ones are rejected.
-    public static let batchLineByteCount = 64 * 1_024 * 1_024
-    /// The maximum number of lines in the request file of `bored batch`. A longer file is rejected
-    /// and can be split.
-    public static let batchRequestCount = 1_000_000
-    /// The maximum number of invalid lines in the request file of `bored batch` that are reported
-    /// individually. The rest are only counted.
-    public static let shownProblemCount = 10
     /// How long `bored batch` waits for an unresponsive mesh before exiting. The job can be resumed
     /// later.
-    public static let batchPatience = Interval.minutes(24 * 60)
+    public static let batchRetryTimeout = Interval.minutes(24 * 60)
     /// The longest backoff, in seconds, before `bored batch` retries its requests.
     public static let batchRestSeconds = 60
-    /// How often `bored batch` writes its progress to a log.
-    public static let batchNoteInterval = Interval.minutes(1)
+    /// The longest time between two lines about a command's progress in a log.
+    static let progressLineInterval = Interval.minutes(1)
+    /// The number of a job's failed tasks whose standard error is shown.
+    static let shownJobLogCount = 3
     /// The maximum number of requests that `bored batch` runs at once.
     public static let batchAtOnceCount = 64
     /// The maximum number of embedding models and rerankers whose requests `bored batch` cuts into

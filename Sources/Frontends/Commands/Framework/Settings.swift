@@ -1,6 +1,8 @@
 import Identity
 import JSON
+import Platform
 public import Primitives
+import TextInput
 
 /// The resolved options of one command: defaults < config file < environment < command line.
 ///
@@ -112,24 +114,10 @@ public struct Settings: Sendable {
     /// `1.5GiB`. Units are powers of 1024.
     public func byteCount(_ name: String) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
-        guard let count = Self.byteCount(of: text) else {
+        guard let count = parseByteCount(text) else {
             throw wrong(name, text, "a size such as 512M or 2G")
         }
         return count
-    }
-
-    /// Parses a size such as `2G` into bytes, using `usualUnit` if the text has no unit. Returns
-    /// nil for invalid text.
-    static func byteCount(of text: String, usualUnit: String = "") -> Int? {
-        let digits = text.prefix { $0.isNumber || $0 == "." }
-        let units = ["", "k", "m", "g", "t"]
-        let unit = text.dropFirst(digits.count).lowercased().replacing("ib", with: "").replacing(
-            "b", with: "")
-        guard let amount = Double(digits),
-            let power = units.firstIndex(of: unit.isEmpty ? usualUnit : unit),
-            amount * Double(1 << (10 * power)) < 1e18
-        else { return nil }
-        return Int(amount * Double(1 << (10 * power)))
     }
 
     /// Parses a command-line option's value as an `ADDR:PORT` to bind a socket to. A bare port
@@ -170,8 +158,8 @@ public struct Settings: Sendable {
         into values: inout [String: [String]]
     ) throws(UsageError) {
         let document: JSONValue
-        do throws(CommandError) {
-            document = try TextFile.json(bytes, of: "The configuration file \(path)")
+        do throws(DataError) {
+            document = try TextDecoding.json(bytes, of: "The configuration file \(path)")
         } catch {
             throw UsageError(error.description)
         }
@@ -381,28 +369,4 @@ extension OptionSpecification {
         case .value(let form), .list(let form): form
         }
     }
-}
-
-/// Suggests a correction for a mistyped command or option: the closest word in `known`, or nil if
-/// more than a third of that word would have to change.
-public func nearest(to typed: String, among known: [String]) -> String? {
-    let best = known.map { ($0, editDistance(typed, $0)) }.min { $0.1 < $1.1 }
-    guard let (word, distance) = best, distance <= max(1, word.count / 3) else { return nil }
-    return word
-}
-
-/// The Levenshtein distance between two words.
-private func editDistance(_ left: String, _ right: String) -> Int {
-    let right = Array(right)
-    var row = Array(0...right.count)
-    for (index, character) in left.enumerated() {
-        var diagonal = row[0]
-        row[0] = index + 1
-        for column in right.indices {
-            let replaced = diagonal + (character == right[column] ? 0 : 1)
-            diagonal = row[column + 1]
-            row[column + 1] = min(replaced, row[column] + 1, row[column + 1] + 1)
-        }
-    }
-    return row[right.count]
 }

@@ -6,35 +6,16 @@ import TaskRunning
 import Tasks
 import Workloads
 
-/// Tells the user how a job is going: a progress bar or log lines, failed tasks, and a summary.
+/// Reports how a job is going: a progress bar or log lines, failed tasks, and a summary.
 struct JobPrinter {
     private let noun: String
     private let wantsJSON: Bool
     private let start = SystemClock.now()
-    private var bar = ProgressBar()
-    /// When the next line about a job's progress is due, if standard error is not a terminal.
-    private var noteTime = SystemClock.now() + .seconds(2)
+    var reporter = ProgressReporter(.growing)
     /// The numbers of the first few of a job's tasks that failed.
     private var failed: [Int] = []
 
     init(noun: String, wantsJSON: Bool) { (self.noun, self.wantsJSON) = (noun, wantsJSON) }
-
-    /// Redraws a job's progress bar or, without a terminal, writes lines at growing intervals.
-    mutating func show(_ progress: JobProgress, at now: Instant) {
-        if ProgressBar.isPossible { return bar.show(progress.share, progress.words(at: now)) }
-        guard now >= noteTime else { return }
-        noteTime = now + min(now.since(start), .minutes(1))
-        Console.note("(\(progress.words(at: now)))")
-    }
-
-    mutating func clear() { bar.clear() }
-
-    /// Writes a message to standard error, above a job's progress bar.
-    mutating func note(_ text: String) {
-        bar.clear()
-        Console.note(text)
-        Console.flush()
-    }
 
     /// With `--json`, prints the line for a task whose result has been saved.
     mutating func succeeded(_ index: Int, _ result: TaskResult, on worker: String) {
@@ -42,7 +23,7 @@ struct JobPrinter {
         var line = Self.line(for: index, on: worker)
         line.add("bytes", result.output.count)
         line.add("fuel", Int(clamping: WebAssemblyResult(result).fuel))
-        emit(line)
+        reporter.emit(line)
     }
 
     /// Reports a task that has no result. Without `--json`, only the first few are shown.
@@ -56,7 +37,7 @@ struct JobPrinter {
             line.add("error", reason)
             if let code = guest?.exitCode { line.add("exitCode", code) }
             line.add("stderr", log)
-            emit(line)
+            reporter.emit(line)
         }
         guard failed.count < Limits.shownProblemCount else { return }
         failed.append(index)
@@ -64,11 +45,11 @@ struct JobPrinter {
         if failed.count <= Limits.shownJobLogCount {
             lines += TerminalText.shown(log).split(separator: "\n").map { "  | " + $0 }
         }
-        note(TerminalText.shown(lines.joined(separator: "\n")))
+        reporter.note(TerminalText.shown(lines.joined(separator: "\n")))
     }
 
     /// Prints how many of a job's tasks have a result in the output directory, and how many failed.
-    mutating func finish(_ progress: JobProgress, output: String) {
+    mutating func finish(_ progress: RunProgress, output: String) {
         let seconds = SystemClock.now().since(start).seconds
         if wantsJSON {
             var line = JSONLine()
@@ -77,7 +58,7 @@ struct JobPrinter {
             line.add("resumedCount", progress.resumedCount)
             line.add("failedCount", progress.failedCount)
             line.add("seconds", seconds)
-            emit(line)
+            reporter.emit(line)
         }
         var text = "\(progress.doneCount) of \(counted(progress.taskCount, noun)) done"
         if progress.resumedCount > 0 { text += ", \(progress.resumedCount) of them earlier" }
@@ -89,7 +70,7 @@ struct JobPrinter {
         if progress.doneCount > progress.resumedCount {
             text += "; took \(durationText(seconds: Int(seconds.rounded(.up))))"
         }
-        note("(\(text)\(progress.doneCount > 0 ? "; results are in \(output)" : ""))")
+        reporter.note("(\(text)\(progress.doneCount > 0 ? "; results are in \(output)" : ""))")
     }
 
     private static func line(for index: Int, on worker: String) -> JSONLine {
@@ -97,12 +78,6 @@ struct JobPrinter {
         line.add("index", index)
         line.add("worker", worker)
         return line
-    }
-
-    private mutating func emit(_ line: JSONLine) {
-        if Console.isScreen { bar.clear() }
-        Console.line(line.text)
-        if Console.isScreen { Console.flush() }
     }
 }
 

@@ -62,7 +62,7 @@ enum JobRunCommand: Command {
         _ = try settings.check()
         let job = try JobPlan(settings)
         var runner = try JobRunner(
-            job, in: try JobDirectory(path, for: job), wantsJSON: settings.wantsJSON)
+            job, in: try JobDirectory(path, identity: job.identity), wantsJSON: settings.wantsJSON)
         guard !runner.isComplete else { return runner.finish() }
         var session = try ServiceOptions.session(settings)
         let pools = TaskPools(session)

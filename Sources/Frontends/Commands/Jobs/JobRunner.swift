@@ -9,13 +9,13 @@ struct JobRunner {
     private let job: JobPlan
     private let directory: JobDirectory
     private var printer: JobPrinter
-    private var progress: JobProgress
+    private var progress: RunProgress
     private var map: JobMap
     private let remaining: JobRun
     private var statusTime = Instant.origin
 
     /// Prepares to run a job, after finding out what earlier runs left in its output directory.
-    init(_ job: JobPlan, in directory: JobDirectory, wantsJSON: Bool) throws(CommandError) {
+    init(_ job: JobPlan, in directory: JobDirectory, wantsJSON: Bool) throws {
         var (map, resumedCount) = (JobMap(job.indexes), 0)
         if job.isSequence {
             // Only the latest state is needed, so the user may have deleted the earlier ones.
@@ -39,7 +39,7 @@ struct JobRunner {
         }
         (self.job, self.directory, self.map) = (job, directory, map)
         printer = JobPrinter(noun: job.noun, wantsJSON: wantsJSON)
-        progress = JobProgress(
+        progress = RunProgress(
             taskCount: job.indexes.count, resumedCount: resumedCount, at: SystemClock.now())
     }
 
@@ -48,17 +48,17 @@ struct JobRunner {
     /// Runs a job until no task is left or a signal arrives, and returns the exit code.
     mutating func run(on pool: any TaskPool, status: JobStatusFile?) throws -> Int32 {
         let signals = try SignalPipe()
-        defer { printer.clear() }
+        defer { printer.reporter.clear() }
         var run = remaining
         let ending = try run.run(on: pool, isInterrupted: { signals.take() != nil }) { event in
             try take(event, status: status)
         }
         if ending == .abandoned, !job.isSequence, progress.failedCount < progress.taskCount {
-            printer.note("(stopped early, because every task so far has failed)")
+            printer.reporter.note("(stopped early, because every task so far has failed)")
         }
         let code = finish()
         guard ending == .interrupted else { return code }
-        printer.note("(interrupted; run the same command to resume)")
+        printer.reporter.note("(interrupted; run the same command to resume)")
         return 130
     }
 
@@ -68,14 +68,14 @@ struct JobRunner {
         return progress.failedCount == 0 ? 0 : 1
     }
 
-    private mutating func take(_ event: JobRun.Event, status: JobStatusFile?) throws(CommandError) {
+    private mutating func take(_ event: JobRun.Event, status: JobStatusFile?) throws(OutputError) {
         switch event {
         case .started(let index): map.start(index)
         case .waiting:
             let now = SystemClock.now()
-            printer.show(progress, at: now)
+            printer.reporter.show(progress.share, progress.words(at: now))
             guard now >= statusTime else { return }
-            status?.write(job, output: directory.path, progress, map, at: now)
+            status?.write(module: job.name, output: directory.path, progress, map, at: now)
             statusTime = now + .milliseconds(500)
         case .succeeded(let index, let result, let worker):
             try directory.save(result.output, as: index)

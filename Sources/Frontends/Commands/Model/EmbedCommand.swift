@@ -3,11 +3,13 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TaskRunning
 import Tensors
 import TextGeneration
 import Tokenizers
 import Transformers
 import Wire
+import Workloads
 
 /// `bored embed`: computes the embedding of a text, or of every line of a file.
 enum EmbedCommand: Command {
@@ -31,7 +33,7 @@ enum EmbedCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         // An output file in the environment or a configuration file is meant for another command.
         if settings.typedNames.contains("output"), let output = settings.string("output") {
-            try FileEmbedding.run(settings, output: output)
+            try embedFile(settings, output: output)
             return 0
         }
         let source = try ModelSource.open(settings.operands[0], settings)
@@ -63,6 +65,49 @@ enum EmbedCommand: Command {
             Console.line(vector.map(\.description).joined(separator: " "))
         }
         return 0
+    }
+
+    private static func embedFile(_ settings: Settings, output: String) throws {
+        guard let input = settings.string("file"), settings.string("text") == nil, input != "-",
+            !output.isEmpty, output != "-"
+        else {
+            throw UsageError(
+                "--output needs the name of a file, and --file with the name of a file that has "
+                    + "one text per line. To use standard input, save it to a file first.")
+        }
+        try FileEmbedding.check(input: input, output: output)
+        let client = try SequenceClient(settings, for: .embedding)
+        defer { client.leave() }
+        var embedding = try FileEmbedding(input: input, output: output, model: client.model)
+        let signals = try SignalPipe()
+        var reporter = ProgressReporter(.everyMinute)
+        defer { reporter.clear() }
+        try embedding.run(
+            computesLocally: !settings.flag("peers-only"), now: SystemClock.now,
+            openPool: client.openPool
+        ) { phase in
+            guard signals.take() == nil else {
+                throw CommandError("Interrupted. Run the same command to resume.", exitCode: 130)
+            }
+            switch phase {
+            case .reading: break
+            case .computing(let progress):
+                reporter.show(
+                    progress.share, progress.words(at: SystemClock.now(), showsRate: false))
+            case .writing(let share): reporter.show(share, "writing")
+            }
+        }
+        if embedding.truncatedCount > 0 {
+            reporter.note(
+                "(truncated \(counted(embedding.truncatedCount, "line")) to "
+                    + "\(client.model.weights.tokenCountMaximum) tokens)")
+        }
+        let parts =
+            (embedding.resumedCount > 0 ? ["\(embedding.resumedCount) from an earlier run"] : [])
+            + embedding.shares.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+            .map { "\($0.value) on \(TerminalText.shown($0.key))" }
+        reporter.note(
+            "(\(counted(embedding.lineCount, "embedding")): \(parts.joined(separator: ", ")))")
     }
 }
 

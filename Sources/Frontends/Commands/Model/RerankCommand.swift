@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import TaskRunning
+import TextInput
 import Workloads
 
 /// `bored rerank`: orders documents by their relevance to a query.
@@ -51,13 +52,13 @@ enum RerankCommand: Command {
         let model = client.model
         let inputs = try model.inputs(for: request)
         let pool = model.isWorthSpreading(inputs) ? try client.openPool(isLarge: true) : nil
-        var bar = ProgressBar()
-        defer { bar.clear() }
+        var reporter = ProgressReporter(.never)
+        defer { reporter.clear() }
         let outputs = try model.outputs(
             for: inputs, pool: pool,
             check: { count in
-                guard pool != nil, ProgressBar.isPossible else { return }
-                bar.show(Double(count) / Double(inputs.count), "\(count) of \(inputs.count)")
+                guard pool != nil else { return }
+                reporter.show(Double(count) / Double(inputs.count), "\(count) of \(inputs.count)")
             })
         return model.ranking(of: inputs, outputs)
     }
@@ -72,12 +73,11 @@ enum RerankCommand: Command {
         guard typed.isEmpty else {
             throw UsageError("bored rerank takes documents as arguments or with --file, not both.")
         }
-        let lines = Array(try TextFile.read(path).utf8).split(separator: UInt8(ascii: "\n"))
-            .map(BatchLines.trimmed).filter { !$0.isEmpty }
+        let lines = ByteLines.nonBlank(in: try TextFile.read(path))
         guard !lines.isEmpty else {
             throw CommandError(
                 "\(path == "-" ? "Standard input" : path) is empty. Give one document per line.")
         }
-        return lines.map { String(decoding: $0, as: UTF8.self) }
+        return lines
     }
 }

@@ -3,12 +3,10 @@ import Discovery
 import Gateway
 import HTTP
 import JSON
-import Ledger
 import MeshSession
 import Platform
 import Primitives
 import Runtime
-import Sensors
 import Store
 
 /// `bored serve`: runs the gateway, which exposes the mesh through standard LLM HTTP APIs.
@@ -52,20 +50,13 @@ enum ServeCommand: Command {
         defer { identity.leave() }
         var gateway = GatewaySettings(
             listen: listen, service: try ServiceOptions.answering(settings, as: identity),
-            customers: customers)
+            customers: customers, data: data)
         gateway.access = AccessRules(
             hosts: settings.list("host"), origins: settings.list("origin"), key: key)
         gateway.isInstalled = data.path == ControlClient.service.path
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
-        gateway.findEnergy = {
-            data.askCounters().map { EnergyCounters(in: $0, watts: watts) }
-        }
-        let electricity = Electricity(watts: watts, price: gateway.price)
-        gateway.findEarnings = {
-            try EarningsReport.recent(in: data.path, electricity: electricity).json.text
-        }
-        gateway.findJobs = { JobStatusFile.report(in: data) }
+        gateway.watts = watts
         gateway.commandOptions = commandOptions(settings, data: data.path)
         let token = OwnerToken()
         gateway.access.ownerToken = token.text

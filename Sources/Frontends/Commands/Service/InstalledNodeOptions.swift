@@ -1,5 +1,6 @@
 import Primitives
 import Store
+import TextInput
 
 /// The options of `bored node` as settings of the installed service: which of them can be changed,
 /// and which values they take.

@@ -2,6 +2,7 @@ import JSON
 import MeshNode
 import Primitives
 import Simulation
+import TextInput
 
 /// `bored simulate --like MODEL`: simulates home computers that share a model with realistic layer
 /// sizes.
@@ -58,7 +59,7 @@ enum SimulateHomeCommand {
 
     /// Parses a size in GiB, such as `15` or `7.5`, or with a unit, such as `15G` or `512M`.
     private static func byteCount(_ word: Substring) throws(UsageError) -> UInt64 {
-        guard let count = Settings.byteCount(of: String(word), usualUnit: "g"),
+        guard let count = parseByteCount(String(word), usualUnit: "g"),
             (100_000_000...100_000_000_000_000).contains(count)
         else { throw UsageError("--memory takes GiB such as 8 or 8,14,22, not '\(word)'.") }
         return UInt64(count)

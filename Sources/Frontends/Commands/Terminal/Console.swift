@@ -2,6 +2,7 @@ import Downloads
 import Glibc
 import JSON
 import Platform
+import TextInput
 
 /// The CLI's output: results go to standard output and everything else to standard error. Writes
 /// are queued, so a slow reader does not block the caller.
@@ -92,32 +93,5 @@ func size(_ byteCount: UInt64) -> String { sizeText(Int(clamping: byteCount)) }
 /// Sanitizes text from models and untrusted peers so that it cannot move the cursor, change colors
 /// or inject terminal input.
 public enum TerminalText {
-    /// Makes control characters visible in caret notation, such as `^[` for escape. Keeps newlines
-    /// and tabs. Drops carriage returns, which would let text overwrite its own line.
-    public static func shown(_ text: String) -> String {
-        guard text.unicodeScalars.contains(where: isControl) else { return text }
-        var result = String.UnicodeScalarView()
-        for scalar in text.unicodeScalars {
-            guard isControl(scalar) else {
-                result.append(scalar)
-                continue
-            }
-            if scalar == "\r" { continue }
-            result.append(contentsOf: name(of: scalar).unicodeScalars)
-        }
-        return String(result)
-    }
-
-    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
-        switch scalar.value {
-        case 0x09, 0x0A: false
-        case 0..<0x20, 0x7F..<0xA0: true
-        default: false
-        }
-    }
-
-    private static func name(of scalar: Unicode.Scalar) -> String {
-        guard scalar.value < 0x80 else { return "<\(String(scalar.value, radix: 16))>" }
-        return "^" + String(Character(Unicode.Scalar(UInt8(scalar.value) ^ 0x40)))
-    }
+    public static func shown(_ text: String) -> String { ControlCharacters.escaped(text) }
 }

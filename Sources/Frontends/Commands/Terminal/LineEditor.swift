@@ -1,5 +1,6 @@
 import CEdit
 import Primitives
+import TextInput
 
 /// The result of reading a line of the user's input: text, an interruption or the end of input.
 enum TypedLine: Hashable {
@@ -34,7 +35,7 @@ final class LineEditor {
     /// Shows an input prompt on the terminal and waits for the user to enter a line.
     func read(_ prompt: String) -> TypedLine {
         var (count, outcome): (CInt, CInt) = (0, 0)
-        var prompt = Self.wide(prompt)
+        var prompt = WideText.characters(of: prompt)
         // The prompt outlives the call, and the text is copied before the next one.
         let characters: [wchar_t] = unsafe prompt.withUnsafeMutableBufferPointer { prompt in
             let text = unsafe bored_editor_line(editor, prompt.baseAddress, &count, &outcome)
@@ -42,7 +43,7 @@ final class LineEditor {
                 UnsafeBufferPointer(start: text, count: text == nil ? 0 : Int(count)))
         }
         switch Int(outcome) {
-        case bored_line_whole: return .text(Self.text(characters.dropLast()))
+        case bored_line_whole: return .text(WideText.text(of: characters.dropLast()))
         case bored_line_interrupted: return .interrupted(wasEmpty: characters.count <= 1)
         case bored_line_terminated: return .terminated
         default: return .end
@@ -52,18 +53,6 @@ final class LineEditor {
     /// Adds a line to the terminal line editor's input history.
     func remember(_ line: String) {
         // The array outlives the call, which copies it.
-        unsafe bored_editor_remember(editor, Self.wide(line))
-    }
-
-    private static func wide(_ text: String) -> [wchar_t] {
-        text.unicodeScalars.map { wchar_t($0.value) } + [0]
-    }
-
-    private static func text(_ characters: some Sequence<wchar_t>) -> String {
-        var scalars = String.UnicodeScalarView()
-        for character in characters {
-            scalars.append(UInt32(exactly: character).flatMap(Unicode.Scalar.init) ?? "\u{FFFD}")
-        }
-        return String(scalars)
+        unsafe bored_editor_remember(editor, WideText.characters(of: line))
     }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import Primitives
+import TextInput
 
 /// Reads lines from standard input without line editing, for pipes, files and dumb terminals.
 struct TerminalLines {
@@ -16,7 +17,7 @@ struct TerminalLines {
     /// pipe, and becomes U+FFFD if it was typed.
     mutating func read() throws(CommandError) -> TypedLine {
         while true {
-            if let end = bytes.firstIndex(of: UInt8(ascii: "\n")) {
+            if let end = ByteLines.firstEnd(in: bytes) {
                 defer { bytes.removeSubrange(...end) }
                 return .text(try text(bytes[..<end]))
             }

@@ -10,17 +10,17 @@ import Wire
 
 func lossText(_ loss: Float) -> String { decimal(Double(loss), loss < 0.1 ? 4 : 3) }
 
-/// Tells the user how a training run is going: in the terminal, as JSON lines and in the web UI.
+/// Reports how a training run is going: in the terminal, as JSON lines and in the web UI.
 struct TrainingPrinter {
     private let model: String
     private let output: String
     private let wantsJSON: Bool
     private let status: JobStatusFile?
     private let start = SystemClock.now()
-    private var progress: JobProgress
-    private var bar = ProgressBar()
-    /// When the next line is due if standard error is not a terminal, and the next status file.
-    private var (noteTime, statusTime) = (SystemClock.now() + .seconds(2), Instant.origin)
+    private var progress: RunProgress
+    private var reporter = ProgressReporter(.growing)
+    /// When the status file is next written.
+    private var statusTime = Instant.origin
     /// The tokens that this process has trained on, and when it finished the last of them.
     private var trained = (tokenCount: 0, until: SystemClock.now())
     /// The number of tasks that each worker has computed.
@@ -35,7 +35,7 @@ struct TrainingPrinter {
             job.manifest.name, output, wantsJSON, status
         )
         let plan = job.plan
-        progress = JobProgress(taskCount: plan.stepCount, resumedCount: state.step, at: start)
+        progress = RunProgress(taskCount: plan.stepCount, resumedCount: state.step, at: start)
         let epochs = decimal(Double(plan.stepCount) / Double(plan.stepsPerEpoch), 1)
         Console.note(
             "(\(counted(plan.stepCount, "step")), \(epochs) passes over "
@@ -70,28 +70,18 @@ struct TrainingPrinter {
             parts.append("\(durationText(seconds: seconds)) left")
         }
         if let rate = tokensPerSecond { parts.append("\(decimal(rate, 0)) tokens/s") }
-        let words = parts.joined(separator: ", ")
-        if ProgressBar.isPossible { return bar.show(progress.share, words) }
-        guard now >= noteTime, trained.tokenCount > 0 else { return }
-        noteTime = now + min(now.since(start), .minutes(1))
-        note("(\(words))")
+        reporter.show(
+            progress.share, parts.joined(separator: ", "), isWorthLine: trained.tokenCount > 0)
     }
 
     /// The estimate as of the last round's end, so that it doesn't rise during each round.
     private var secondsLeft: Int? { progress.secondsLeft(at: trained.until) }
 
-    mutating func clear() { bar.clear() }
-
-    private mutating func note(_ text: String) {
-        bar.clear()
-        Console.note(text)
-        Console.flush()
-    }
+    mutating func clear() { reporter.clear() }
 
     private mutating func emit(_ line: JSONLine) {
         guard wantsJSON else { return }
-        if Console.isScreen { bar.clear() }
-        Console.line(line.text)
+        reporter.emit(line)
         Console.flush()
     }
 
@@ -112,7 +102,7 @@ struct TrainingPrinter {
     mutating func measured(_ state: TrainingState) {
         guard let loss = state.history.heldOut.last?.loss else { return }
         guard wantsJSON else {
-            return note("(held-out loss at step \(state.step): \(lossText(loss)))")
+            return reporter.note("(held-out loss at step \(state.step): \(lossText(loss)))")
         }
         var line = JSONLine()
         line.add("step", state.step)
@@ -128,14 +118,14 @@ struct TrainingPrinter {
         if let rate = tokensPerSecond {
             let seconds = Int(SystemClock.now().since(start).seconds.rounded(.up))
             let parts = sortedShares.map { "\($0.value) on \(TerminalText.shown($0.key))" }
-            note(
+            reporter.note(
                 "(took \(durationText(seconds: seconds)) at \(decimal(rate, 0)) tokens/s; tasks: "
                     + "\(parts.joined(separator: ", ")))")
         }
         if let last = heldOut.last, let best = heldOut.min(by: { $0.loss < $1.loss }),
             last.loss > best.loss * 1.1 + 0.02
         {
-            note(
+            reporter.note(
                 "(the held-out loss was lowest at step \(best.step), which suggests overfitting; "
                     + "try fewer steps, a lower --learning-rate or more examples)")
         }

@@ -1,21 +1,5 @@
 import JSON
-import Platform
 import Statements
-import Store
-import Wire
-
-extension DataDirectory {
-    /// Opens the collected vouchers of the fleet whose key is in this data directory. Throws if the
-    /// fleet's policy has no terms of payment.
-    func books(of roster: Roster) throws -> FleetBooks {
-        guard let terms = Self.policy(of: roster.fleet, in: path)?.payment else {
-            throw CommandError(
-                "This fleet's policy names no rates and gateways, so no work is paid. Add them "
-                    + "with bored fleet apply.")
-        }
-        return try FleetBooks(in: path, fleet: roster.fleet, terms: terms)
-    }
-}
 
 /// Reports what became of the vouchers that were imported or collected into a fleet's books.
 extension ImportCounts {

@@ -1,0 +1,6 @@
+import Primitives
+
+extension Limits {
+    /// The maximum length of a line in a file of requests or texts. Longer ones are rejected.
+    static let fileLineByteCount = 64 * 1_024 * 1_024
+}

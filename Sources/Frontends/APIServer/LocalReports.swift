@@ -1,0 +1,36 @@
+import FleetAdministration
+import JSON
+import Ledger
+import Platform
+import Primitives
+import Runtime
+import Sensors
+import Store
+import TaskRunning
+
+/// What the API server reports about this computer. Each report may block briefly, on the local
+/// node or on files.
+struct LocalReports: Sendable {
+    private let data: DataDirectory
+    private let electricity: Electricity
+
+    init(_ settings: GatewaySettings) {
+        data = settings.data
+        electricity = Electricity(watts: settings.watts, price: settings.price)
+    }
+
+    /// The local node's energy counters, or nil if it does not respond.
+    func energy() -> EnergyCounters? {
+        data.askCounters().map { EnergyCounters(in: $0, watts: electricity.watts) }
+    }
+
+    /// The local node's recent earnings, as JSON.
+    func earnings() throws -> String {
+        let today = CalendarDay(unixSeconds: WallTime.now().seconds)
+        return try EarningsReport.recent(in: data.path, electricity: electricity, today: today).json
+            .text
+    }
+
+    /// The progress of the jobs that this computer has submitted, as JSON.
+    func jobs() -> String { JobStatusFile.report(in: data) }
+}

@@ -1,0 +1,63 @@
+import Discovery
+import FleetAdministration
+import Identity
+import MeshSession
+import Platform
+import Primitives
+import Store
+
+/// How the holder of a fleet's key reaches the fleet. The key certifies a temporary member, so this
+/// works whatever the state of this machine's membership.
+struct FleetAccess {
+    /// The options of a client that joins a fleet as a temporary member.
+    let settings: Settings
+    private let directory: DataDirectory
+
+    /// Prepares a connection to a fleet through `--peer`, or else the local node.
+    ///
+    /// - Parameter looksAround: Whether to search the local network if there is neither.
+    init(to roster: Roster, from directory: DataDirectory, _ given: Settings, looksAround: Bool)
+        throws
+    {
+        let invitation = roster.temporaryInvitation(
+            secret: Bytes32(SystemEntropy.bytes(32)), at: WallTime.now().seconds)
+        var arguments = ["--join", invitation.text, "--data", directory.path]
+        arguments += ["--wait", given.string("wait") ?? "5"]
+        arguments += given.list("peer").flatMap { ["--peer", $0] }
+        if !looksAround { arguments.append("--no-local-discovery") }
+        settings = try Settings(
+            PromptCommand.specification, arguments: arguments,
+            environment: { $0 == "BORED_NO_LOCAL_DISCOVERY" ? environmentValue($0) : nil },
+            readFile: { _ in nil })
+        self.directory = directory
+    }
+
+    func peers() throws -> BootstrapPeers { try settings.bootstrapPeers(directory) }
+
+    /// Contacts the fleet, without waiting for a response.
+    ///
+    /// - Parameter isSurvey: Whether to make room for the states of all of the fleet's nodes.
+    func visit(through peers: BootstrapPeers, isSurvey: Bool = false) throws -> FleetVisit {
+        let timeout = try settings.seconds("wait")
+        let session = try settings.joinMesh(
+            through: peers.addresses, stateLimit: isSurvey ? Limits.surveyNodeCount : nil,
+            isObserver: true)
+        return FleetVisit(session, through: peers, timeout: timeout)
+    }
+
+    /// Joins the fleet, and finds all the nodes that can be reached. Throws if none responds.
+    func survey() throws -> FleetVisit {
+        var visit = try visit(through: peers(), isSurvey: true)
+        try visit.survey()
+        return visit
+    }
+
+    /// Visits the fleet for `FleetVisit.update`.
+    func update(
+        _ roster: inout Roster, seeking word: String = "",
+        publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations? = { _, _ in nil }
+    ) throws {
+        var visit = try visit(through: peers())
+        try visit.update(&roster, seeking: word, publishing: sign)
+    }
+}
