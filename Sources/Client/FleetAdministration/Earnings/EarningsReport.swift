@@ -1,0 +1,88 @@
+import Discovery
+import Glibc
+import Identity
+public import Ledger
+public import Platform
+public import Primitives
+import Runtime
+import Store
+import Wire
+
+/// What `bored earnings` and the web UI show: a data directory's earnings on a range of days.
+public struct EarningsReport {
+    public let directory: String
+    public let range: ClosedRange<CalendarDay>
+    /// A node's earnings on the days for which its ledger has an entry, oldest first.
+    public private(set) var days: [(day: CalendarDay, earnings: Earnings)] = []
+    public private(set) var total = Earnings()
+    public private(set) var electricity: Electricity
+    /// The currency that the node's fleet pays in, or nil if no fleet has set a rate.
+    public private(set) var currency: String?
+    public private(set) var isInFleet = false
+    /// Why the running node can't write its ledger, or nil if it can or none is running.
+    public let problem: String?
+
+    /// How many days the web UI's chart of earnings covers.
+    private static let chartDayCount = 30
+
+    /// Reads a node's earnings from its data directory, without creating or changing a file.
+    ///
+    /// - Parameter electricity: Values that replace those that the node was started with.
+    public init(
+        in directory: String, on range: ClosedRange<CalendarDay>, electricity given: Electricity,
+        lockWait: Interval = .seconds(10)
+    ) throws(DataError) {
+        (self.directory, self.range, electricity) = (directory, range, given)
+        try Self.checkAccess(to: directory)
+        problem = ControlClient(path: directory).askPresence()?.ledgerProblem
+        let ledger = try Ledger.existing(in: directory, lockWait: lockWait)
+        let memberships = try Self.membership(in: directory) + (ledger?.memberships() ?? [])
+        let terms = memberships.lazy.compactMap {
+            DataDirectory.policy(of: $0.fleet, in: directory)
+        }
+        .first?.payment
+        (currency, isInFleet) = (terms?.currency, !memberships.isEmpty)
+        guard let ledger else { return }
+        let saved = try ledger.electricity()
+        electricity = Electricity(
+            watts: given.watts ?? saved.watts, price: given.price ?? saved.price)
+        days = try ledger.earnings(on: range, of: Set(memberships.map(\.member)), terms: terms)
+            .map { (day: $0.key, earnings: $0.value) }.sorted { $0.day < $1.day }
+        for (_, earnings) in days { total += earnings }
+    }
+
+    /// Reads a node's recent earnings for the web UI's chart. It gives up quickly on a locked
+    /// ledger, because other API requests share its thread.
+    public static func recent(in directory: String, electricity: Electricity, today: CalendarDay)
+        throws(DataError)
+        -> EarningsReport
+    {
+        try EarningsReport(
+            in: directory, on: today + (1 - chartDayCount)...today, electricity: electricity,
+            lockWait: .milliseconds(250))
+    }
+
+    /// Whether this user is denied access to a data directory's ledger.
+    public static func isDenied(_ directory: String) -> Bool {
+        // The C string outlives the call.
+        unsafe access(Ledger.path(in: directory), R_OK) != 0 && errno == EACCES
+    }
+
+    private static func checkAccess(to directory: String) throws(DataError) {
+        guard isDenied(directory) else { return }
+        let remedy = ControlClient(path: directory).refusal.map { " " + $0 } ?? ""
+        throw DataError(
+            "This user may not read \(Ledger.path(in: directory)). Run the command with sudo."
+                + remedy
+        )
+    }
+
+    /// The fleet membership in a data directory's invite code, if this user can read one.
+    private static func membership(in directory: String) -> [LedgerMembership] {
+        guard let bytes = try? FileBytes.read(DataDirectory.invitationPath(in: directory)),
+            let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)),
+            let fleet = Fleet(swarm: invitation.swarm), let certificate = invitation.certificate
+        else { return [] }
+        return [LedgerMembership(fleet: fleet, member: certificate.member)]
+    }
+}

@@ -1,0 +1,30 @@
+public import Policies
+public import Store
+public import Wire
+
+/// The contents of a fleet's policy, before it is signed or after it is decoded.
+public struct PolicyDraft: Equatable {
+    public private(set) var rollout = Rollout()
+    public private(set) var payment: PaymentTerms?
+
+    /// Decodes a fleet's signed policy. Without one, the contents are empty.
+    init(_ policy: SignedPolicy?) throws(FleetError) {
+        guard let policy else { return }
+        guard let rollout = try? Rollout(decoding: policy.rules) else {
+            throw .policyTooNew(sequence: policy.sequence)
+        }
+        (self.rollout, payment) = (rollout, policy.payment)
+    }
+
+    /// Replaces the whole policy with what a policy file says, at a time in Unix seconds.
+    public mutating func apply(_ file: PolicyFile, in roster: Roster, at now: UInt64) throws {
+        rollout = rollout.advanced(to: file.rules, percent: file.percent)
+        payment = try file.terms(after: payment, in: roster, at: now)
+    }
+
+    /// Returns to the previous rules, and keeps the payment terms.
+    public mutating func rollBack() throws(FleetError) {
+        guard rollout.previous != rollout.current else { throw .noPreviousRules }
+        rollout = rollout.rolledBack
+    }
+}

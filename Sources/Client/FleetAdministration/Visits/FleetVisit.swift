@@ -1,0 +1,100 @@
+public import Identity
+public import MeshNode
+public import MeshSession
+import Platform
+public import Primitives
+import Runtime
+public import Store
+import Wire
+
+/// A short connection to a fleet by the holder of its key, as a temporary member.
+public struct FleetVisit: ~Copyable {
+    public var session: MeshSession
+    let peers: BootstrapPeers
+    /// How long each step waits for the fleet's nodes.
+    let timeout: Interval
+
+    /// - Parameter session: An observer that joins the fleet through `peers`.
+    public init(_ session: consuming MeshSession, through peers: BootstrapPeers, timeout: Interval)
+    {
+        self.session = session
+        self.peers = peers
+        self.timeout = timeout
+    }
+
+    /// Updates a fleet's roster with the revocations that its nodes know and the certificates that
+    /// they present. Throws if no node responds.
+    ///
+    /// - Parameters:
+    ///   - word: The ID or ID prefix of a node to contact even in a large fleet.
+    ///   - sign: Given the updated roster and the IDs that responded, returns a revocation list to
+    ///     send to the fleet.
+    public mutating func update(
+        _ roster: inout Roster, seeking word: String,
+        publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations?
+    ) throws {
+        guard try session.health(within: timeout) != nil else { throw FleetError.noResponse(peers) }
+        let ids = try seek(word) + session.loop.node.knownStates.map(\.state.id)
+        let presented = ids.compactMap { id in
+            session.loop.node.certificate(of: id).map { (id, $0) }
+        }
+        roster.note(presented)
+        let seen = Set(presented.flatMap { [$0, $1.member] })
+        catchUp(&roster)
+        if let list = try sign(&roster, seen) {
+            session.loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }
+            // Allow time to retransmit a lost packet.
+            try session.wait(for: .seconds(1))
+            guard session.loop.node.peerCount > 0 else {
+                throw FleetError.onlyRevokedNodes
+            }
+        }
+        try session.leave()
+    }
+
+    /// Adds the revocations that the fleet's nodes know to its roster.
+    public func catchUp(_ roster: inout Roster) {
+        roster.catchUp(with: session.loop.node.revocations.lists)
+    }
+
+    /// Finds all the nodes that can be reached. Throws if none responds.
+    public mutating func survey() throws {
+        guard try session.health(within: timeout, isSurvey: true) != nil else {
+            throw FleetError.noResponse(peers)
+        }
+    }
+
+    /// Asks each node that `discover` connects to for its status, and leaves the fleet.
+    public mutating func memberReports(discover: (inout FleetVisit) throws -> Void) throws
+        -> [MemberReport]
+    {
+        session.loop.with { node, _, _ in node.beginStatusPoll() }
+        try discover(&self)
+        try session.wait(atMost: Limits.surveyAnswerTime) { node in
+            node.memberReports.allSatisfy { $0.status != nil || !$0.followsPolicies }
+        }
+        let reports = session.loop.node.memberReports
+        try session.leave()
+        return reports
+    }
+
+    /// Connects to the nodes whose IDs start with `word`, and returns those IDs.
+    private mutating func seek(_ word: String) throws -> [NodeID] {
+        guard word.count >= 8 else { return [] }
+        var ids = session.loop.node.knownStates.map(\.state.id).filter {
+            $0.description.hasPrefix(word)
+        }
+        let isKnown = !ids.isEmpty
+        for id in ids {
+            session.loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
+        }
+        if !isKnown, let id = Bytes32(hexadecimal: word).map({ NodeID($0) }) {
+            session.loop.with { node, now, outbox in node.lookUp(id, at: now, into: &outbox) }
+            ids = [id]
+        }
+        try session.wait(atMost: .seconds(2), checkingEvery: .milliseconds(50)) { node in
+            !ids.contains { !node.hasPeer($0) && (isKnown || node.isLookingUp($0)) }
+        }
+        return ids
+    }
+}

@@ -1,0 +1,99 @@
+public import Adapters
+import Identity
+import Platform
+import Primitives
+public import Training
+import Wire
+
+/// The output directory of `bored train`: the finished adapter, the loss curve and the checkpoint.
+/// Every file is replaced atomically, and a run locks the directory.
+public final class TrainingDirectory: TrainingStorage {
+    public let path: String
+    private let job: TrainingJob
+    private let format: TrainingCheckpoint
+    private let lock: FileLock
+
+    private var checkpoint: String { file("checkpoint") }
+
+    public init(_ path: String, for job: TrainingJob) throws(OutputError) {
+        (self.path, self.job, format) = (path, job, TrainingCheckpoint(for: job))
+        let output = ResumableOutput(path: path, command: "bored train")
+        try output.makeDirectory()
+        lock = try output.lockDirectory(through: ".bored-train")
+    }
+
+    func file(_ name: String) -> String { path + (path.hasSuffix("/") ? "" : "/") + name }
+
+    private func write(_ bytes: [UInt8], as name: String) throws(OutputError) {
+        do throws(SystemError) { try Files.write(bytes, to: file(name)) } catch {
+            throw OutputError(error, inDirectory: path)
+        }
+    }
+
+    // MARK: checkpoints
+
+    /// The state in the checkpoint, or nil if there is none. Throws if the directory belongs to
+    /// another run.
+    public func savedState() throws(OutputError) -> TrainingState? {
+        var saved: [UInt8]?
+        do { saved = try Files.read(checkpoint, limit: TrainingCheckpoint.byteCountMaximum) } catch
+        {
+            throw OutputError.unusable("Cannot read \(checkpoint): \(error.reason).")
+        }
+        guard let bytes = saved.take() else {
+            let names = [AdapterExport.safetensorsName, AdapterExport.ggufName]
+            guard names.contains(where: { Files.byteCount(file($0)) != nil }) else { return nil }
+            throw OutputError.unusable("\(path) already has an adapter. Use a different --output.")
+        }
+        var changed: [String]
+        do throws(TrainingCheckpoint.Problem) { return try format.decode(bytes) } catch {
+            guard case .otherRun(let parts) = error else {
+                throw OutputError.unusable(
+                    "\(checkpoint) is damaged or from another program. To start again, use a "
+                        + "different --output.")
+            }
+            changed = parts.map { $0.name.hasPrefix("-") ? "\($0.name) \($0.value)" : $0.name }
+        }
+        // The examples are hashed after tokenizing and splitting, so they differ with those too.
+        if changed.contains(where: {
+            $0.hasPrefix("--seed") || $0.hasPrefix("--held") || $0 == "model"
+        }) {
+            changed.removeAll { $0 == "examples" }
+        }
+        let parts = changed.map {
+            $0 == "model" ? "another model" : $0 == "examples" ? "other examples" : $0
+        }
+        throw OutputError.unusable(
+            "\(path) holds a different run, with \(parts.joined(separator: ", ")). Use a "
+                + "different --output, or delete that run's files.")
+    }
+
+    public func saveCheckpoint(_ state: TrainingState) throws(OutputError) {
+        try write(format.encode(state), as: "checkpoint")
+        try save(state.history)
+    }
+
+    /// Frees the directory for a run with other settings.
+    public func discardCheckpoint(keeping history: LossHistory) throws(OutputError) {
+        try? Files.remove(checkpoint)
+        try save(history)
+    }
+
+    /// Writes the adapter of a complete run, and returns the SHA-256 of its safetensors file.
+    public func save(_ adapter: Adapter) throws(OutputError) -> String {
+        var hash = ""
+        let export = AdapterExport(adapter, shape: job.shape, baseName: job.manifest.name)
+        for (name, bytes) in export.files() {
+            try write(bytes, as: name)
+            if name == AdapterExport.safetensorsName { hash = hexadecimal(SHA256.hash(bytes)) }
+        }
+        return hash
+    }
+
+    /// Writes the losses as a picture and as a table.
+    private func save(_ history: LossHistory) throws(OutputError) {
+        let curve = LossCurve(history, stepCount: job.plan.stepCount)
+        try write(Array(curve.svg.utf8), as: "loss.svg")
+        try write(Array(curve.csv.utf8), as: "loss.csv")
+    }
+}
