@@ -21,4 +21,10 @@ extension Limits {
     public static let metricsCustomerCount = 256
     /// The maximum number of connections to the Prometheus metrics server. Further clients wait.
     public static let metricsConnectionCount = 16
+    /// How many bytes of a `bored model` command's standard error the API server keeps, for the
+    /// error message of a model action.
+    static let actionMessageByteCount = 4_096
+    /// How many bytes of an unfinished line of a `bored model` command's output the API server
+    /// keeps. A longer line is ignored.
+    static let actionLineByteCount = 65_536
 }

@@ -8,6 +8,10 @@ import Synchronization
 
 /// Carries out the API server's model actions (download, load and unload), one at a time, by
 /// running `bored model` commands as child processes. Its methods can be called from any thread.
+///
+/// A thread would not do. An import exits if a mapped file becomes unreadable, changes the
+/// process's user ID when root imports into another user's directory, and can't be interrupted
+/// while it converts whole files.
 public final class ModelActions: Sendable {
     /// What the API server and the thread of a running model action share.
     private struct Shared {
@@ -158,13 +162,4 @@ public final class ModelActions: Sendable {
             }
         }
     }
-}
-
-extension Limits {
-    /// How many bytes of a `bored model` command's standard error the API server keeps, for the
-    /// error message of a model action.
-    static let actionMessageByteCount = 4_096
-    /// How many bytes of an unfinished line of a `bored model` command's output the API server
-    /// keeps. A longer line is ignored.
-    static let actionLineByteCount = 65_536
 }
