@@ -19,7 +19,7 @@ let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration:
 
 /// The modules that only parse options, word messages or wait for I/O. They must contain no loop
 /// over a file's bytes, a vector or a vocabulary.
-let unoptimizedModules: Set = ["Commands", "Downloads"]
+let unoptimizedModules: Set = ["Commands", "Downloads", "ModelManagement"]
 
 /// A Swift module in Sources. `path` is its group and its name: "Protocols/Gossip".
 func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
@@ -228,6 +228,16 @@ let package = Package(
                 "Transformers", "Adapters", "Training", "Datasets", "Chats", "Platform", "Store",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration",
             ]),
+        module(
+            "Client/ModelMeasurement",
+            ["Primitives", "JSON", "Tensors", "Tokenizers", "Transformers", "Platform", "Store"]),
+        module(
+            "Client/ModelManagement",
+            [
+                "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "Circle", "MeshNode",
+                "Tensors", "Checkpoints", "Transformers", "Adapters", "Platform", "Store",
+                "Runtime", "Downloads", "MeshSession", "ModelMeasurement",
+            ]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
@@ -253,7 +263,7 @@ let package = Package(
                 "TextGeneration", "Gateway", "HTTP", "APIServer", "Database", "Ledger", "CUTF8Proc",
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
-                "Generating", "TaskRunning",
+                "Generating", "TaskRunning", "ModelMeasurement", "ModelManagement",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -376,6 +386,7 @@ let package = Package(
                 "Workloads", "TextGeneration", "Generating", "TaskRunning", "Gateway", "APIServer",
                 "TestProcesses",
             ]),
+        tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests("MeshSession", ["Primitives", "Networking", "MeshSession"]),
         tests(
             "Generating",

@@ -1,4 +1,5 @@
-import Commands
+import ModelManagement
+import ModelMeasurement
 import Testing
 
 /// Tests the placement, speed estimate and recommendation of `bored model plan`.

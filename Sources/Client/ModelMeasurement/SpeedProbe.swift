@@ -1,12 +1,12 @@
-import Platform
+public import Platform
 import Primitives
-import Store
-import Tensors
+public import Store
+public import Tensors
 import Transformers
 
 /// Measures this computer's speed for a model whose weights are not here, by timing all-zero Llama
 /// layers of a similar width and the same weight format.
-final class SpeedProbe {
+public final class SpeedProbe {
     private let kernels: Kernels
     private let pool: ThreadPool
     /// The speeds measured so far, because quantizations of one model share weight formats.
@@ -21,13 +21,13 @@ final class SpeedProbe {
     /// The most weights that a speed probe allocates, which is more than a CPU cache holds.
     private static let byteLimit = 256 << 20
 
-    init(_ settings: Settings) throws {
-        kernels = try settings.kernels()
-        pool = try ThreadPool(threadCount: try settings.threadCount())
+    public init(kernels: Kernels, pool: ThreadPool) {
+        self.kernels = kernels
+        self.pool = pool
     }
 
     /// Measures how fast this computer runs layers like a model's, in about a second.
-    func speed(for outline: ModelOutline) throws -> ComputeSpeed {
+    public func speed(for outline: ModelOutline) throws -> ComputeSpeed {
         var byteCounts: [WeightFormat: Int] = [:]
         for section in outline.layouts.dropFirst().flatMap(\.sections) {
             guard let format = section.format.weightFormat else { continue }

@@ -1,79 +1,72 @@
 import Circle
-import Generating
 import Identity
-import MeshNode
-import MeshSession
+public import MeshNode
+public import MeshSession
 import Pieces
 import Platform
-import Primitives
+public import Primitives
 import Runtime
-import Store
-import Wire
+public import Store
+public import Wire
 
-/// A command's connection to the user's circle, through which it manages the circle's models.
-struct CircleVisit: ~Copyable {
-    static let options: [OptionSpecification] = [
-        .peers, .swarm, .data,
-        .init(
-            "wait", .value("SECONDS"), "how long to wait for nodes that make no progress",
-            standard: "30"), .config, .json,
-    ]
-
+/// A client's connection to the user's circle, through which it manages the circle's models.
+public struct CircleVisit: ~Copyable {
     var session: MeshSession
     let timeout: Interval
     let store: ModelStore
+    private let isCanceled: () -> Bool
 
     /// Connects to the circle's nodes. Throws if none of them responds.
     ///
-    /// - Parameter target: The store that a model is being imported into, if any. The import then
-    ///   handles signals.
-    static func start(_ settings: Settings, importingInto target: ModelStore? = nil) throws
-        -> CircleVisit
-    {
-        let contacts = try settings.bootstrapPeers(try settings.dataDirectory())
-        let (store, timeout) = (try target ?? settings.askedStore(), try settings.seconds("wait"))
-        var session = try settings.joinMesh(
-            through: contacts.addresses, store: store, watchesSignals: target == nil)
-        guard try session.health(within: min(timeout, .seconds(5))) != nil else {
-            throw CommandError(noResponseFrom: contacts)
+    /// - Parameters:
+    ///   - session: a session that has contacted `peers`, and serves the pieces of `store`.
+    ///   - timeout: how long to wait for nodes that make no progress.
+    ///   - isCanceled: ends the visit's waits, as a signal does if the session watches for them.
+    public static func start(
+        _ session: consuming MeshSession, through peers: BootstrapPeers, store: ModelStore,
+        timeout: Interval, isCanceled: @escaping () -> Bool
+    ) throws -> CircleVisit {
+        var visit = CircleVisit(
+            session: session, timeout: timeout, store: store, isCanceled: isCanceled)
+        guard try visit.session.health(within: min(timeout, .seconds(5))) != nil else {
+            throw ModelManagementError.noResponse(peers)
         }
-        session.stateRefreshInterval = .milliseconds(500)
-        var visit = CircleVisit(session: session, timeout: timeout, store: store)
+        visit.session.stateRefreshInterval = .milliseconds(500)
         guard try visit.wait(atMost: .seconds(2), until: { $0.hasCircle }) else {
-            throw CommandError(
-                "No node of your circle responds, and other nodes don't load models for you. "
-                    + (ControlClient.service.refusal
-                        ?? "Start one with bored node, or join with a code from bored invite."))
+            throw ModelManagementError.noCircle
         }
         return visit
     }
 
+    /// The names of the circle's nodes, for messages.
+    public var names: NodeNames { session.loop.node.names }
+
     /// Runs the event loop for a moment, and keeps the states of the nodes up to date. Throws after
-    /// Ctrl-C.
+    /// an interruption.
     mutating func turn() throws -> [NodeEvent] {
         try checkInterruption()
         return try session.turn()
     }
 
     /// Runs the event loop until a condition holds, and returns whether it did in time. Throws
-    /// after Ctrl-C.
+    /// after an interruption.
     mutating func wait(atMost limit: Interval? = nil, until isMet: (borrowing Node) -> Bool) throws
         -> Bool
     {
-        try session.wait(atMost: limit ?? timeout) { isMet($0) || Interruption.hasCome }
+        try session.wait(atMost: limit ?? timeout) { isMet($0) || isCanceled() }
         if isMet(session.loop.node) { return true }
         try checkInterruption()
         return false
     }
 
-    private func checkInterruption() throws(CommandError) {
-        guard session.isInterrupted || Interruption.hasCome else { return }
-        throw CommandError("Interrupted.", exitCode: 130)
+    private func checkInterruption() throws(ModelManagementError) {
+        guard session.isInterrupted || isCanceled() else { return }
+        throw .interrupted
     }
 
     /// Finds a model in the store or on the mesh, and offers its stored pieces to the circle.
-    mutating func findModel(_ word: String) throws -> ModelManifest {
-        if let stored = try store.model(named: word) {
+    public mutating func findModel(_ word: String) throws -> ModelManifest {
+        if let stored = try store.uniqueModel(matching: word) {
             offer(stored.signed)
             return stored.manifest
         }
@@ -94,8 +87,7 @@ struct CircleVisit: ~Copyable {
             }
         }
         let available = known + store.models().map(\.manifest.name)
-        throw CommandError(
-            "\(RequestError.unknownModel(word, available: available, isAlone: false))")
+        throw ModelManagementError.unknownModel(word, available: available)
     }
 
     /// Lets nodes download a stored model's manifest and pieces from this process.
@@ -115,8 +107,8 @@ struct CircleVisit: ~Copyable {
             }
             if try wait(atMost: .seconds(2), until: { $0.pins.contains(pin) }) { return }
         }
-        throw CommandError("No node of your circle confirmed the change. Try again.")
+        throw ModelManagementError.unconfirmed
     }
 
-    mutating func leave() throws { try session.leave() }
+    public mutating func leave() throws { try session.leave() }
 }

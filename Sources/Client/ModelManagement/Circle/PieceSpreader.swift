@@ -23,35 +23,18 @@ final class PieceSpreader {
     private var sent: [(piece: PieceEntry, node: NodeID)] = []
     private var placedCount = 0
 
-    /// How long a node may go without downloading anything before it counts as gone.
-    private static let stallTime = Interval.seconds(60)
-
-    /// Prepares to spread a model if `--spread` asks for it or the local disk has no room for all
-    /// of it. Returns nil to keep it here, which is also the only choice without other computers.
-    static func start(for plan: ImportPlan, in directory: DataDirectory, _ settings: Settings)
-        throws -> PieceSpreader?
-    {
-        guard settings.flag("spread") || !plan.hasRoomForAll else { return nil }
-        do {
-            return try PieceSpreader(plan, directory)
-        } catch  where !settings.flag("spread") {
-            return nil
-        }
-    }
-
-    private init(_ plan: ImportPlan, _ directory: DataDirectory) throws {
+    /// Throws if no other computer of the circle runs a node.
+    init(
+        _ plan: ImportPlan, in directory: DataDirectory,
+        connect: (DataDirectory) throws -> CircleVisit
+    ) throws {
         let node = directory.runningNode()
-        let settings = try Settings(
-            LoadCommand.specification,
-            arguments: ["MODEL", "--data", directory.path, "--no-local-discovery"]
-                + (node.map { ["--swarm", $0.swarm] } ?? []),
-            environment: environmentValue, readFile: ServiceFollowing.localFile)
-        let visit = try CircleVisit.start(settings, importingInto: ModelStore(in: directory))
+        let visit = try connect(directory)
         let states = visit.session.loop.node.knownStates.map(\.state).filter { state in
             state.presence != .leaving && visit.session.loop.node.takesModels(state.id)
         }
         guard states.contains(where: { $0.id != node?.id }) else {
-            throw CommandError("--spread needs another computer of your circle that runs a node.")
+            throw ModelManagementError.noOtherComputer
         }
         shares = LayerShares(
             layerByteCounts: plan.pieceByteCounts[1...plan.layerCount].map { Int($0) },
@@ -70,9 +53,7 @@ final class PieceSpreader {
         guard placedCount == plan.pieceByteCounts.count else { return isGone }
         // An import on another computer deletes the pieces there that belong to no model yet.
         for (piece, node) in sent where try !send(piece, to: node) {
-            throw CommandError(
-                "\(visit.session.loop.node.names.label(of: node)) has left or lost some layers. "
-                    + "Run the command again.")
+            throw ModelManagementError.piecesLost(node: visit.names.label(of: node))
         }
         return isGone
     }
@@ -91,15 +72,13 @@ final class PieceSpreader {
             }
             refusers.append(node)
         }
-        let names = refusers.map(visit.session.loop.node.names.label).joined(separator: ", ")
-        throw CommandError(
-            "No computer takes layer \(max(0, index - 1)) (asked: \(names)). Free up disk space, "
-                + "raise --disk or resume paused nodes, then run the command again.")
+        throw ModelManagementError.layerRefused(
+            max(0, index - 1), askedNodes: refusers.map(visit.names.label))
     }
 
-    /// Gives the finished model's manifest to the nodes that hold its pieces, and names them to the
-    /// user.
-    func finish(_ model: SignedManifest) throws {
+    /// Gives the finished model's manifest to the nodes that hold its pieces, and returns their
+    /// names.
+    func finish(_ model: SignedManifest) throws -> [String] {
         visit.offer(model)
         let digest = model.manifest.digest
         func lacking(_ node: borrowing Node) -> [NodeID] {
@@ -114,15 +93,12 @@ final class PieceSpreader {
             }
             if try visit.wait(atMost: .seconds(5), until: { lacking($0).isEmpty }) { break }
         }
-        let (names, silent) = (visit.session.loop.node.names, lacking(visit.session.loop.node))
+        let (names, silent) = (visit.names, lacking(visit.session.loop.node))
         try visit.leave()
         guard silent.isEmpty else {
-            throw CommandError(
-                "\(silent.map(names.label).joined(separator: ", ")) stopped responding before the "
-                    + "import was complete. When it is back, run: bored model load \(digest.short)")
+            throw ModelManagementError.holdersSilent(silent.map(names.label), model: digest)
         }
-        Console.note(
-            "(The layers are stored on \(holders.map(names.label).joined(separator: ", ")).)")
+        return holders.map(names.label)
     }
 
     private func keepHere(_ piece: PieceEntry) -> Bool {
@@ -139,7 +115,7 @@ final class PieceSpreader {
             if visit.session.loop.node.servedPieceByteCount != served {
                 (served, progressAt) = (visit.session.loop.node.servedPieceByteCount, now)
             }
-            guard now < progressAt + Self.stallTime else { return false }
+            guard now < progressAt + Limits.handOffStallTime else { return false }
             // The session may have expired during a long download, and taken the offer with it.
             if nextOffer <= now {
                 nextOffer = now + .seconds(10)
@@ -152,10 +128,4 @@ final class PieceSpreader {
             }
         }
     }
-}
-
-extension OptionSpecification {
-    static let spread = OptionSpecification(
-        "spread", .flag,
-        "store the layers across your computers (default: only if this disk is too small)")
 }

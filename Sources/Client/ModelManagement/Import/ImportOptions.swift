@@ -1,87 +1,100 @@
-import Checkpoints
+public import Checkpoints
 import Downloads
-import Platform
-import Store
+public import Platform
+public import Store
 
-extension OptionSpecification {
-    static let textOnly = OptionSpecification(
-        "text-only", .flag, "leave out the vision encoder, so that older nodes can serve the model")
-    static let projector = OptionSpecification(
-        "mmproj", .value("FILE"),
-        "the vision encoder of a GGUF model (default: the mmproj file beside it)")
-}
+/// How a model is to be stored.
+public struct ImportOptions: Sendable {
+    /// The model's name in the store; nil for the name in its files.
+    public var name: String?
+    /// The path or Hugging Face name of a LoRA adapter to merge. A merged model needs a `name`.
+    public var adapter: String?
+    /// The vision encoder's mmproj file: a local one, or for a download one in the repository.
+    public var projector: String?
+    public var isTextOnly = false
+    /// Whether weights are expanded to the formats that older nodes can serve. Implies text only.
+    public var isCompatible = false
+    /// Whether the layers are stored across the circle even if the local disk has room for them.
+    public var spreads = false
 
-/// The options by which a command that imports or plans a model selects its vision encoder.
-struct VisionOptions {
-    private var isWanted = true
-    /// The value of `--mmproj`: a local file, or for a download a file in the model's repository.
-    private var file: String?
+    public init() {}
 
-    init() {}
-
-    init(_ settings: Settings) throws {
-        isWanted = !settings.flag("text-only") && !settings.flag("compatible")
-        file = settings.string("mmproj")
-        guard isWanted || file == nil else {
-            throw UsageError("--mmproj can't be combined with --text-only or --compatible.")
-        }
-    }
+    /// Whether a model that can see is imported with its vision encoder.
+    public var includesVision: Bool { !isTextOnly && !isCompatible }
 
     /// The vision encoder to import with a model whose files are on this computer.
-    var source: VisionSource {
-        file.map { .projector(path: $0, isRequired: true) } ?? (isWanted ? .automatic : .none)
+    var visionSource: VisionSource {
+        projector.map { .projector(path: $0, isRequired: true) }
+            ?? (includesVision ? .automatic : .none)
     }
 
-    /// Whether `--mmproj` names a file on this computer rather than one to download.
-    var hasLocalFile: Bool { file.map(ModelFiles.isThere) ?? false }
+    /// Whether `projector` names a file on this computer rather than one to download.
+    var hasLocalFile: Bool { projector.map(ModelFiles.isThere) ?? false }
 
     /// The mmproj file to download with a GGUF model.
     var projectorChoice: ProjectorChoice {
-        guard isWanted, !hasLocalFile else { return .none }
-        return file.map { .named($0) } ?? .best
+        guard includesVision, !hasLocalFile else { return .none }
+        return projector.map { .named($0) } ?? .best
     }
 
     /// The vision encoder to import with a downloaded model, given the path of the mmproj file that
     /// came with it.
-    func source(downloaded path: String?) -> VisionSource {
-        path.map { .projector(path: $0, isRequired: file != nil) } ?? source
+    func visionSource(downloaded path: String?) -> VisionSource {
+        path.map { .projector(path: $0, isRequired: projector != nil) } ?? visionSource
     }
 
     /// Reads a remote model's headers, and returns the model as these options would import it. The
     /// reason is set if its vision encoder can't be used.
-    func plan(_ remote: RemoteModel, with download: ModelDownload, _ settings: Settings) throws
+    func plan(_ remote: RemoteModel, with download: ModelDownload) throws
         -> (model: PlannedModel, reason: String?)
     {
         var checkpoint = try download.open(remote)
         var reason: String?
-        if let projector = try download.openProjector() {
-            do throws(DataError) { try checkpoint.includeVision(projector: projector) } catch {
+        if let remoteProjector = try download.openProjector() {
+            do throws(DataError) { try checkpoint.includeVision(projector: remoteProjector) } catch
+            {
                 reason = "\(error)"
             }
-        } else if file != nil || checkpoint.format == .safetensors {
-            reason = try ModelFiles.addVision(from: source, to: &checkpoint, at: "")
+        } else if projector != nil || checkpoint.format == .safetensors {
+            reason = try ModelFiles.addVision(from: visionSource, to: &checkpoint, at: "")
         }
-        let outline = try ModelOutline(checkpoint, settings)
-        if let reason, file != nil { throw DataError(reason) }
+        let outline = try self.outline(of: checkpoint)
+        if let reason, projector != nil { throw DataError(reason) }
         let wanted = reason == nil ? remote : remote.withoutProjector
         return (PlannedModel(remote.source, outline, remote: wanted), reason)
     }
 
-    /// Tells the user why a model is imported without its vision encoder.
-    static func tell(_ reason: String?) {
-        guard let reason else { return }
-        Console.note(
-            "(No vision encoder is included, so the model accepts only text. "
-                + "\(TerminalText.shown(reason)))")
+    /// Reads the layout that a checkpoint would have after an import with these options.
+    func outline(of checkpoint: Checkpoint) throws(DataError) -> ModelOutline {
+        var checkpoint = checkpoint
+        if isCompatible { checkpoint.storagePolicy = .compatible }
+        return try ModelOutline(checkpoint)
     }
 }
 
 extension ModelFiles {
     /// Opens a checkpoint for import, with a vision encoder from `source` if there is a usable one.
-    /// Tells the user about an unusable one.
-    static func open(_ path: String, vision source: VisionSource) throws(DataError) -> Checkpoint {
+    public static func open(
+        _ path: String, vision source: VisionSource, notify: (ImportNotice) -> Void
+    ) throws(DataError) -> Checkpoint {
         var checkpoint = try open(path)
-        VisionOptions.tell(try addVision(from: source, to: &checkpoint, at: path))
+        if let reason = try addVision(from: source, to: &checkpoint, at: path) {
+            notify(.visionUnusable(reason: reason))
+        }
+        return checkpoint
+    }
+}
+
+extension ModelStore {
+    /// Returns a checkpoint with the storage policy for its import. A model that is already stored
+    /// in the older weight formats keeps them, so that importing it again changes nothing.
+    public func prepared(
+        _ checkpoint: Checkpoint, name: String?, isCompatible: Bool, notify: (ImportNotice) -> Void
+    ) -> Checkpoint {
+        var checkpoint = checkpoint
+        let isStored = !isCompatible && hasCompatibleImport(of: checkpoint, name: name)
+        if isStored { notify(.keepsOlderFormats) }
+        if isCompatible || isStored { checkpoint.storagePolicy = .compatible }
         return checkpoint
     }
 }

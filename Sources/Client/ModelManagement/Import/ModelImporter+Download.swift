@@ -3,28 +3,133 @@ import Downloads
 import Platform
 import Primitives
 import Store
+import Wire
 
-/// The checks that `bored model get` makes before it fetches any weights.
-enum DownloadCheck {
-    /// The size up to which a model is downloaded right away, because inspecting it first would
-    /// save nothing.
-    private static let smallByteCount = 1 << 20
+extension ModelImporter {
+    /// Downloads a model and imports it. If that fails, a later call resumes it.
+    public func downloadModel(_ source: String) throws -> ImportedModel {
+        let namesake = try destination.change { directory in
+            options.name.flatMap { name in
+                ModelStore(in: directory).models(matching: name).map(\.manifest)
+                    .first { $0.name == name }
+            }
+        }
+        let staging = try destination.staging()
+        let start = SystemClock.now()
+        let adapter = try AdapterImport(self)
+        switch try download(source, to: staging, beside: namesake, adapter: adapter) {
+        case .imported(let checkpoint, let manifest):
+            return ImportedModel(manifest: manifest, origin: .files(checkpoint), start: start)
+        case .files(let files):
+            return try importDownloaded(files, adapter: adapter, from: staging)
+        }
+    }
+
+    /// The result of downloading a model: a finished streaming import, or whole files to import.
+    private enum Outcome {
+        case imported(Checkpoint, ModelManifest)
+        case files(DownloadedModel)
+    }
+
+    /// Imports a model that was downloaded as whole files, and deletes them.
+    private func importDownloaded(
+        _ files: DownloadedModel, adapter: AdapterImport?, from staging: DownloadStaging
+    ) throws -> ImportedModel {
+        do {
+            let model =
+                try adapter?.merge(intoFilesAt: files.path, projectorPath: files.projectorPath)
+                ?? importFiles(at: files.path, projectorPath: files.projectorPath)
+            files.remove()
+            return model
+        } catch {
+            guard Self.refusal(of: files.path) != nil else {
+                throw ModelManagementError.importFailed(cause: error, directory: staging.directory)
+            }
+            files.remove()
+            throw error
+        }
+    }
+
+    /// Downloads a model, and imports it along the way if it can be streamed and needs no merge.
+    ///
+    /// - Parameter namesake: the stored model that already has the name in the options.
+    private func download(
+        _ name: String, to staging: DownloadStaging, beside namesake: ModelManifest?,
+        adapter: AdapterImport?
+    ) throws -> Outcome {
+        defer { report(.downloadEnded(.model)) }
+        do {
+            let download = try staging.user.act {
+                try ModelDownload(
+                    into: staging.directory, environment: staging.environment, now: SystemClock.now,
+                    refusal: Self.refusal
+                ) { event in
+                    report(.download(event, of: .model))
+                    return !isCanceled()
+                }
+            }
+            let model = try staging.user.act {
+                download.projectorChoice = options.projectorChoice
+                if let namesake { try requireVariant(of: namesake, name, download) }
+                return try inspect(name, with: download)
+            }
+            if let model {
+                try adapter?.requireFit(model.outline, of: name)
+                try warnUnlessFitting(model)
+            }
+            let streaming = StreamingImport(download: download, staging: staging, importer: self)
+            if adapter == nil, let (checkpoint, manifest) = try streaming.run() {
+                return .imported(checkpoint, manifest)
+            }
+            return .files(try staging.user.act { try download.run(name) })
+        } catch let error as DownloadError {
+            throw ModelManagementError.downloadFailed(error, source: name, isCanceled: isCanceled())
+        }
+    }
+
+    // MARK: Checks before any weights are fetched
+
+    /// Refuses a download under the name of a stored model, unless it may add, replace or drop that
+    /// model's vision encoder.
+    private func requireVariant(
+        of stored: ModelManifest, _ name: String, _ download: ModelDownload
+    ) throws {
+        let isVariant =
+            switch options.visionSource {
+            case .none: stored.visionIndex != nil
+            case .projector: true
+            case .automatic:
+                stored.visionIndex == nil
+                    && (try? download.find(name))?.first?.mayHaveEncoder == true
+            }
+        guard isVariant else {
+            throw ModelManagementError.nameTaken(stored.name)
+        }
+    }
+
+    /// The reason that this program cannot run the model at `path`, or nil if it can.
+    private static func refusal(of path: String) -> String? {
+        do {
+            _ = try ModelOutline(try ModelFiles.open(path))
+            return nil
+        } catch { return "\(error)" }
+    }
 
     /// Reads a remote model's headers, and throws if this program cannot run it. Returns nil if the
     /// headers can't be read alone or there is little to download, which leaves it to the import.
-    static func inspect(_ name: String, with download: ModelDownload, _ settings: Settings) throws
+    private func inspect(_ name: String, with download: ModelDownload) throws
         -> PlannedModel?
     {
-        guard let remote = try download.find(name).first, remote.missingByteCount > smallByteCount
+        guard let remote = try download.find(name).first,
+            remote.missingByteCount > Limits.uninspectedModelByteCount
         else { return nil }
-        let vision = try VisionOptions(settings)
-        var attemptsLeft = 3
+        var attemptsLeft = Limits.inspectionAttemptCount
         while true {
             do {
-                let (model, reason) = try vision.plan(remote, with: download, settings)
+                let (model, reason) = try options.plan(remote, with: download)
                 // The import finds a directory's vision encoder again, and reports it then.
                 if model.remote != remote {
-                    VisionOptions.tell(reason)
+                    if let reason { notify(.visionUnusable(reason: reason)) }
                     download.projectorChoice = .none
                 }
                 return model
@@ -34,29 +139,20 @@ enum DownloadCheck {
                 attemptsLeft -= 1
                 guard error.isOutOfReach, attemptsLeft > 0 else { throw error }
             } catch {
-                throw CommandError("\(name) can't be used here. \(error)")
+                throw ModelManagementError.unsupported(source: name, cause: error)
             }
         }
     }
 
     /// Warns if a model does not fit the local node's mesh, or this computer if no node runs. A
     /// mesh that does not respond is no reason to hold up a download, so it is ignored.
-    static func warnUnlessFitting(_ model: PlannedModel, _ folder: TargetDirectory) throws {
+    private func warnUnlessFitting(_ model: PlannedModel) throws {
         do {
-            let report = try folder.change { directory in
-                var arguments = ["--data", directory.path, "--no-local-discovery", "--wait", "2"]
-                arguments += directory.runningNode().map { ["--swarm", $0.swarm] } ?? []
-                let settings = try Settings(
-                    PlanCommand.specification, arguments: arguments + ["SOURCE"],
-                    environment: environmentValue, readFile: { try? FileBytes.read($0) })
-                return try PlanReport(model, on: try MeshCapacity(settings), settings, probe: nil)
-            }
-            guard !report.plan.fits else { return }
-            Console.note(
-                "Warning: \(report.verdict) Downloading it anyway; press Ctrl-C to stop. For "
-                    + "details, run: bored model plan \(model.source)")
+            let mesh = try destination.change(destination.meshCapacity)
+            let plan = try ModelPlan(model, on: mesh, measure: nil)
+            if !plan.placement.fits { notify(.doesNotFit(plan)) }
         } catch {
-            if (error as? CommandError)?.exitCode == 130 { throw error }
+            if case ModelManagementError.interrupted = error { throw error }
         }
     }
 }

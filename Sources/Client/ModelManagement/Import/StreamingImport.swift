@@ -10,9 +10,10 @@ import Wire
 /// download runs as the invoking user and the pieces are written as the data directory's owner.
 struct StreamingImport {
     let download: ModelDownload
-    let desk: TargetDirectory.Desk
-    let folder: TargetDirectory
-    let settings: Settings
+    let staging: DownloadStaging
+    let importer: ModelImporter
+
+    private var destination: any ImportDestination { importer.destination }
 
     /// Downloads and imports the model that the download has inspected. Returns nil if it can't be
     /// streamed and must be downloaded as whole files.
@@ -29,28 +30,32 @@ struct StreamingImport {
     private struct StaleProgress: Error {}
 
     private func attempt() throws -> (checkpoint: Checkpoint, manifest: ModelManifest)? {
-        guard let stream = try desk.user.act({ try download.stream() }) else { return nil }
+        guard let stream = try staging.user.act({ try download.stream() }) else { return nil }
         var job: PieceImport?
         var isUsable = false
         do {
-            try desk.user.act { try stream.fetchHeaders() }
-            let (opened, source) = try desk.user.act {
-                let vision = try VisionOptions(settings).source(downloaded: stream.projectorPath)
-                let opened = try ModelFiles.open(stream.path, vision: vision)
+            try staging.user.act { try stream.fetchHeaders() }
+            let (opened, source) = try staging.user.act {
+                let opened = try importer.open(stream.path, projectorPath: stream.projectorPath)
                 return (opened, ModelFiles.Source(stream.path))
             }
             isUsable = true
-            let checkpoint = try folder.change { ModelStore(in: $0).prepared(opened, settings) }
-            let begun = try folder.change { directory in
+            let checkpoint = try importer.prepared(opened, name: importer.options.name)
+            let begun = try destination.change { directory in
                 try PieceImport(
-                    checkpoint, name: settings.string("name"), into: ModelStore(in: directory),
+                    checkpoint, name: importer.options.name, into: ModelStore(in: directory),
                     resumeKey: stream.folder)
             }
             job = begun
             let spreader = try convert(stream, of: checkpoint, with: begun)
-            let signed = try folder.change { try begun.finish(keys: try $0.keys(), source: source) }
-            try desk.user.act { stream.remove() }
-            try folder.change { _ in try spreader?.finish(signed) }
+            let signed = try destination.change {
+                try begun.finish(keys: try $0.keys(), source: source)
+            }
+            try staging.user.act { stream.remove() }
+            if let spreader {
+                let holders = try destination.change { _ in try spreader.finish(signed) }
+                importer.notify(.spread(holders: holders))
+            }
             return (checkpoint, signed.manifest)
         } catch {
             let recovery = (error as? DownloadError)?.recovery
@@ -59,8 +64,8 @@ struct StreamingImport {
             // A refusal before any piece is converted, such as for lack of room, leaves nothing.
             let isEmpty = stream.receipts.isEmpty && (recovery == nil || recovery == .needsRoom)
             guard isCorrupt || isEmpty || recovery == .downloadWholeFiles else { throw error }
-            try desk.user.act { stream.remove() }
-            try folder.change { ModelStore(in: $0).discardImport(resumeKey: stream.folder) }
+            try staging.user.act { stream.remove() }
+            try destination.change { ModelStore(in: $0).discardImport(resumeKey: stream.folder) }
             if recovery == .downloadWholeFiles { return nil }
             throw isCorrupt && stream.isResumed ? StaleProgress() : error
         }
@@ -76,25 +81,25 @@ struct StreamingImport {
         if let index = job.visionIndex, checkpoint.projector != nil, stream.projectorPath == nil {
             receipts[index] = nil
         }
-        let resumed = try folder.change { _ in try job.resume(receipts) }
-        try desk.user.act { try stream.schedule(job.remainingTensors, of: checkpoint) }
-        let device = try desk.user.act { Self.device(of: stream.folder) }
-        let spreader = try folder.change { directory in
+        let resumed = try destination.change { _ in try job.resume(receipts) }
+        try staging.user.act { try stream.schedule(job.remainingTensors, of: checkpoint) }
+        let device = try staging.user.act { Self.device(of: stream.folder) }
+        let spreader = try destination.change { directory in
             let isOneDisk = Self.device(of: directory.path) == device
             let plan = job.plan(downloadByteCount: isOneDisk ? stream.growthByteCount : 0)
-            let spreader = try PieceSpreader.start(for: plan, in: directory, settings)
+            let spreader = try importer.startSpreading(plan, from: directory)
             try job.requireRoom(for: plan, isHandingOff: spreader != nil)
             return spreader
         }
-        try desk.user.act { try stream.requireRoom() }
+        try staging.user.act { try stream.requireRoom() }
         func offer(_ index: Int) throws {
             guard let spreader else { return }
-            try folder.change { _ in try job.offer(index, to: spreader.place) }
+            try destination.change { _ in try job.offer(index, to: spreader.place) }
         }
         for index in resumed { try offer(index) }
-        while let index = try desk.user.act({ try stream.nextPiece() }) {
-            let entry = try folder.change { _ in try job.convert(index) }
-            try desk.user.act { try stream.release(root: entry.root.description) }
+        while let index = try staging.user.act({ try stream.nextPiece() }) {
+            let entry = try destination.change { _ in try job.convert(index) }
+            try staging.user.act { try stream.release(root: entry.root.description) }
             try offer(index)
         }
         return spreader

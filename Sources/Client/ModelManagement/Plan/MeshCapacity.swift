@@ -1,17 +1,18 @@
-import Glibc
 import Identity
 import MeshNode
-import MeshSession
+public import MeshSession
 import Platform
-import Primitives
+public import Primitives
 import Runtime
 import Store
 import Transformers
 import Wire
 
 /// The nodes that could hold a new model: those that `bored health` shows, or else this computer.
-struct MeshCapacity {
-    var nodes: [PlanNode]
+public struct MeshCapacity {
+    private var nodes: [PlanNode]
+    /// This computer's memory for weights when it runs a model alone.
+    let localMemoryByteCount: Int
     /// For each node ID, the models that the node holds and the memory that each takes there.
     private var holdings: [String: [(model: Digest, byteCount: Int)]] = [:]
     /// The IDs of the nodes that state no software version. They predate manifest version 3.
@@ -24,25 +25,19 @@ struct MeshCapacity {
     /// weights stay in the CPU cache.
     private static let telltaleByteCount = 64 << 20
 
-    /// This computer alone, with the memory from `--memory` or a node's default.
-    init(alone settings: Settings) throws {
-        let memory = try settings.byteCount("memory") ?? Int(clamping: MachineMemory.byteCount / 2)
-        nodes = [PlanNode(id: nil, memoryByteCount: memory)]
+    /// This computer alone.
+    public init(localMemoryByteCount: Int) {
+        self.localMemoryByteCount = localMemoryByteCount
+        nodes = [PlanNode(id: nil, memoryByteCount: localMemoryByteCount)]
     }
 
-    /// Asks the mesh for its nodes. Throws if a peer is known but does not respond.
-    init(_ settings: Settings) throws {
-        try self.init(alone: settings)
-        guard !settings.flag("alone") else { return }
-        let contacts: BootstrapPeers
-        do {
-            contacts = try settings.bootstrapPeers(try? settings.dataDirectory())
-        } catch is CommandError where settings.list("peer").isEmpty { return }
-        // The client node catches these signals, which must still end the command afterward.
-        let actions = [SIGINT, SIGTERM, SIGHUP].map(SignalAction.init)
-        defer { for action in actions { action.restore() } }
-        var session = try settings.joinMesh(through: contacts.addresses, isObserver: true)
-        let report = try session.health(within: try settings.seconds("wait"))
+    /// Asks the mesh for its nodes, and ends the session. Throws if none of `peers` responds.
+    public init(
+        surveying session: consuming MeshSession, through peers: BootstrapPeers, timeout: Interval,
+        localMemoryByteCount: Int
+    ) throws {
+        self.init(localMemoryByteCount: localMemoryByteCount)
+        let report = try session.health(within: timeout)
         let lines = report?.nodes.filter { $0.state.presence != .leaving } ?? []
         var manifests: [Digest: ModelManifest] = [:]
         for model in lines.flatMap({ $0.state.holdings.map(\.model) }) {
@@ -51,8 +46,8 @@ struct MeshCapacity {
         try session.leave()
         let isInterrupted = session.isInterrupted
         session.finish()
-        if isInterrupted { throw CommandError("Interrupted.", exitCode: 130) }
-        guard report != nil else { throw CommandError(noResponseFrom: contacts) }
+        if isInterrupted { throw ModelManagementError.interrupted }
+        guard report != nil else { throw ModelManagementError.noResponse(peers) }
         guard !lines.isEmpty else { return }
         nodes = lines.map { Self.node($0, manifests) }
         olderIDs = Set(lines.filter { $0.software == nil }.map(\.state.id.description))
@@ -129,17 +124,5 @@ extension ModelManifest {
                 .decodeByteCount
         }
         return total / Double(max(1, range.count))
-    }
-}
-
-/// A signal's handler at one moment, saved so that it can be reinstalled.
-private struct SignalAction {
-    let restore: () -> Void
-
-    init(_ number: Int32) {
-        // Both calls use only this local variable, which the closure keeps alive.
-        var action = sigaction()
-        unsafe sigaction(number, nil, &action)
-        restore = { unsafe sigaction(number, &action, nil) }
     }
 }

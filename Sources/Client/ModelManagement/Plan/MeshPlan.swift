@@ -1,3 +1,4 @@
+public import ModelMeasurement
 import Primitives
 
 /// A node that could hold layers of a model, as `bored model plan` sees it.

@@ -1,19 +1,19 @@
-import Checkpoints
-import Downloads
+public import Checkpoints
+public import Downloads
 import Primitives
-import Store
+public import Store
 import Transformers
 import Wire
 
 /// A model to plan for: its layout after import, and what must be downloaded to get it.
-struct PlannedModel {
-    /// The command-line argument that names this model.
-    let source: String
-    let outline: ModelOutline
+public struct PlannedModel: Sendable {
+    /// The name or path by which the model was asked for.
+    public let source: String
+    public let outline: ModelOutline
     /// The digest of a model that is already in the store.
     private(set) var digest: Digest?
     /// The files of a model that has yet to be downloaded.
-    private(set) var remote: RemoteModel?
+    public private(set) var remote: RemoteModel?
 
     init(_ source: String, _ outline: ModelOutline, remote: RemoteModel? = nil) {
         self.source = source
@@ -21,26 +21,27 @@ struct PlannedModel {
         self.remote = remote
     }
 
-    /// Reads the layout of a stored model, or of a model's files on this computer.
-    init(_ source: ModelSource, _ settings: Settings) throws {
-        switch source {
-        case .checkpoint(var checkpoint, let name):
-            let vision = ModelFiles.isThere(name) ? try VisionOptions(settings).source : .none
-            VisionOptions.tell(try ModelFiles.addVision(from: vision, to: &checkpoint, at: name))
-            self.init(name, try ModelOutline(checkpoint, settings))
-        case .stored(let model, let store):
-            self.init(model.manifest, try ModelOutline(model, store: store))
-        }
+    /// Reads the layout of a stored model.
+    public init(_ model: StoredModel, in store: ModelStore) throws {
+        self.init(model.manifest.name, try ModelOutline(model, store: store))
+        digest = model.manifest.digest
     }
 
-    private init(_ manifest: ModelManifest, _ outline: ModelOutline) {
-        source = manifest.name
-        self.outline = outline
-        digest = manifest.digest
+    /// Reads the layout that a model's files on this computer would have after import.
+    public init(
+        _ checkpoint: Checkpoint, at path: String, options: ImportOptions,
+        notify: (ImportNotice) -> Void
+    ) throws {
+        var checkpoint = checkpoint
+        let vision = ModelFiles.isThere(path) ? options.visionSource : .none
+        if let reason = try ModelFiles.addVision(from: vision, to: &checkpoint, at: path) {
+            notify(.visionUnusable(reason: reason))
+        }
+        self.init(path, try options.outline(of: checkpoint))
     }
 
     /// The size of each of a model's pieces after import, starting with the embedding and head.
-    var pieceByteCounts: [Int] { outline.pieceByteCounts + [outline.mtpByteCount] }
-    var byteCount: Int { pieceByteCounts.reduce(outline.visionByteCount, +) }
+    public var pieceByteCounts: [Int] { outline.pieceByteCounts + [outline.mtpByteCount] }
+    public var byteCount: Int { pieceByteCounts.reduce(outline.visionByteCount, +) }
     var workload: ModelWorkload { ModelWorkload(outline, pieceByteCounts: pieceByteCounts) }
 }

@@ -1,23 +1,21 @@
-import Circle
-import Generating
 import JSON
 import MeshNode
 import MeshSession
+import ModelManagement
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Store
 import Transformers
 import Wire
 
 /// `bored model load`: pins a model on the nodes of the user's circle, and waits until it can run.
-enum LoadCommand: Command {
+enum LoadCommand: ModelManagingCommand {
     static let specification = CommandSpecification(
         "model load", "load a model on your computers, and keep it loaded", operands: "NAME",
         operandCount: 1...1,
         options: [.init("no-pin", .flag, "let other models replace it, as after a prompt")]
-            + CircleVisit.options,
+            + OptionSpecification.circleVisit,
         notes: [
             "NAME is a model on this computer or another in your circle: your fleet, or the "
                 + "computers linked by bored invite. Their nodes download their layers, "
@@ -25,8 +23,8 @@ enum LoadCommand: Command {
             "exit codes: 0 every layer is loaded, 1 the model can't be found or does not fit.",
         ])
 
-    static func run(_ settings: Settings) throws -> Int32 {
-        var visit = try CircleVisit.start(settings)
+    static func manage(_ settings: Settings) throws -> Int32 {
+        var visit = try settings.visitCircle()
         let model = try visit.findModel(settings.operands[0])
         if let shape = try? ModelShape(decoding: model.shape), !shape.generatesText {
             try visit.leave()
@@ -35,57 +33,13 @@ enum LoadCommand: Command {
             progress.finish("\(model.name) is \(kind), which needs no loading.")
             return 0
         }
-        if let shortage = visit.session.loop.node.circleShortage(
-            of: model.digest, at: SystemClock.now())
-        {
-            let names = visit.session.loop.node.names
-            throw CommandError(
-                FailureText.sentence(for: .modelTooLarge(shortage), model: model.name, names: names)
-            )
-        }
-        if !settings.flag("no-pin") { try visit.decide(about: model.digest, isPinned: true) }
         var progress = LoadProgress(model, settings)
-        let chain = try openChain(for: model, &visit, &progress)
-        let names = visit.session.loop.node.names
+        let chain = try visit.load(model, isPinned: !settings.flag("no-pin")) { progress.show($0) }
+        let names = visit.names
         try visit.leave()
         let stages = chain.map { "\(names.label(of: $0.node)) layers \($0.layers.inclusiveText)" }
         progress.finish("\(model.name) is loaded: \(stages.joined(separator: ", ")).")
         return 0
-    }
-
-    /// Opens a request without a prompt. Like any other, it makes nodes free memory for its model.
-    private static func openChain(
-        for model: ModelManifest, _ visit: inout CircleVisit, _ progress: inout LoadProgress
-    ) throws -> [StageAssignment] {
-        let timeout = visit.timeout
-        let request = visit.session.loop.with { node, now, outbox in
-            node.openRequest(
-                model: model.digest, positionLimit: 1, patience: timeout, at: now, into: &outbox)
-        }
-        while true {
-            for event in try visit.turn() {
-                switch event {
-                case .requestOpened(request, let chain):
-                    visit.session.loop.with { node, now, outbox in
-                        node.cancelRequest(request, at: now, into: &outbox)
-                    }
-                    return chain
-                case .requestFailed(request, let end):
-                    let names = visit.session.loop.node.names
-                    let isPinned = visit.session.loop.node.pins.contains {
-                        $0.model == model.digest && $0.isPinned
-                    }
-                    throw CommandError(
-                        FailureText.sentence(for: end, model: model.name, names: names)
-                            + (isPinned ? " It stays pinned until bored model unload." : ""))
-                default: break
-                }
-            }
-            let line = HealthReport(visit.session.loop.node).models.first {
-                $0.digest == model.digest
-            }
-            progress.show(line.map { model.layerCount - $0.missing.count } ?? 0)
-        }
     }
 }
 
@@ -129,28 +83,19 @@ private struct LoadProgress {
 }
 
 /// `bored model unload`: frees a model's memory on all nodes of the user's circle.
-enum UnloadCommand: Command {
+enum UnloadCommand: ModelManagingCommand {
     static let specification = CommandSpecification(
         "model unload", "free a model's memory on your computers", operands: "NAME",
-        operandCount: 1...1, options: CircleVisit.options,
+        operandCount: 1...1, options: OptionSpecification.circleVisit,
         notes: [
             "The model stays on disk. The next prompt loads it again, and so does the restart of a "
                 + "node that lists it in --model."
         ])
 
-    static func run(_ settings: Settings) throws -> Int32 {
-        var visit = try CircleVisit.start(settings)
+    static func manage(_ settings: Settings) throws -> Int32 {
+        var visit = try settings.visitCircle()
         let model = try visit.findModel(settings.operands[0])
-        try visit.decide(about: model.digest, isPinned: false)
-        func holders(_ node: borrowing Node) -> [NodeID] {
-            node.knownStates.map(\.state).filter { state in
-                (state.holdings + state.pending).contains {
-                    $0.model == model.digest && !$0.layers.isEmpty
-                }
-            }.map(\.id)
-        }
-        _ = try visit.wait { node in !holders(node).contains { node.takesModels($0) } }
-        let others = holders(visit.session.loop.node).map(visit.session.loop.node.names.label)
+        let others = try visit.unload(model).map(visit.names.label)
         try visit.leave()
         var line = JSONLine()
         line.add("unloaded", model.digest.description)
@@ -162,5 +107,31 @@ enum UnloadCommand: Command {
                     + "follow this command, unless they run with --no-shared-models.)")
         }
         return 0
+    }
+}
+
+extension OptionSpecification {
+    /// The options of a command that manages the models of the user's circle.
+    static let circleVisit: [OptionSpecification] = [
+        .peers, .swarm, .data,
+        .init(
+            "wait", .value("SECONDS"), "how long to wait for nodes that make no progress",
+            standard: "30"), .config, .json,
+    ]
+}
+
+extension Settings {
+    /// Connects to the nodes of the user's circle.
+    ///
+    /// - Parameter target: The store that a model is being imported into, if any. The import then
+    ///   handles signals.
+    func visitCircle(importingInto target: ModelStore? = nil) throws -> CircleVisit {
+        let contacts = try bootstrapPeers(try dataDirectory())
+        let (store, timeout) = (try target ?? askedStore(), try seconds("wait"))
+        let session = try joinMesh(
+            through: contacts.addresses, store: store, watchesSignals: target == nil)
+        return try CircleVisit.start(session, through: contacts, store: store, timeout: timeout) {
+            Interruption.hasCome
+        }
     }
 }

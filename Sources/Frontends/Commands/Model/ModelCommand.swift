@@ -1,9 +1,9 @@
 import Chats
 import Checkpoints
 import Circle
-import Downloads
 import Identity
 import JSON
+import ModelManagement
 import Platform
 import Primitives
 import Store
@@ -11,7 +11,7 @@ import Transformers
 import Wire
 
 /// `bored model import`: imports a model file or directory into the store.
-enum ImportCommand: Command {
+enum ImportCommand: ModelManagingCommand {
     static let specification = CommandSpecification(
         "model import", "import a GGUF file or a safetensors directory into the store",
         operands: "PATH", operandCount: 1...1,
@@ -26,16 +26,16 @@ enum ImportCommand: Command {
             "With --service, which requires sudo, the installed service starts serving the model.",
         ])
 
-    static func run(_ settings: Settings) throws -> Int32 {
-        let folder = try TargetDirectory(settings, isForChanges: true)
-        guard let adapter = try AdapterImport(settings, into: folder) else {
-            return try bring(settings.operands[0], into: folder, settings)
-        }
-        try adapter.merge(into: settings.operands[0])
+    static func manage(_ settings: Settings) throws -> Int32 {
+        let target = try TargetDirectory(settings, isForChanges: true)
+        let importer = try settings.importer(into: target, isDownload: false)
+        try requireUsableName(settings)
+        let model = try importer.importModel(settings.operands[0])
+        try report(model, in: target, settings, command: "import")
         return 0
     }
 
-    static func requireUsableName(_ settings: Settings) throws {
+    private static func requireUsableName(_ settings: Settings) throws {
         guard let name = settings.string("name"), !ModelStore.isUsableName(name) else { return }
         throw UsageError(
             "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
@@ -43,48 +43,32 @@ enum ImportCommand: Command {
                 + ".model.")
     }
 
-    /// Imports the model at `path` into a data directory's store and prints a summary.
-    ///
-    /// - Parameter download: the files at `path`, if `bored model get` has downloaded them.
-    static func bring(
-        _ path: String, into folder: TargetDirectory, _ settings: Settings,
-        download: DownloadedModel? = nil
-    ) throws -> Int32 {
-        let isDownloaded = download != nil
-        let vision = try VisionOptions(settings).source(downloaded: download?.projectorPath)
-        try requireUsableName(settings)
-        let (opened, source) = try folder.read {
-            (try ModelFiles.open(path, vision: vision), ModelFiles.Source(path))
-        }
-        let checkpoint = try folder.change { ModelStore(in: $0).prepared(opened, settings) }
-        let start = SystemClock.now()
-        let signed = try folder.change { directory in
-            var spreader: PieceSpreader?
-            let signed = try ModelStore(in: directory).importFiles(
-                checkpoint, from: source, name: settings.string("name"),
-                keys: try directory.keys(), isQuiet: settings.wantsJSON,
-                printsJSON: settings.flag("progress") && !isDownloaded,
-                handOff: { plan in
-                    spreader = try PieceSpreader.start(for: plan, in: directory, settings)
-                    return spreader?.place
-                })
-            try spreader?.finish(signed)
-            return signed
-        }
-        try report(
-            signed.manifest, from: checkpoint, since: start, in: folder, settings,
-            command: isDownloaded ? "get" : "import")
-        return 0
-    }
-
     /// Prints the summary of a finished model import, and makes the installed service serve the
     /// model if it was imported with `--service`.
     ///
     /// - Parameter command: the `bored model` subcommand that would add the model to the service.
     static func report(
-        _ manifest: ModelManifest, from checkpoint: Checkpoint, since start: Instant,
-        in folder: TargetDirectory, _ settings: Settings, command: String
+        _ model: ImportedModel, in target: TargetDirectory, _ settings: Settings, command: String
     ) throws {
+        switch model.origin {
+        case .files(let checkpoint):
+            report(model.manifest, from: checkpoint, since: model.start, settings)
+            try offer(model.manifest, in: target, settings, command: command)
+        case .merge(let merged, let adapter, let hasTokenizer, let baseFiles):
+            for note in MergeReport.notes(on: merged, of: adapter, hasTokenizer: hasTokenizer) {
+                Console.note("(\(TerminalText.shown(note)))")
+            }
+            MergeReport.print(model.manifest, of: merged, since: model.start, settings)
+            try offer(
+                model.manifest, in: target, settings, command: baseFiles == nil ? nil : command)
+            baseFiles?.warnAboutTokenizer()
+        }
+    }
+
+    private static func report(
+        _ manifest: ModelManifest, from checkpoint: Checkpoint, since start: Instant,
+        _ settings: Settings
+    ) {
         checkpoint.warnAboutTokenizer()
         let conversions = checkpoint.conversions(keepsMXFP4: manifest.version > 1)
         if settings.wantsJSON {
@@ -104,7 +88,6 @@ enum ImportCommand: Command {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
             }
         }
-        try offer(manifest, in: folder, settings, command: command)
     }
 
     /// The last line of an import's summary: the model's name, digest and size, and the time taken.
@@ -120,19 +103,19 @@ enum ImportCommand: Command {
     ///
     /// - Parameter command: the `bored model` subcommand that would add the model to the service,
     ///   or nil if the service's store lacks what that command needs.
-    static func offer(
-        _ manifest: ModelManifest, in folder: TargetDirectory, _ settings: Settings,
+    private static func offer(
+        _ manifest: ModelManifest, in target: TargetDirectory, _ settings: Settings,
         command: String?
     ) throws {
-        let variants = try folder.change { ModelStore(in: $0).variants(of: manifest) }
+        let variants = try target.change { ModelStore(in: $0).variants(of: manifest) }
         for variant in variants {
             Console.note(
                 "(The name now means this model. The earlier import, \(variant.short), shares its "
                     + "layers and stays available by that digest. Restart bored node and bored "
                     + "serve to switch.)")
         }
-        if folder.isOfService {
-            try folder.serve(manifest, replacing: variants)
+        if target.isOfService {
+            try target.serve(manifest, replacing: variants)
         } else if let command, !settings.wantsJSON, settings.string("data") == nil,
             TargetDirectory.isServiceHere
         {
@@ -166,24 +149,6 @@ enum ImportCommand: Command {
         line.add("matrices", conversion.tensorCount)
         line.add("exact", conversion.isExact)
         return line
-    }
-}
-
-extension ModelStore {
-    /// Imports an opened checkpoint at the user's request, showing progress unless `isQuiet`.
-    ///
-    /// - Parameter printsJSON: whether to print the progress as JSON lines, even if `isQuiet`.
-    func importFiles(
-        _ checkpoint: Checkpoint, from source: ModelFiles.Source?, name: String? = nil,
-        keys: NodeKeys, isQuiet: Bool = false, printsJSON: Bool = false,
-        handOff: (ImportPlan) throws -> PieceHandOff? = { _ in nil }
-    ) throws -> SignedManifest {
-        var display = ImportDisplay(isQuiet: isQuiet, printsJSON: printsJSON)
-        defer { display.finish() }
-        return try importModel(
-            checkpoint, name: name, keys: keys, isNameUnique: true, source: source,
-            handOff: handOff
-        ) { display.show($0) }
     }
 }
 
@@ -259,11 +224,11 @@ enum RemoveCommand: Command {
         options: [.data, .service, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let folder = try TargetDirectory(settings, isForChanges: true)
+        let target = try TargetDirectory(settings, isForChanges: true)
         let name = settings.operands[0]
-        let model = try folder.change { directory in
+        let model = try target.change { directory in
             guard let model = try ModelStore(in: directory).model(named: name) else {
-                let list = "bored model list" + (folder.isOfService ? " --service" : "")
+                let list = "bored model list" + (target.isOfService ? " --service" : "")
                 throw CommandError("Model '\(name)' is not in the store. See \(list).")
             }
             return model
@@ -271,9 +236,9 @@ enum RemoveCommand: Command {
         // A name stands for all imports of a model, with and without a vision encoder.
         let digits = ModelName.folded(name)
         let isDigest = digits.count >= 8 && model.manifest.digest.description.hasPrefix(digits)
-        let variants = try folder.change { ModelStore(in: $0).variants(of: model.manifest) }
+        let variants = try target.change { ModelStore(in: $0).variants(of: model.manifest) }
         let digests = [model.manifest.digest] + (isDigest ? [] : variants)
-        for digest in digests { try remove(digest, from: folder) }
+        for digest in digests { try remove(digest, from: target) }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("removed", model.manifest.digest.description)
@@ -285,10 +250,10 @@ enum RemoveCommand: Command {
         return 0
     }
 
-    private static func remove(_ digest: Digest, from folder: TargetDirectory) throws {
-        try folder.stopServing(digest)
-        try folder.change { try ModelStore(in: $0).remove(digest) }
-        let shared = try folder.change { $0.sharedModels().entries }
+    private static func remove(_ digest: Digest, from target: TargetDirectory) throws {
+        try target.stopServing(digest)
+        try target.change { try ModelStore(in: $0).remove(digest) }
+        let shared = try target.change { $0.sharedModels().entries }
         if shared.contains(where: { $0.model == digest && $0.isServed }) {
             Console.note(
                 "(The node serves this model for your circle, and may download it again. To stop "

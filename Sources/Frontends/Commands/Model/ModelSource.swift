@@ -1,5 +1,7 @@
 import Checkpoints
 import Identity
+import ModelManagement
+import ModelMeasurement
 import Platform
 import Primitives
 import Store
@@ -40,11 +42,7 @@ enum ModelSource {
         return .checkpoint(try ModelFiles.open(word), name: word)
     }
 
-    /// Whether a command-line argument can only be a file path, not the name of a stored model.
-    static func isPath(_ word: String) -> Bool {
-        word.contains("/") || word == "." || word == ".."
-            || [".gguf", ".json", ".model"].contains { word.hasSuffix($0) }
-    }
+    static func isPath(_ word: String) -> Bool { ModelReference.isPath(word) }
 
     /// The sentence of help text that explains a command's SOURCE argument, which names a model.
     static let note =
@@ -109,17 +107,9 @@ extension Checkpoint {
 }
 
 extension ModelStore {
-    /// Finds a model by name, digest prefix or original file name. Returns nil if there is no
-    /// match, and throws if there are several.
+    /// Finds the stored model that a command-line argument names. Throws if it names several.
     func model(named word: String) throws(CommandError) -> StoredModel? {
-        var found = models(matching: word)
-        if found.isEmpty { found = models(fromFile: word) }
-        guard found.count < 2 else {
-            throw CommandError(
-                "\(found.count) stored models match '\(word)'. Specify one by its digest, as shown "
-                    + "by bored model list.")
-        }
-        return found.first
+        do { return try uniqueModel(matching: word) } catch { throw CommandError(error) }
     }
 
     /// Normalizes the value of `--model` so that the store and peers can look it up. A model name
@@ -143,10 +133,18 @@ extension ModelStore {
             return stored.manifest.digest.description
         }
         let stored = model(from: source)?.manifest
-        let opened = try ModelFiles.open(word, vision: .automatic)
+        let opened = try ModelFiles.open(word, vision: .automatic, notify: ImportPrinter.show)
         if let stored, !opened.includesVision { return stored.digest.description }
-        let checkpoint = prepared(opened, name: stored?.name, isCompatible: false)
-        let signed = try importFiles(checkpoint, from: source, name: stored?.name, keys: keys)
+        let checkpoint = prepared(
+            opened, name: stored?.name, isCompatible: false, notify: ImportPrinter.show)
+        var display = ImportDisplay(isQuiet: false, printsJSON: false)
+        let signed: SignedManifest
+        do {
+            defer { display.finish() }
+            signed = try importModel(
+                checkpoint, name: stored?.name, keys: keys, isNameUnique: true, source: source,
+                handOff: { _ in nil }, progress: { display.show($0) })
+        }
         checkpoint.warnAboutTokenizer()
         return signed.manifest.digest.description
     }
@@ -178,23 +176,8 @@ struct OfflineModel {
         }
     }
 
-    /// Runs a token sequence through a local model, and calls `tell` with the logits of each
-    /// position that `wants` selects, in order.
-    func eachLogits(
-        of ids: ArraySlice<Int>, wants: (Int) -> Bool, tell: (_ position: Int, [Float]) -> Void
-    ) {
-        let rowCount = min(ids.count, 64)
-        var run = LocalRun(
-            model, kernels: kernels, positionCount: ids.count, rowCountMaximum: rowCount,
-            activations: activations)
-        for first in stride(from: 0, to: ids.count, by: rowCount) {
-            let step = ids.dropFirst(first).prefix(rowCount)
-            let skipped = (0..<step.count).first { wants(first + $0) } ?? step.count
-            run.append(step, outputRowCount: step.count - skipped, pool: pool)
-            for row in skipped..<step.count where wants(first + row) {
-                tell(first + row, run.logits(row: row - skipped, pool: pool))
-            }
-        }
+    var scorer: TokenScorer {
+        TokenScorer(model, kernels: kernels, pool: pool, activations: activations)
     }
 }
 

@@ -1,12 +1,16 @@
 import Checkpoints
 import Downloads
+import Glibc
 import JSON
+import MeshSession
+import ModelManagement
+import ModelMeasurement
 import Platform
 import Primitives
 import Store
 
 /// `bored model plan`: predicts whether a model fits the mesh and how fast it would run.
-enum PlanCommand: Command {
+enum PlanCommand: ModelManagingCommand {
     static let specification = CommandSpecification(
         "model plan", "check whether a model fits the mesh, before downloading it",
         operands: "SOURCE", operandCount: 1...1,
@@ -31,32 +35,24 @@ enum PlanCommand: Command {
             "mesh could not be reached.",
         ])
 
-    /// A model that this program cannot run, and the reason.
-    private struct Refusal {
-        var source: String
-        var reason: String
-    }
-
-    /// The models that a SOURCE argument names, and the download speed measured while reading them.
-    private struct Candidates {
-        var models: [PlannedModel] = []
-        var refusals: [Refusal] = []
-        var downloadRate: Double?
-    }
-
-    static func run(_ settings: Settings) throws -> Int32 {
-        let probe = try SpeedProbe(settings)
-        let found: Candidates
+    static func manage(_ settings: Settings) throws -> Int32 {
+        let probe = SpeedProbe(
+            kernels: try settings.kernels(),
+            pool: try ThreadPool(threadCount: try settings.threadCount()))
+        let found: PlanCandidates
         let mesh: MeshCapacity
         do {
             found = try candidates(settings.operands[0], settings)
-            mesh = try found.models.isEmpty ? MeshCapacity(alone: settings) : MeshCapacity(settings)
+            mesh = try settings.meshCapacity(
+                isAlone: found.models.isEmpty || settings.flag("alone"))
         } catch let error as CommandError where error.exitCode == 1 {
             throw CommandError(error.description, exitCode: 2)
+        } catch ModelManagementError.noResponse(let peers) {
+            throw CommandError(noResponseFrom: peers, exitCode: 2)
         } catch let error as DownloadError {
             throw CommandError(error.description, exitCode: 2)
         }
-        let reports = try found.models.map { try PlanReport($0, on: mesh, settings, probe: probe) }
+        let reports = try found.models.map { try ModelPlan($0, on: mesh, measure: probe.speed) }
         guard let best = QuantizationOption.best(of: reports.map(\.option)) else {
             let refusal = found.refusals[0]
             if settings.wantsJSON { Console.line(object(refusal).text) }
@@ -67,78 +63,92 @@ enum PlanCommand: Command {
         } else {
             for line in lines(reports[best], among: reports, found) { Console.line(line) }
         }
-        return reports[best].plan.fits ? 0 : 1
+        return reports[best].placement.fits ? 0 : 1
     }
 
-    private static func candidates(_ word: String, _ settings: Settings) throws -> Candidates {
-        var found = Candidates()
-        let vision = try VisionOptions(settings)
-        guard word.contains("/"), !GetCommand.isFile(word), !ModelFiles.isThere(word) else {
-            do {
-                found.models = [try PlannedModel(try ModelSource.open(word, settings), settings)]
-            } catch let error as DataError {
-                found.refusals = [Refusal(source: word, reason: "\(error)")]
-            }
-            return found
-        }
-        // Inspecting a model writes no files, so the download needs no directory.
-        let hub = try ModelDownload(into: "", environment: environmentValue, now: SystemClock.now) {
-            if case .note(let sentence) = $0 { Console.note(sentence) }
-            return true
-        }
-        hub.projectorChoice = vision.projectorChoice
-        var firstReason: String?
-        let remotes = try hub.find(word, allQuantizations: true)
-        if remotes.count > 1, !settings.wantsJSON {
-            Console.note("(reading the headers of \(remotes.count) quantizations)")
-        }
-        for remote in remotes {
-            do {
-                let (model, reason) = try vision.plan(remote, with: hub, settings)
-                found.models.append(model)
-                firstReason = firstReason ?? reason
-            } catch let error where !(error is DownloadError) {
-                found.refusals.append(Refusal(source: remote.source, reason: "\(error)"))
+    private static func candidates(_ word: String, _ settings: Settings) throws -> PlanCandidates {
+        let options = try ImportOptions(settings)
+        if word.contains("/"), !ModelReference.isFile(word), !ModelFiles.isThere(word) {
+            return try PlanCandidates(remote: word, options: options, environment: environmentValue)
+            {
+                if case .readingHeaders = $0, settings.wantsJSON { return }
+                ImportPrinter.show($0)
             }
         }
-        VisionOptions.tell(firstReason)
-        found.downloadRate = hub.headerBytesPerSecond
-        return found
+        return try PlanCandidates(local: word) {
+            switch try ModelSource.open(word, settings) {
+            case .stored(let model, let store): try PlannedModel(model, in: store)
+            case .checkpoint(let checkpoint, let path):
+                try PlannedModel(checkpoint, at: path, options: options, notify: ImportPrinter.show)
+            }
+        }
     }
 
-    private static func lines(_ best: PlanReport, among all: [PlanReport], _ found: Candidates)
+    private static func lines(_ best: ModelPlan, among all: [ModelPlan], _ found: PlanCandidates)
         -> [String]
     {
         let plan = best.lines(downloadRate: found.downloadRate)
         guard all.count + found.refusals.count > 1 else { return plan }
         let refused = found.refusals.map { refusal in
             TerminalText.shown(
-                "\(PlanReport.selector(of: refusal.source)) can't be used here. \(refusal.reason)")
+                "\(ModelPlan.selector(of: refusal.source)) can't be used here. \(refusal.reason)")
         }
         let source = TerminalText.shown(best.model.source)
         let advice =
-            best.plan.fits
+            best.placement.fits
             ? "Recommended: bored model get \(source)" : "None fits. The closest is \(source)."
-        let table = columns([PlanReport.comparisonHeader] + all.map(\.comparisonRow))
+        let table = columns([ModelPlan.comparisonHeader] + all.map(\.comparisonRow))
         return table + refused + ["", advice, ""] + plan
     }
 
-    private static func json(_ best: PlanReport, among all: [PlanReport], _ found: Candidates)
+    private static func json(_ best: ModelPlan, among all: [ModelPlan], _ found: PlanCandidates)
         -> JSONLine
     {
         var line = best.json(downloadRate: found.downloadRate)
         guard all.count + found.refusals.count > 1 else { return line }
-        if best.plan.fits { line.add("recommended", best.model.source) }
+        if best.placement.fits { line.add("recommended", best.model.source) }
         let plans = all.map { $0.json(downloadRate: found.downloadRate) }
         line.add("quantisations", plans + found.refusals.map(object))
         return line
     }
 
-    private static func object(_ refusal: Refusal) -> JSONLine {
+    private static func object(_ refusal: PlanCandidates.Refusal) -> JSONLine {
         var line = JSONLine()
         line.add("source", refusal.source)
         line.add("fits", false)
         line.add("error", refusal.reason)
         return line
+    }
+}
+
+extension Settings {
+    /// The nodes that could hold a new model: the mesh's, or this computer if it knows no peer.
+    func meshCapacity(isAlone: Bool) throws -> MeshCapacity {
+        let memory = try byteCount("memory") ?? Int(clamping: MachineMemory.byteCount / 2)
+        guard !isAlone else { return MeshCapacity(localMemoryByteCount: memory) }
+        let contacts: BootstrapPeers
+        do {
+            contacts = try bootstrapPeers(try? dataDirectory())
+        } catch is CommandError where list("peer").isEmpty {
+            return MeshCapacity(localMemoryByteCount: memory)
+        }
+        // The client node catches these signals, which must still end the command afterward.
+        let actions = [SIGINT, SIGTERM, SIGHUP].map(SignalAction.init)
+        defer { for action in actions { action.restore() } }
+        return try MeshCapacity(
+            surveying: try joinMesh(through: contacts.addresses, isObserver: true),
+            through: contacts, timeout: try seconds("wait"), localMemoryByteCount: memory)
+    }
+}
+
+/// A signal's handler at one moment, saved so that it can be reinstalled.
+private struct SignalAction {
+    let restore: () -> Void
+
+    init(_ number: Int32) {
+        // Both calls use only this local variable, which the closure keeps alive.
+        var action = sigaction()
+        unsafe sigaction(number, nil, &action)
+        restore = { unsafe sigaction(number, &action, nil) }
     }
 }

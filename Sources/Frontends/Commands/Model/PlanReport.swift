@@ -1,54 +1,15 @@
 import Downloads
 import Generating
 import JSON
+import ModelManagement
 import Presence
 import Primitives
 import Store
 import Transformers
 
-/// The result of planning one model on a mesh, formatted as text or JSON.
-struct PlanReport {
-    let model: PlannedModel
-    let plan: MeshPlan
-    /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
-    let speed: SpeedForecast?
-    private let nodes: [PlanNode]
-    /// The number of a mesh's nodes that are too old to run the planned model.
-    private let outdatedCount: Int
-    private let isAlone: Bool
-
-    /// Places a model on a mesh and, if there is a `probe`, estimates its speed. An embedding model
-    /// or a reranker is planned for this computer alone, because it always runs whole.
-    init(_ model: PlannedModel, on mesh: MeshCapacity, _ settings: Settings, probe: SpeedProbe?)
-        throws
-    {
-        let isLocal = !model.outline.shape.generatesText
-        let mesh = isLocal ? try MeshCapacity(alone: settings) : mesh
-        let workload = model.workload
-        self.model = model
-        nodes = mesh.nodes(for: model)
-        outdatedCount = mesh.outdatedIDs(for: model).count
-        isAlone = mesh.isAlone
-        let isTimed = !isLocal && MeshPlan(workload, nodes: nodes).fits
-        let here = isTimed ? try probe?.speed(for: model.outline) : nil
-        let plan = MeshPlan(workload, nodes: nodes, speed: here)
-        self.plan = plan
-        speed = here.map { SpeedForecast(workload, stages: plan.stages, here: $0) }
-    }
-
-    var option: QuantizationOption {
-        let byteCount = model.remote?.byteCount ?? model.byteCount - model.outline.visionByteCount
-        return QuantizationOption(
-            bitsPerWeight: 8 * Double(byteCount) / Double(max(1, model.outline.parameterCount)),
-            missingByteCount: plan.missingByteCount, tokensPerSecond: speed?.generation)
-    }
-
-    private var offeredByteCount: Int { nodes.reduce(0) { $0 + $1.memoryByteCount } }
+/// Formats the plan of one model on a mesh as text or JSON.
+extension ModelPlan {
     private var layerCount: Int { model.outline.shape.layerCount }
-
-    private func byteCount(of layers: Range<Int>) -> Int {
-        layers.reduce(0) { $0 + model.pieceByteCounts[1 + $1] }
-    }
 
     // MARK: Text
 
@@ -65,10 +26,11 @@ struct PlanReport {
             "Its layers need \(sizeText(byteCount(of: 0..<layerCount))), and "
             + (isAlone ? "a node here would offer" : "the mesh offers")
             + " \(sizeText(offeredByteCount))"
-            + (isAlone ? "." : " on \(counted(nodes.count, "node")).")
+            + (isAlone ? "." : " on \(counted(nodeCount, "node")).")
         if outdatedCount > 0 { offer += outdated }
-        guard !plan.fits else { return "The model fits \(place). \(offer)" }
-        return "The model does not fit \(place): \(sizeText(plan.missingByteCount)) of memory is "
+        guard !placement.fits else { return "The model fits \(place). \(offer)" }
+        return
+            "The model does not fit \(place): \(sizeText(placement.missingByteCount)) of memory is "
             + "missing. \(offer) Add a computer, raise --memory for bored node, or choose a "
             + "smaller model."
     }
@@ -103,7 +65,7 @@ struct PlanReport {
         }
         let width = Terminal.columnCount() ?? .max
         let lines = columns(rows) + [""] + TextLines.wrap(verdict, width: width)
-        return isAlone || plan.stages.isEmpty ? lines : lines + [""] + columns(stageRows)
+        return isAlone || placement.stages.isEmpty ? lines : lines + [""] + columns(stageRows)
     }
 
     private func text(_ remote: RemoteModel, _ rate: Double?) -> String {
@@ -116,7 +78,7 @@ struct PlanReport {
 
     private var stageRows: [[String]] {
         var rows = [["node", "layers", "memory", "notes"]]
-        for stage in plan.stages {
+        for stage in placement.stages {
             let (node, byteCount) = (stage.node, byteCount(of: stage.layers))
             var notes = node.busyReason.map { ["busy now (\($0))"] } ?? []
             if displacesOthers(stage) { notes.append("must unload other models") }
@@ -128,9 +90,11 @@ struct PlanReport {
                     notes.isEmpty ? "-" : notes.joined(separator: ", "),
                 ])
         }
-        guard !plan.fits else { return rows }
-        let missing = (plan.stages.last?.layers.upperBound ?? 0)..<layerCount
-        return rows + [["none", Self.text(missing), sizeText(plan.missingByteCount), "missing"]]
+        guard !placement.fits else { return rows }
+        let missing = (placement.stages.last?.layers.upperBound ?? 0)..<layerCount
+        return rows + [
+            ["none", Self.text(missing), sizeText(placement.missingByteCount), "missing"]
+        ]
     }
 
     /// The heading of the table that compares a repository's quantizations.
@@ -143,7 +107,7 @@ struct PlanReport {
         [
             Self.selector(of: model.source), sizeText(model.remote?.byteCount ?? 0),
             sizeText(model.byteCount),
-            plan.fits ? "yes" : "\(sizeText(plan.missingByteCount)) short",
+            placement.fits ? "yes" : "\(sizeText(placement.missingByteCount)) short",
             speed.map { Self.text($0.prompt) } ?? "-",
             speed.map { Self.text($0.generation) } ?? "-",
         ]
@@ -158,10 +122,6 @@ struct PlanReport {
 
     private static func text(_ layers: Range<Int>) -> String {
         "\(layers.lowerBound)" + (layers.count > 1 ? "-\(layers.upperBound - 1)" : "")
-    }
-
-    private func displacesOthers(_ stage: MeshPlan.Stage) -> Bool {
-        byteCount(of: stage.layers) > stage.node.memoryByteCount - stage.node.otherModelsByteCount
     }
 
     /// The download speed that is assumed if none could be measured: 100 Mbit/s.
@@ -179,7 +139,7 @@ struct PlanReport {
     func json(downloadRate: Double?) -> JSONLine {
         var line = JSONLine()
         line.add("source", model.source)
-        line.add("fits", plan.fits)
+        line.add("fits", placement.fits)
         line.add("architecture", model.outline.shape.architecture.name)
         line.add("quantisation", model.outline.quantisation)
         line.add("layers", layerCount)
@@ -190,7 +150,7 @@ struct PlanReport {
         }
         line.add("neededBytes", byteCount(of: 0..<layerCount))
         line.add("offeredBytes", offeredByteCount)
-        line.add("missingBytes", plan.missingByteCount)
+        line.add("missingBytes", placement.missingByteCount)
         line.add("alone", isAlone)
         if let byteCount = model.remote?.missingByteCount {
             line.add("downloadBytes", byteCount)
@@ -201,7 +161,7 @@ struct PlanReport {
             line.add("promptTokensPerSecond", speed.prompt)
             line.add("tokensPerSecond", speed.generation)
         }
-        line.add("stages", plan.stages.map(object))
+        line.add("stages", placement.stages.map(object))
         return line
     }
 

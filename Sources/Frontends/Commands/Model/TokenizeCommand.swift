@@ -1,5 +1,6 @@
 import Checkpoints
 import JSON
+import ModelMeasurement
 import Platform
 import Templates
 import Tokenizers
@@ -23,15 +24,13 @@ enum TokenizeCommand: Command {
         let tokenizer = try ModelSource.open(settings.operands[0], settings).tokenizer()
         let ids = try tokenizer.encodeWhole(
             text, addSpecial: settings.flag("begin"), parseSpecial: settings.flag("special"))
+        let listing = TokenListing(ids, tokenizer)
         if settings.wantsJSON {
-            var line = JSONLine()
-            line.add("ids", ids)
-            line.add("pieces", ids.map { tokenizer.text(of: $0) })
-            Console.line(line.text)
-            return 0
-        }
-        for row in columns(ids.map { ["\($0)", tokenizer.text(of: $0).debugDescription] }) {
-            Console.line(row)
+            Console.line(listing.json.text)
+        } else if Terminal.columnCount() == nil {
+            Console.out(listing.text)
+        } else {
+            for row in columns(listing.rows) { Console.line(row) }
         }
         return 0
     }

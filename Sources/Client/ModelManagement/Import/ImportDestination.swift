@@ -1,0 +1,31 @@
+public import Platform
+public import Store
+
+/// The data directory that a model is imported into, and the ways to reach the circle from it.
+/// Under `sudo`, each kind of file access happens as a different user.
+public protocol ImportDestination {
+    /// Runs `body` on the data directory, as its owner.
+    func change<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value
+    /// Runs `body`, which reads the invoking user's files.
+    func read<Value>(_ body: () throws -> Value) throws -> Value
+    /// The place for downloads, whose directory may not exist yet.
+    func staging() throws -> DownloadStaging
+    /// Connects to the circle, to which the directory's store then serves pieces.
+    func visitCircle(from directory: DataDirectory) throws -> CircleVisit
+    /// The nodes that could run a model from the directory. It must return within seconds.
+    func meshCapacity(from directory: DataDirectory) throws -> MeshCapacity
+}
+
+/// Where and as whom files are downloaded before their import.
+public struct DownloadStaging {
+    let directory: String
+    let user: UserAccount
+    /// Reads the variables that configure Hugging Face and proxies.
+    let environment: (String) -> String?
+
+    public init(directory: String, user: UserAccount, environment: @escaping (String) -> String?) {
+        self.directory = directory
+        self.user = user
+        self.environment = environment
+    }
+}

@@ -1,0 +1,32 @@
+public import Downloads
+public import Store
+
+/// What an import reports while it runs.
+public enum ImportEvent: Sendable {
+    /// What a download fetches.
+    public enum Subject: Sendable { case model, adapter }
+
+    case download(DownloadEvent, of: Subject)
+    /// A download has ended, whether or not it succeeded.
+    case downloadEnded(Subject)
+    /// Whole files are about to be converted. A streamed model is converted during its download.
+    case conversionBegan
+    case conversion(ImportProgress)
+    /// A conversion has ended, whether or not it succeeded.
+    case conversionEnded
+    case notice(ImportNotice)
+}
+
+/// Something that the user should know about an import or a plan, which goes on regardless.
+public enum ImportNotice: Sendable {
+    /// The model's vision encoder is left out.
+    case visionUnusable(reason: String)
+    /// The stored model of this name is in the larger formats of older nodes, and stays so.
+    case keepsOlderFormats
+    case doesNotFit(ModelPlan)
+    /// The layers were spread to the nodes with these names.
+    case spread(holders: [String])
+    case readingHeaders(modelCount: Int)
+    /// A sentence about the server from which headers are read, such as a rate limit.
+    case server(String)
+}

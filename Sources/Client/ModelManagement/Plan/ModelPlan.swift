@@ -1,0 +1,57 @@
+import Downloads
+public import ModelMeasurement
+public import Store
+import Transformers
+
+/// The result of planning one model on a mesh.
+public struct ModelPlan: Sendable {
+    public let model: PlannedModel
+    public let placement: MeshPlan
+    /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
+    public let speed: SpeedForecast?
+    private let nodes: [PlanNode]
+    /// The number of a mesh's nodes that are too old to run the planned model.
+    public let outdatedCount: Int
+    public let isAlone: Bool
+
+    /// Places a model on a mesh. An embedding model or a reranker is planned for this computer
+    /// alone, because it always runs whole.
+    ///
+    /// - Parameter measure: returns this computer's speed for a model; nil to estimate no speed.
+    public init(
+        _ model: PlannedModel, on mesh: MeshCapacity,
+        measure: ((ModelOutline) throws -> ComputeSpeed)?
+    ) throws {
+        let isLocal = !model.outline.shape.generatesText
+        let mesh = isLocal ? MeshCapacity(localMemoryByteCount: mesh.localMemoryByteCount) : mesh
+        let workload = model.workload
+        self.model = model
+        nodes = mesh.nodes(for: model)
+        outdatedCount = mesh.outdatedIDs(for: model).count
+        isAlone = mesh.isAlone
+        let isTimed = !isLocal && MeshPlan(workload, nodes: nodes).fits
+        let here = isTimed ? try measure?(model.outline) : nil
+        let placement = MeshPlan(workload, nodes: nodes, speed: here)
+        self.placement = placement
+        speed = here.map { SpeedForecast(workload, stages: placement.stages, here: $0) }
+    }
+
+    public var option: QuantizationOption {
+        let byteCount = model.remote?.byteCount ?? model.byteCount - model.outline.visionByteCount
+        return QuantizationOption(
+            bitsPerWeight: 8 * Double(byteCount) / Double(max(1, model.outline.parameterCount)),
+            missingByteCount: placement.missingByteCount, tokensPerSecond: speed?.generation)
+    }
+
+    public var offeredByteCount: Int { nodes.reduce(0) { $0 + $1.memoryByteCount } }
+    public var nodeCount: Int { nodes.count }
+
+    public func byteCount(of layers: Range<Int>) -> Int {
+        layers.reduce(0) { $0 + model.pieceByteCounts[1 + $1] }
+    }
+
+    /// Whether a stage's node must unload other models to hold its layers.
+    public func displacesOthers(_ stage: MeshPlan.Stage) -> Bool {
+        byteCount(of: stage.layers) > stage.node.memoryByteCount - stage.node.otherModelsByteCount
+    }
+}
