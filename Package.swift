@@ -19,7 +19,7 @@ let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration:
 
 /// The modules that only parse options, word messages or wait for I/O. They must contain no loop
 /// over a file's bytes, a vector or a vocabulary.
-let unoptimizedModules: Set = ["Commands", "Downloads", "FleetAdministration"]
+let unoptimizedModules: Set = ["Commands", "Downloads", "FleetAdministration", "ModelManagement"]
 
 /// A Swift module in Sources. `path` is its group and its name: "Protocols/Gossip".
 func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
@@ -236,6 +236,16 @@ let package = Package(
                 "Policies", "MeshNode", "Platform", "Store", "Ledger", "Statements", "Runtime",
                 "TextInput", "MeshSession",
             ]),
+        module(
+            "Client/ModelMeasurement",
+            ["Primitives", "JSON", "Tensors", "Tokenizers", "Transformers", "Platform", "Store"]),
+        module(
+            "Client/ModelManagement",
+            [
+                "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "Circle", "MeshNode",
+                "Tensors", "Checkpoints", "Transformers", "Adapters", "Platform", "Store",
+                "Runtime", "Downloads", "MeshSession", "ModelMeasurement",
+            ]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
@@ -262,6 +272,7 @@ let package = Package(
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
+                "ModelMeasurement", "ModelManagement",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -384,6 +395,7 @@ let package = Package(
                 "Workloads", "TextGeneration", "Generating", "TaskRunning", "Gateway", "APIServer",
                 "TestProcesses",
             ]),
+        tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests("MeshSession", ["Primitives", "Networking", "MeshSession"]),
         tests(
             "Generating",
