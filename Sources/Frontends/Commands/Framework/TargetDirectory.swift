@@ -1,4 +1,5 @@
 import Glibc
+import ModelManagement
 import Platform
 import Primitives
 import Runtime
@@ -85,21 +86,15 @@ struct TargetDirectory {
     ///
     /// When the target directory belongs to another user, the download runs as the user who invoked
     /// `sudo`. It uses that user's token and cache, and no server response is parsed as root.
-    struct Desk {
-        var folder: String
-        var user: UserAccount
-        var environment: (String) -> String?
-    }
-
-    func desk() throws -> Desk {
+    func staging() throws -> DownloadStaging {
         guard owner != nil else {
-            return Desk(
-                folder: try DataDirectory(path).path + "/downloads", user: .current,
+            return DownloadStaging(
+                directory: try DataDirectory(path).path + "/downloads", user: .current,
                 environment: environmentValue)
         }
         let home = caller.home
-        let folder = try caller.act { try DataDirectory(home.isEmpty ? "" : home + "/.bored").path }
-        return Desk(folder: folder + "/downloads", user: caller) { name in
+        let own = try caller.act { try DataDirectory(home.isEmpty ? "" : home + "/.bored").path }
+        return DownloadStaging(directory: own + "/downloads", user: caller) { name in
             name == "HOME" ? home : environmentValue(name)
         }
     }

@@ -45,11 +45,6 @@ extension Settings {
 }
 
 extension TargetDirectory: ImportDestination {
-    func staging() throws -> DownloadStaging {
-        let place = try desk()
-        return DownloadStaging(
-            directory: place.folder, user: place.user, environment: place.environment)
-    }
 
     func visitCircle(from directory: DataDirectory) throws -> CircleVisit {
         try Settings(
