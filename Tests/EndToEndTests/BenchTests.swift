@@ -1,4 +1,5 @@
 import Glibc
+import TestProcesses
 import Testing
 
 /// Checks the counts that `bored-bench` prints, and fuzzes briefly. `make fuzz` runs a million
@@ -12,8 +13,9 @@ import Testing
     @Test func `the fuzzer finds nothing`() throws {
         let bench = try BuiltProgram("bored-bench")
         let cases = environment("BORED_FUZZ_CASES") ?? "250000"
-        let (code, output) = try bench.run(["fuzz", cases])
-        #expect(code == 0 && output.contains("found: nothing"), "\(code): \(output)")
+        let run = try bench.run(["fuzz", cases])
+        #expect(
+            run.code == 0 && run.output.contains("found: nothing"), "\(run.code): \(run.output)")
     }
 
     /// The number before `words` on the line that starts with `name`.
@@ -27,15 +29,15 @@ import Testing
 
     @Test func `the hot path allocates no more than it did`() throws {
         let bench = try BuiltProgram("bored-bench")
-        let (code, output) = try bench.run(["allocations"])
-        #expect(code == 0, "\(output)")
+        let run = try bench.run(["allocations"])
+        #expect(run.code == 0, "\(run.output)")
         let limits: [(String, String, Double)] = [
             ("allocations, messages of 100 bytes", "per message", 2),
             ("allocations, messages of 8 KiB", "per packet", 1),
             ("allocations, chunks of 256 KiB", "per packet", 0.1),
         ]
         for (name, words, limit) in limits {
-            let found = try #require(figure(name, words, of: output), "\(output)")
+            let found = try #require(figure(name, words, of: run.output), "\(run.output)")
             #expect(found <= limit, "\(name): \(found) \(words)")
         }
     }

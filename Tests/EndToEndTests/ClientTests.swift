@@ -1,4 +1,5 @@
 import JSON
+import TestProcesses
 import Testing
 
 /// Tests popular client libraries against a gateway on a mesh of real processes.

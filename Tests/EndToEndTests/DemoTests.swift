@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Checks that `bored demo` runs real processes and makes a real comparison.

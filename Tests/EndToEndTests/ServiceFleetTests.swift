@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Tests that one command moves the installed node, the gateway and users' commands together.

@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Tests `bored service set`, `unset` and `show` against a real node.

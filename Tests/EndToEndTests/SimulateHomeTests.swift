@@ -1,3 +1,4 @@
+import TestProcesses
 import Testing
 
 /// Tests `bored simulate --like`, which simulates home computers sharing a large model.
