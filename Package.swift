@@ -60,7 +60,8 @@ func support(_ name: String, _ imports: [Target.Dependency]) -> Target {
 /// The modules whose tests have hot loops of their own. Optimizing the other tests takes more time
 /// than it saves.
 let optimizedTests: Set = [
-    "Tensors", "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine",
+    "Sessions", "Kademlia", "Gossip", "Placement", "Pipelines", "MeshNode", "Tensors",
+    "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine",
 ]
 
 /// The tests of one module.

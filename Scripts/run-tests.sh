@@ -7,12 +7,12 @@
 # So the tests run as several processes, scheduled by what they need. Those that only compute run
 # one module at a time. Beside them, each suite with real processes takes one of a few slots.
 set -euo pipefail
-tests=("$1/BoredMeshPackageTests.xctest" --testing-library swift-testing)
+tests=("$(realpath "$1")/BoredMeshPackageTests.xctest" --testing-library swift-testing)
 shift
 slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
 waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
 # These take longest, so they start first.
-long='\.(Home|ManyHomes|NetworkSetup|PortMapper|Client|Payout)Tests$|^(Gateway|Sandbox)Tests'
+long='\.(Device|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
 # A module or suite that takes this long has hung.
 limit=20m
 work=$(mktemp -d)
@@ -26,10 +26,10 @@ run() {
     { time env --default-signal=INT,QUIT timeout --foreground --verbose "$limit" "${tests[@]}" \
         --quiet --event-stream-version 0 --event-stream-output-path "$work/$name.events" "$@" \
         > "$work/$name.log" 2>&1 < /dev/null || status=$?; } 2> "$work/$name.time"
-    if [ $status != 0 ]; then
+    if [ $status != 0 ] || ! grep -Eq '"test(Ended|Skipped)"' "$work/$name.events"; then
         echo "$name" >> "$work/failed"
         cat "$work/$name.log"
-        echo "FAILED: $name (exit code $status)"
+        echo "FAILED: $name, with exit code $status"
     elif [ -n "${BORED_FIGURES:-}" ]; then
         cat "$work/$name.log"
     fi
@@ -65,11 +65,11 @@ status=0
 if command -v python3 > /dev/null; then
     "$(dirname "$0")/list-skips.py" <(cat "$work"/*.events) || status=$?
 fi
-# Each process ends with a line such as "Test run with 12 tests in 3 suites passed".
-count=$(sed -nE 's/.*Test run with ([0-9]+) test.*/\1/p' "$work"/*.log | awk '{ n += $1 } END { print n + 0 }')
+# The ID of a test, unlike that of a suite, ends with its place in a file.
+count() { cat "$work"/*.events | grep "\"kind\":\"$1\"" | grep -c '"testID":"[^"]*\.swift:' || true; }
 if [ -e "$work/failed" ]; then
-    echo "Of $count tests, some failed in: $(sort "$work/failed" | xargs)"
+    echo "Tests failed in: $(sort "$work/failed" | paste -sd ' ')"
 else
-    echo "$count passed, 0 failed"
+    echo "$(count testEnded) passed, 0 failed"
 fi
 exit $status

@@ -168,9 +168,17 @@ import Testing
             #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
         }
         // The entry is not a node. Of the two nodes, the first names its results to the second.
-        let named = try (0..<2).map { index in
-            try counter("pipelines", "rowsNamed", of: mesh, index) { $0 >= 100 } ?? 0
+        func rowsNamed() throws -> [UInt64] {
+            try (0..<2).map {
+                try counter("pipelines", "rowsNamed", of: mesh, $0) { _ in true } ?? 0
+            }
         }
+        try eventually(within: .seconds(5), showing: mesh.logs) {
+            try rowsNamed().max() ?? 0 >= 100
+        }
+        // The other node's counters may be one interval older.
+        usleep(UInt32(2 * RuntimeSettings.metricsInterval.microseconds))
+        let named = try rowsNamed()
         #expect(named.max() ?? 0 >= 100 && named.min() == 0, "\(named)")
     }
 

@@ -101,7 +101,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
             afterTokenCount: 1)
         let stages = try prompt.chain.map { try DataDirectory(mesh.data(mesh.index(of: $0))) }
         try #require(!stages.isEmpty, "\(prompt.process.output)")
-        // Every stage of the first chain, in quick succession, and the later ones with steps in flight.
+        // Every stage of the first chain in quick succession, the later ones with steps in flight.
         for directory in stages {
             try directory.pause(until: nil)
             #expect(directory.nudge())

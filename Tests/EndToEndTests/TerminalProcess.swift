@@ -90,8 +90,8 @@ final class TerminalProcess {
         }
     }
 
-    /// Waits for the program to exit and returns its exit code. The test fails if it neither exits nor
-    /// writes anything.
+    /// Waits for the program to exit and returns its exit code. The test fails if it neither exits
+    /// nor writes anything.
     func finish() -> Int32 {
         while read() {}
         var status: Int32 = 0

@@ -268,7 +268,7 @@ public struct NodeLoop: ~Copyable {
         takeAnswers()
         takeTaskAnswers()
         var now = SystemClock.now()
-        // If this thread was stalled, the replies that it is about to miss may have arrived meanwhile.
+        // If this thread was stalled, the replies that it awaits may have arrived meanwhile.
         if node.nextDeadline + RuntimeSettings.stallTime <= now {
             try receive()
             now = SystemClock.now()

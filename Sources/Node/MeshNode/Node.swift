@@ -151,15 +151,20 @@ public struct Node: ~Copyable, Core {
     }
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
-        for timers in CoreWiring.allTimers where timers.nextDeadline(self) <= now {
+        @inline(__always) func fireIfDue(_ core: CoreWiring) {
+            guard let timers = core.timers, timers.nextDeadline(self) <= now else { return }
             timers.fire(&self, now, &outbox)
         }
+        CoreWiring.forEach(fireIfDue)
         settle(at: now, into: &outbox)
     }
 
     public var nextDeadline: Instant {
         var earliest = Instant.never
-        for timers in CoreWiring.allTimers { earliest = min(earliest, timers.nextDeadline(self)) }
+        @inline(__always) func consider(_ core: CoreWiring) {
+            earliest = min(earliest, core.timers?.nextDeadline(self) ?? .never)
+        }
+        CoreWiring.forEach(consider)
         return earliest
     }
 
@@ -193,12 +198,14 @@ public struct Node: ~Copyable, Core {
             hadWork = true
         }
         // Events go first, because they may update the address of a message's recipient.
-        for events in CoreWiring.allEvents {
+        @inline(__always) func handleEvents(of core: CoreWiring) {
+            guard let events = core.events else { return }
             while events.handle(&self, now, &outbox) {
                 hadWork = true
                 guard events.repeats else { break }
             }
         }
+        CoreWiring.forEach(handleEvents)
         while let message = outgoing.next() {
             deliver(message, at: now, into: &outbox)
             hadWork = true

@@ -71,10 +71,7 @@ enum NodeCommand: Command {
             node.meet(directory.keptPeers(), at: now, into: &outbox)
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
-        try serve(
-            &contacts, local, directory: directory,
-            log: log, metrics: metrics, loop: &loop
-        ) {
+        try serve(&contacts, local, directory: directory, log: log, metrics: metrics, loop: &loop) {
             try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
         }
         log.write("leaving", "node \(keys.id.short)")
