@@ -50,7 +50,7 @@ struct CoreWiring: Sendable {
     /// Visits every core of a node, in the order in which their timers fire and their events are
     /// handled. A new order changes the outcome of every simulation.
     ///
-    /// Unlike a loop over an array, this compiles to direct calls, which matters for every datagram.
+    /// Unlike a loop over an array, this compiles to direct calls. It runs for every datagram.
     @inline(__always) static func forEach(_ visit: (CoreWiring) -> Void) {
         visit(sessions)
         visit(kademlia)
