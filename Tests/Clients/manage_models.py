@@ -7,6 +7,7 @@ PAGE is the directory with the web UI's files, and PICTURES is a directory for s
 
 import json
 import sys
+import time
 from typing import ClassVar
 
 from chromium import Browser, Tab
@@ -78,7 +79,12 @@ class Owned(Handler):
             advance(state="canceled")
         else:
             Owned.action = {"id": body, "state": "running", "step": step} | json.loads(body)
-        self.reply({"action": self.action}, 202)
+        action = self.action
+        if step == "load":
+            # The user cancels this action at once. That must not overtake the slow response.
+            time.sleep(0.5)
+            self.posts.extend([] if self.action is action else ["overtaken"])
+        self.reply({"action": action}, 202)
 
 
 def advance(**fields: object) -> None:

@@ -14,8 +14,10 @@ let token = "";
 let offered = "";
 /// The running or most recent action, from `GET /mesh/action`, or null.
 let action = null;
-/// The number of actions and cancellations sent, and whether one awaits its response.
-let sentCount = 0, isSending = false;
+/// The number of actions and cancellations sent, and of those that await their response.
+let sentCount = 0, pendingCount = 0;
+/// Settles once the last of them has its response.
+let lastSent = Promise.resolve();
 let timer, drawn = "", announced = "";
 let given = {};
 
@@ -52,13 +54,13 @@ export function update() {
 async function poll() {
   clearTimeout(timer);
   const tried = offered || token || recall("owner"), count = sentCount;
-  if (!tried || isSending) return;
+  if (!tried || pendingCount) return;
   try {
     const reply = await (await call("mesh/action", { headers: { "X-Owner-Token": tried } })).json();
     if (offered === tried) offered = "";
     remember("owner", token = tried);
     // A response that was overtaken by a click is out of date.
-    if (count === sentCount && !isSending) show(reply.action);
+    if (count === sentCount && !pendingCount) show(reply.action);
   } catch (error) {
     // The next poll of the mesh retries after any other error.
     if (error.status !== 403) return;
@@ -71,13 +73,18 @@ async function poll() {
   }
 }
 
-async function send(verb, fields) {
+/// Sends one request at a time. A quick cancellation could otherwise overtake its action, or its response could.
+function send(verb, fields) {
   const headers = { "X-Owner-Token": token, "Content-Type": "application/json" };
   sentCount++;
-  isSending = true;
-  try {
-    show((await (await call(`mesh/${verb}`, { method: "POST", headers, body: JSON.stringify(fields) })).json()).action);
-  } finally { isSending = false; }
+  pendingCount++;
+  const sent = lastSent.then(async () => {
+    try {
+      show((await (await call(`mesh/${verb}`, { method: "POST", headers, body: JSON.stringify(fields) })).json()).action);
+    } finally { pendingCount--; }
+  });
+  lastSent = sent.catch(() => {});
+  return sent;
 }
 
 /// The action that the server refused to start, shown until it is dismissed or another one starts.
