@@ -64,6 +64,9 @@ import Testing
             round += 1
             try #require(round < 100, "\(server.running.output)")
             let isKilling = round % 8 == 0
+            // The gateway and a stage each write a voucher to disk within 2 s. It is lost only if
+            // both die sooner, which rounds this short would make a matter of chance.
+            if round % 24 == 0 { usleep(2_500_000) }
             let clients = (0..<4).map {
                 StreamingClient(
                     server.address, question: "Request \(round) \($0)",
