@@ -120,6 +120,7 @@ struct PeerPermissionsTests {
         #expect(refusals(.runStage(.unpaid), .runTask(.unpaid)) == [.unpaid, .unpaid])
         #expect(refusals(.runStage(.overdrawn), .runTask(.overdrawn)) == [.overdrawn, nil])
         #expect(refusals(.runStage(.unpaidWithoutVouchers)) == [.forbidden])
+        #expect(refusals(.runTask(.unpaidWithoutVouchers)) == [.forbidden])
         node.presence = .paused
         #expect(refusals(.runStage(.unpaid), .runTask(.unpaid)) == [.busy, .unpaid])
     }

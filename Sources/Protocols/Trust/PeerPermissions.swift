@@ -42,7 +42,7 @@ public struct PeerPermissions: Sendable {
             }
         case .runTask(let payment):
             guard !peer.isSelf else { return nil }
-            guard !isClient else { return .forbidden }
+            guard !isClient, payment != .unpaidWithoutVouchers else { return .forbidden }
             return payment == .unpaid ? .unpaid : isAvailable ? nil : .busy
         case .forwardInputs:
             guard !peer.isSelf else { return nil }
