@@ -19,8 +19,7 @@ extension ModelStore {
     /// Finds a model by name, digest prefix or original file name. Returns nil if there is no
     /// match, and throws if there are several.
     public func uniqueModel(matching word: String) throws(ModelManagementError) -> StoredModel? {
-        var found = models(matching: word)
-        if found.isEmpty { found = models(fromFile: word) }
+        let found = models(meantBy: word)
         guard found.count < 2 else { throw .ambiguousName(word, matchCount: found.count) }
         return found.first
     }

@@ -5,8 +5,7 @@ public import Primitives
 public import Store
 public import Wire
 
-/// A fleet's roster, joined with the reports of its nodes and
-/// with earlier sightings.
+/// A fleet's roster, joined with the reports of its nodes and with earlier sightings.
 public struct FleetStatus {
     /// One node of a fleet, or a member whose node has never been seen.
     public struct Row {

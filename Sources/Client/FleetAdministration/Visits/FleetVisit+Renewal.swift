@@ -47,7 +47,7 @@ extension FleetVisit {
             renewedCount: renewedCount, absentCount: absent.count, failed: failed)
     }
 
-    private func presented(by ids: [NodeID]) -> [(node: NodeID, certificate: Certificate)] {
+    func presented(by ids: [NodeID]) -> [(node: NodeID, certificate: Certificate)] {
         ids.compactMap { id in session.loop.node.certificate(of: id).map { (id, $0) } }
     }
 

@@ -35,9 +35,7 @@ public struct FleetVisit: ~Copyable {
     ) throws {
         guard try session.health(within: timeout) != nil else { throw FleetError.noResponse(peers) }
         let ids = try seek(word) + session.loop.node.knownStates.map(\.state.id)
-        let presented = ids.compactMap { id in
-            session.loop.node.certificate(of: id).map { (id, $0) }
-        }
+        let presented = presented(by: ids)
         roster.note(presented)
         let seen = Set(presented.flatMap { [$0, $1.member] })
         catchUp(&roster)

@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import MeshNode
 import MeshSession
+import ModelManagement
 import Networking
 import Platform
 import Primitives
@@ -186,7 +187,7 @@ extension ModelStore {
 
     /// Whether `word` names a text generation model that this machine can run by itself.
     func writesText(_ word: String) throws -> Bool {
-        if EmbeddedModel.isMeant(by: word) || ModelSource.isPath(word) { return true }
+        if EmbeddedModel.isMeant(by: word) || ModelReference.isPath(word) { return true }
         return try model(named: word)?.writesText ?? false
     }
 }

@@ -35,7 +35,7 @@ enum ImportCommand: ModelManagingCommand {
         return 0
     }
 
-    private static func requireUsableName(_ settings: Settings) throws {
+    static func requireUsableName(_ settings: Settings) throws {
         guard let name = settings.string("name"), !ModelStore.isUsableName(name) else { return }
         throw UsageError(
             "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "

@@ -39,11 +39,7 @@ enum GetCommand: ModelManagingCommand {
                 "(This model is for your own commands. For the installed service, run: sudo bored "
                     + "model get \(name) --service)")
         }
-        if let name = settings.string("name"), !ModelStore.isUsableName(name) {
-            throw UsageError(
-                "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/', and must not "
-                    + "look like an option or a file name.")
-        }
+        try ImportCommand.requireUsableName(settings)
         let model = try settings.importer(into: target, isDownload: true).downloadModel(name)
         try ImportCommand.report(model, in: target, settings, command: "get")
         return 0

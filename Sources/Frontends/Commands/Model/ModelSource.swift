@@ -22,7 +22,7 @@ enum ModelSource {
     case checkpoint(Checkpoint, name: String)
 
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
-        let isPath = isPath(word)
+        let isPath = ModelReference.isPath(word)
         if !isPath {
             let store = ModelStore(
                 path: (settings.string("data")
@@ -41,8 +41,6 @@ enum ModelSource {
         }
         return .checkpoint(try ModelFiles.open(word), name: word)
     }
-
-    static func isPath(_ word: String) -> Bool { ModelReference.isPath(word) }
 
     /// The sentence of help text that explains a command's SOURCE argument, which names a model.
     static let note =
@@ -120,7 +118,7 @@ extension ModelStore {
     ///   imported without it. Otherwise that import stays in use, since nodes may be serving it.
     func nameOfModel(_ word: String, keys: NodeKeys, needsVision: Bool = false) throws -> String {
         let isName =
-            try !ModelSource.isPath(word)
+            try !ModelReference.isPath(word)
             && (model(named: word) != nil || !ModelFiles.isThere(word))
         if isName { return writtenName(of: word) }
         guard let source = ModelFiles.Source(word) else {
