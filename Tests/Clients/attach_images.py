@@ -33,6 +33,15 @@ STORED = """new Promise(resolve => { indexedDB.open("images").onsuccess = ({ tar
     request.onsuccess = () => { target.result.close(); resolve(request.result); };
 }; })"""
 
+# Saves short messages for as long as an image that exceeds the quota is being written.
+OVERLAP = """Promise.all([import("/page/originals.js"), import("/page/store.js")])
+.then(async ([originals, store]) => {
+    const url = Array.from({ length: 250_000 }, Math.random).join("");
+    let isWritten = false;
+    originals.save([{ id: "large", chat: "other", time: 0, url }]).then(() => isWritten = true);
+    while (!isWritten) await store.saveMessage({ id: "short", chat: "other" });
+})"""
+
 
 class Seeing(Handler):
     """Lists a model that accepts images, and reports progress while `may_answer` is clear."""
@@ -163,6 +172,9 @@ def full(tab: Tab, origin: str, folder: str) -> None:
     ask(tab, "Do you remember?")
     say("originals left", [each == url("jpeg", photo) for each, photo in zip(sent(), photos)])
     say("told", tab.value(texts(".answer.last .badge")))
+    tab.value(OVERLAP)
+    say("stored after overlapping writes", tab.value(STORED))
+    tab.value(f"{NOTE} = ''")
     text = base64.b64encode(noise(750_000)).decode()
     tab.choose_files("#file", [file(folder, "long.txt", text.encode())])
     tab.wait(count("#files .chip"))

@@ -4,7 +4,8 @@ import Testing
 @Suite struct PageEarningsTests {
     @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `only the owner sees earnings, as a chart and a table that the keyboard reaches`() throws {
-        #expect(try usePage("show_earnings.py") == Self.expected)
+        let seen = try usePage("show_earnings.py")
+        #expect(seen == Self.expected, "\(seen)")
     }
 
     private static let expected: [String: String] = [

@@ -4,7 +4,8 @@ import Testing
 @Suite struct PageImageTests {
     @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `images are sent unchanged and kept with their chat, and text outlasts them`() throws {
-        #expect(try usePage("attach_images.py") == Self.expected)
+        let seen = try usePage("attach_images.py")
+        #expect(seen == Self.expected, "\(seen)")
     }
 
     private static let textOnly =
@@ -28,6 +29,7 @@ import Testing
         "sent all the same": "True",
         "originals left": "[True, False]",
         "told": "The model saw a small copy of an image whose original is no longer stored.",
+        "stored after overlapping writes": "1",
         "evicted": "Browser storage is full, so only small copies of your oldest images stay "
             + "saved. “Export all” now to keep the originals.",
         "complaints": "[]",

@@ -4,7 +4,8 @@ import Testing
 @Suite struct PageJobsTests {
     @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `only the owner sees running jobs, as grids with a rate and the time left`() throws {
-        #expect(try usePage("show_jobs.py") == Self.expected)
+        let seen = try usePage("show_jobs.py")
+        #expect(seen == Self.expected, "\(seen)")
     }
 
     private static let expected: [String: String] = [

@@ -39,13 +39,22 @@ export function hold(records) {
   for (const record of records) unkept.set(record.id, record);
 }
 
+let lastTurn = Promise.resolve();
+
+/// Runs `write` while this tab is writing no image.
+export function inTurn(write) {
+  const result = lastTurn.then(write);
+  lastTurn = result.catch(() => {});
+  return result;
+}
+
 /// Writes records as far as the storage quota allows, and warns about the others.
 export async function save(records) {
   hold(records);
   if (!await opened) return;
   for (const record of records) {
     try {
-      await transact("readwrite", table => table.put(record));
+      await inTurn(() => transact("readwrite", table => table.put(record)));
       unkept.delete(record.id);
     } catch {
       toast("Browser storage is full, so only a small copy of an image is saved with its chat.");

@@ -64,7 +64,10 @@ async function write(chat, { chats = [], messages = [], removed = {} }) {
 
 /// Writes records, at the expense of old images' originals if storage is full.
 async function save(chat, records) {
-  try { await write(chat, records); } catch (error) {
+  try {
+    // While an image that exceeds the quota is being written, a browser refuses writes that would fit.
+    await write(chat, records).catch(() => originals.inTurn(() => write(chat, records)));
+  } catch (error) {
     // The extra megabyte is for the next few saves.
     if (error?.name !== "QuotaExceededError" || !await originals.evict(2 * JSON.stringify(records).length + 1e6)) throw error;
     // A browser may count deleted records against the quota for a moment longer.
