@@ -15,6 +15,9 @@ waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
 long='\.(Device|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
 # A module or suite that takes this long has hung.
 limit=20m
+# Swift Testing would record a backtrace for every thrown error, even one that is caught at once.
+# That takes a third of the simulator's time.
+export SWT_SWIFT_ERROR_BACKTRACING_ENABLED=${SWT_SWIFT_ERROR_BACKTRACING_ENABLED:-0}
 work=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -r "$work"' EXIT
 

@@ -4,7 +4,7 @@ public import Primitives
 /// and any state that the test records.
 open class NetworkNode<Address: Hashable> {
     /// The node's address: a `PeerAddress` for datagrams, or a `NodeID` for whole messages.
-    public var address: Address
+    public var address: Address { didSet { didMove() } }
     /// A node that is down receives nothing, and its timers do not fire.
     public var isUp = true
     /// Nodes on different sides of a partition can't reach each other.
@@ -17,6 +17,7 @@ open class NetworkNode<Address: Hashable> {
     /// The actions queued while the node is paused.
     fileprivate var backlog: [() -> Void]?
     fileprivate var backlogLimit = 0
+    fileprivate var didMove: () -> Void = {}
 
     public init(address: Address) { self.address = address }
 
@@ -40,7 +41,9 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
         public let sentAt: Instant
     }
 
-    public var nodes: [Node] = []
+    public var nodes: [Node] = [] { didSet { nodesByAddress = nil } }
+    /// An index of `nodes`, which is rebuilt after a node was added, removed or moved.
+    private var nodesByAddress: [Address: Node]?
     /// The characteristics shared by all links.
     public var link = SimulatedLink(latency: .milliseconds(5))
     /// Inspects each packet as it is sent, and may modify it. Returning false drops the packet.
@@ -56,7 +59,13 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
     open func fire(_ node: Node) {}
 
     /// Returns the node at `address`, or the most recently added one if several share it.
-    public func node(at address: Address) -> Node? { nodes.last { $0.address == address } }
+    public func node(at address: Address) -> Node? {
+        if nodesByAddress == nil {
+            nodesByAddress = Dictionary(nodes.map { ($0.address, $0) }) { _, later in later }
+            for node in nodes { node.didMove = { [weak self] in self?.nodesByAddress = nil } }
+        }
+        return nodesByAddress?[address]
+    }
 
     /// Sends a packet. Its sender need not be a node.
     open func send(_ bytes: [UInt8], from: Address, to: Address) {
@@ -64,10 +73,10 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
         guard filter(&packet) else { return }
         sentCount += 1
         sentByteCount += packet.bytes.count
-        guard let sentAt = pass(packet, over: \.uplink, of: from) else { return }
+        guard let sentAt = pass(packet, at: from, isOutbound: true) else { return }
         for _ in 0..<link.copyCount(of: &packet.bytes, random: &random) {
             schedule(at: sentAt + link.delay(random: &random)) { [unowned self, packet] in
-                guard let arrivesAt = pass(packet, over: \.downlink, of: packet.to) else { return }
+                guard let arrivesAt = pass(packet, at: packet.to, isOutbound: false) else { return }
                 guard arrivesAt > now else { return deliver(packet) }
                 schedule(at: arrivesAt) { [unowned self] in deliver(packet) }
             }
@@ -76,12 +85,11 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
 
     /// Returns the time at which a packet clears one direction of a node's access link, or nil if
     /// the packet is dropped.
-    private func pass(
-        _ packet: Packet, over path: ReferenceWritableKeyPath<Node, SimulatedBottleneck?>,
-        of address: Address
-    ) -> Instant? {
-        guard let node = node(at: address), node[keyPath: path] != nil else { return now }
-        return node[keyPath: path]?.pass(packet.bytes.count, at: now, random: &random)
+    private func pass(_ packet: Packet, at address: Address, isOutbound: Bool) -> Instant? {
+        guard let node = node(at: address), var line = isOutbound ? node.uplink : node.downlink
+        else { return now }
+        defer { if isOutbound { node.uplink = line } else { node.downlink = line } }
+        return line.pass(packet.bytes.count, at: now, random: &random)
     }
 
     private func deliver(_ packet: Packet) {
