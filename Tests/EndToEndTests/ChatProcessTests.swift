@@ -134,6 +134,14 @@ import Testing
         #expect(first.output.contains(lines[0]) && !lines[0].isEmpty)
     }
 
+    @Test func `in a pipe, /stats goes to standard error`() throws {
+        let command = """
+            printf 'Hi\\n/stats\\n' | "$0" chat --alone --seed 7 --data "$1" 2>&1 >/dev/null
+            """
+        let run = try TestProcess.shell(command, [mesh.program, mesh.clientData])
+        #expect(run.code == 0 && run.output.contains("seed 7"), "\(run.output)")
+    }
+
     @Test func `in a pipe a mistake ends the chat with a message and a code`() throws {
         let command = "printf '/nonsense\\nHi\\n' | \"$0\" chat --alone --data \"$1\""
         let run = try TestProcess.shell(command, [mesh.program, mesh.clientData])

@@ -85,6 +85,11 @@ import Testing
             (["embed", "ranker", "--text", "a"], "bored rerank"),
             (["prompt", "Hi", "--alone", "--model", "ranker"], "bored rerank"),
             (["rerank", "vectors", "--query", "a", "b"], "is an embedding model"),
+            // No node is running, but that is not the cause.
+            (["prompt", "Hi", "--model", "ranker"], "bored rerank"),
+            (["prompt", "Hi", "--model", "vectors"], "bored embed"),
+            (["prompt", "Hi", "--model", "vetcors"], "'vetcors' is missing"),
+            (["chat", "vetcors"], "'vetcors' is missing"),
         ] {
             let run = try mesh.run(words + data)
             #expect(run.code == 1 && run.output.contains(advice), "\(run.output)")

@@ -30,8 +30,8 @@ enum ChatCommand: Command {
         let directory = try settings.dataDirectory()
         let word = settings.operands.first ?? settings.string("model")
         // Fail at once if neither this machine nor any node could run the model.
-        if !settings.flag("alone"), let word, try !settings.askedStore().writesText(word) {
-            _ = try settings.bootstrapPeers(directory)
+        if !settings.flag("alone"), let word {
+            _ = try settings.bootstrapPeers(directory, for: word)
         }
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }

@@ -142,7 +142,7 @@ extension ChatSession {
             note("started a new conversation")
         case .save: try save(try path(argument, for: word))
         case .load: try load(try path(argument, for: word))
-        case .stats: note(last?.stats ?? "no response yet")
+        case .stats: Console.note("(\(TerminalText.shown(last?.stats ?? "no response yet")))")
         case .retry, .exit: break
         }
     }

@@ -1,4 +1,5 @@
 import Discovery
+import Generating
 import Identity
 import MeshNode
 import MeshSession
@@ -55,6 +56,22 @@ extension Settings {
         if let peers = try namedPeers() ?? search.known() { return peers }
         if try askedStore().answers(string("model")) { return nil }
         return announced(search.neighbors(within: DiscoverySettings.lookTime))
+    }
+
+    /// The bootstrap peers for a prompt to a model. Nil if this machine can run the model, or knows
+    /// that it generates no text, which opening it will report.
+    func bootstrapPeers(_ directory: DataDirectory, for model: String) throws -> BootstrapPeers? {
+        let store = try askedStore()
+        if try store.writesText(model) || store.model(named: model)?.generatesText == false {
+            return nil
+        }
+        do {
+            return try bootstrapPeers(directory)
+        } catch var error as CommandError {
+            error.description =
+                "Model '\(model)' is missing or incomplete here (see bored model list). \(error)"
+            throw error
+        }
     }
 
     func peerSearch(_ directory: DataDirectory?) throws -> PeerSearch {

@@ -68,7 +68,9 @@ enum FleetRenewCommand: Command {
         line.add("failed", failed.map(\.description))
         var sentence = "Renewed \(counted(count, "node"))."
         if absentCount > 0 {
-            sentence += " Left \(counted(absentCount, "certificate")) for members without a node."
+            sentence +=
+                " Other nodes keep \(counted(absentCount, "certificate")) for members that are "
+                + "offline or run no node."
         }
         Console.line(settings.wantsJSON ? line.text : sentence)
         guard let first = failed.first else { return }

@@ -81,7 +81,7 @@ enum PromptCommand: Command {
         if settings.flag("alone") { return (nil, name) }
         if let peers = try settings.bootstrapPeersIfAny(directory) { return (peers, name) }
         guard let name else { return (nil, DefaultModel(here: store, node: nil).name) }
-        return (try store.writesText(name) ? nil : settings.bootstrapPeers(directory), name)
+        return (try settings.bootstrapPeers(directory, for: name), name)
     }
 
     private static func samplingSettings(_ settings: Settings) throws -> SamplingSettings {
