@@ -64,6 +64,18 @@ struct LocalNetworkTests {
         #expect(health.code == 0 && health.output.contains("nodes seen: 2"), "\(health.output)")
     }
 
+    @Test func `--wait outlasts a node that is too busy to be discovered`() throws {
+        let program = try Sociable()
+        let machines = try home(["a", "b"], program: program.path)
+        let node = try machines.startNode(on: 0, [])
+        try machines.waitForAllLayers(knownTo: 0)
+        node.send(SIGSTOP)
+        let prompt = try machines.begin(on: 1, "Hi", ["--model", "other", "--wait", "30"])
+        sleep(UInt32(DiscoverySettings.searchTime.milliseconds / 1_000 + 2))
+        node.send(SIGCONT)
+        try prompt.wait(for: "found on the local network")
+    }
+
     @Test func `a laptop that comes into the network later finds the node there`() throws {
         let program = try Sociable()
         let machines = try home(["a", "b"], program: program.path)

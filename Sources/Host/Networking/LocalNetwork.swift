@@ -190,7 +190,7 @@ extension LocalNetwork {
         while now < end {
             if found.isEmpty, nextQuestion <= now {
                 for socket in sockets { socket.send(question) }
-                nextQuestion = now + DiscoverySettings.secondQuestionTime
+                nextQuestion = now + DiscoverySettings.secondQuestionTime + now.since(.origin)
             }
             var tokens = [UInt32](repeating: 0, count: 16)
             let wait = min(end, found.isEmpty ? nextQuestion : end).since(now).nanoseconds

@@ -39,9 +39,9 @@ extension Settings {
     func bootstrapPeers(_ directory: DataDirectory?) throws -> BootstrapPeers {
         let search = try peerSearch(directory)
         if let peers = try namedPeers() ?? search.known() { return peers }
-        if let peers = announced(search.neighbors(within: DiscoverySettings.searchTime)) {
-            return peers
-        }
+        // A node that is too busy to respond looks like none at all, so only --wait waits for one.
+        let timeout = max(DiscoverySettings.searchTime, isSet("wait") ? try seconds("wait") : .zero)
+        if let peers = announced(search.neighbors(within: timeout)) { return peers }
         throw CommandError(
             "No node of swarm '\(search.swarm)' is running on this machine"
                 + (looksAround ? " or the local network. " : ". ")
