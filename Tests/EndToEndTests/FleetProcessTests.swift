@@ -36,6 +36,18 @@ import Testing
         return try DataDirectory(mesh.data(index)).keys().id.description
     }
 
+    @Test func `an embedding model that a member has asked for is not missing`() throws {
+        try mesh.importSequenceModels(into: [mesh.data(0)], withReranker: false)
+        #expect(try run(1, "fleet", "join", invite("laptop")).code == 0)
+        let prompt = try run(1, "prompt", "Hi", "--model", "vectors")
+        #expect(prompt.output.contains("is an embedding model"), "\(prompt.output)")
+        let health = try eventually(showing: mesh.logs) { () -> TestProcess.Outcome? in
+            let health = try run(0, "health")
+            return health.output.contains("vectors (") ? health : nil
+        }
+        #expect(health.code == 0 && health.output.contains("needs no loading"), "\(health.output)")
+    }
+
     @Test func `a restored backup readmits nobody, and can revoke members that it lacks`() throws {
         #expect(try run(1, "fleet", "join", invite("stolen")).code == 0)
         let roster = URL(filePath: mesh.data(0) + "/fleet/roster")

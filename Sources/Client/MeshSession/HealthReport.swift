@@ -2,6 +2,7 @@ public import Identity
 public import JSON
 public import MeshNode
 public import Primitives
+import Store
 public import Wire
 
 /// A summary of the mesh: the known nodes, and the number of holders of each layer of each model.
@@ -28,9 +29,18 @@ public struct HealthReport: Sendable {
         public var name: String
         /// The number of available holders of each layer.
         public var holderCounts: [Int]
+        /// Whether this is an embedding model or reranker that is not loaded. It runs as tasks,
+        /// which need no holders.
+        public var needsNoHolders = false
 
-        public var missing: [Int] { holderCounts.indices.filter { holderCounts[$0] == 0 } }
-        public var atRisk: [Int] { holderCounts.indices.filter { holderCounts[$0] < 2 } }
+        /// Whether every layer has an available holder.
+        public var isHeld: Bool { !holderCounts.contains(0) }
+        public var missing: [Int] { layers(withFewerHoldersThan: 1) }
+        public var atRisk: [Int] { layers(withFewerHoldersThan: 2) }
+
+        private func layers(withFewerHoldersThan count: Int) -> [Int] {
+            needsNoHolders ? [] : holderCounts.indices.filter { holderCounts[$0] < count }
+        }
     }
 
     public private(set) var nodes: [NodeLine] = []
@@ -74,8 +84,11 @@ public struct HealthReport: Sendable {
             }
         }
         for (digest, known) in zip(counts.keys, counts.values) {
-            let name = node.manifest(digest)?.manifest.name ?? digest.short
-            models.append(ModelLine(digest: digest, name: name, holderCounts: known))
+            let manifest = node.manifest(digest)?.manifest
+            let name = manifest?.name ?? digest.short
+            var line = ModelLine(digest: digest, name: name, holderCounts: known)
+            line.needsNoHolders = !line.isHeld && manifest?.generatesText == false
+            models.append(line)
         }
     }
 
@@ -90,7 +103,7 @@ public struct HealthReport: Sendable {
         return best
     }
 
-    /// Whether every layer of every model in a health report has an available holder.
+    /// Whether no model in a health report is missing a layer.
     public var isComplete: Bool { models.allSatisfy { $0.missing.isEmpty } }
     public var idleCount: Int { nodes.count { $0.state.isWorking } }
 
@@ -165,6 +178,6 @@ extension Node {
     /// The names of the models on the mesh whose layers all have an idle holder.
     public var answeringModels: [String] {
         HealthReport(self, states: workingStates).models
-            .filter { $0.missing.isEmpty && manifest($0.digest) != nil }.map(\.name)
+            .filter { $0.isHeld && manifest($0.digest) != nil }.map(\.name)
     }
 }

@@ -373,9 +373,7 @@ extension Node {
     /// The models whose layers all have an available holder.
     fileprivate var askableModels: [ModelTraits] {
         HealthReport(self, states: workingStates).models.compactMap { line in
-            guard line.missing.isEmpty, let manifest = manifest(line.digest)?.manifest else {
-                return nil
-            }
+            guard line.isHeld, let manifest = manifest(line.digest)?.manifest else { return nil }
             return ModelTraits(manifest, chatTemplate: nil)
         }
     }

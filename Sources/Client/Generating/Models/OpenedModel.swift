@@ -92,10 +92,3 @@ extension ModelStore {
         models().filter { $0.writesText && $0.supersededBy == nil }.map(\.manifest.name)
     }
 }
-
-extension StoredModel {
-    /// False for a stored model that only produces embeddings or reranks documents.
-    public var generatesText: Bool {
-        (try? ModelShape(decoding: manifest.shape))?.generatesText ?? true
-    }
-}

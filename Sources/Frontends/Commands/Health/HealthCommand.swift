@@ -196,6 +196,7 @@ extension HealthReport {
     private func describe(_ model: ModelLine, isAnsweredHere: Bool) -> [String] {
         let layerCount = counted(model.holderCounts.count, "layer")
         let title = "\(TerminalText.shown(model.name)) (\(model.digest.short)), \(layerCount):"
+        if model.needsNoHolders { return ["\(title) embeds or reranks, and needs no loading"] }
         if isAnsweredHere {
             return [
                 "\(title) \(Terminal.styled("answered by this computer", .good)); no idle node "
