@@ -24,6 +24,20 @@ struct InstalledServiceTests {
         unsafe fclose(file)
     }
 
+    @Test func `commands that read a model find the service's`() throws {
+        let service = try InstalledService()
+        write(try model(), to: service.home + "/tiny.gguf")
+        let run = try service.run(
+            #"""
+            chown -R ann "$place/home" && chmod 755 /var/lib/bored
+            sudo_bored model import "$place/home/tiny.gguf" --name shared --service
+            as ann "$bored" model info shared
+            as ann "$bored" model plan shared --alone
+            as ann "$bored" model info shared --data "$place/home/other" || echo "refused: $?"
+            """#)
+        #expect(run.code == 0 && run.output.contains("refused: 1"), "\(run.output)")
+    }
+
     @Test func `the service takes a file out of a closed home, serves it, and stays its own`()
         throws
     {

@@ -4,6 +4,7 @@ import ModelManagement
 import ModelMeasurement
 import Platform
 import Primitives
+import Runtime
 import Store
 import Tensors
 import TextGeneration
@@ -14,7 +15,7 @@ import Wire
 /// The model that a command's SOURCE argument names: either a stored model or files at a path.
 ///
 /// An argument that contains a slash or ends in `.gguf`, `.json` or `.model` is a path. Any other
-/// is looked up in the store first, then in the current directory.
+/// is looked up in the user's store, the current directory and the service's store, in that order.
 enum ModelSource {
     case stored(StoredModel, ModelStore)
     /// A model read directly from files rather than the store: a GGUF file (possibly
@@ -24,12 +25,20 @@ enum ModelSource {
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
         let isPath = ModelReference.isPath(word)
         if !isPath {
-            let store = ModelStore(
-                path: (settings.string("data")
-                    ?? DataDirectory.defaultPath(environment: environmentValue)) + "/models")
-            if let stored = try store.model(named: word) { return .stored(stored, store) }
+            // Unlike `askedStore`, this creates no data directory.
+            let given = settings.string("data")
+            let path = given ?? DataDirectory.defaultPath(environment: environmentValue)
+            let store = ModelStore(inDirectoryAt: path, beside: given == nil ? .service : nil)
+            // The service's store may have pieces that the user's own lacks.
+            let own = try ModelStore(inDirectoryAt: path, beside: nil).model(named: word)
+            if let own, let model = store.model(own.manifest.digest) {
+                return .stored(model, store)
+            }
             if EmbeddedModel.isMeant(by: word) {
                 return .checkpoint(try EmbeddedModel.checkpoint(), name: EmbeddedModel.name)
+            }
+            if !ModelFiles.isThere(word), let model = try store.model(named: word) {
+                return .stored(model, store)
             }
         }
         guard ModelFiles.isThere(word) else {
