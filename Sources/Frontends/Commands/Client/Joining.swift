@@ -119,14 +119,13 @@ enum Joining {
         do throws(InvitationError) { return try Invitation(in: line) } catch {
             let reason =
                 switch error {
-                case .absent: "has no word that starts with 'bored'"
+                case .absent: "is invalid: it has no word that starts with 'bored'"
                 case .short: "is incomplete. Copy all of it"
                 case .damaged: "has a wrong or missing character. Copy it again"
                 case .unknownVersion:
                     "cannot be read. It may be mistyped or from a newer version"
                 }
-            throw UsageError(
-                "--join takes an invite code from bored invite, but this one \(reason).")
+            throw UsageError("This invite code \(reason).")
         }
     }
 }

@@ -49,7 +49,7 @@ enum FleetListCommand: Command {
         guard expiringCount > 0 else { return }
         Console.note(
             "(\(counted(expiringCount, "membership")) will expire within "
-                + "\(MembershipStatus.warningDayCount) days. Renew with bored fleet admit NODE.)")
+                + "\(MembershipStatus.warningDayCount) days. Renew with bored fleet renew.)")
     }
 
     private static func json(_ roster: Roster) -> JSONLine {
