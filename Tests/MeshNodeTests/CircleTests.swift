@@ -182,6 +182,19 @@ import Wire
         #expect(prompt(other, from: user).chain.count >= 2)
     }
 
+    @Test func `a client downloads no layers of a pinned model`() {
+        for name in ["desk", "laptop"] { node(name) }
+        store(large, at: 0)
+        network.run(for: .seconds(5))
+        let owner = client()
+        #expect(prompt(large, from: owner).chain.count == 2)
+        decide(large, isPinned: true, from: owner)
+        let user = client()
+        #expect(Set(prompt(large, from: user).chain) == [id(0), id(1)])
+        network.run(for: .seconds(20))
+        #expect(network.nodes[user].disk.isEmpty)
+    }
+
     @Test func `a release ends a configured model, but an old one spares a newcomer's`() {
         network.give(large, to: node("desk", layerCount: 6))
         network.run(for: .seconds(8))

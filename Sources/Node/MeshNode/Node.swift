@@ -108,13 +108,12 @@ public struct Node: ~Copyable, Core {
             bufferByteLimit: settings.bufferByteLimit)
         tasks = TaskCore(
             keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
-        circle = CircleCore(
-            own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
+        let isClient = settings.flags.contains(.transient)
+        circle = CircleCore(own: keys.id, isClient: isClient, settings: settings.circle)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
         duties = FleetDuties(own: keys.id, settings: settings)
-        sharing = ModelSharing(takesModels: settings.circle.takesModels)
-        directory = PeerDirectory(
-            random: random.split(), isClient: settings.flags.contains(.transient))
+        sharing = ModelSharing(takesModels: settings.circle.takesModels && !isClient)
+        directory = PeerDirectory(random: random.split(), isClient: isClient)
         self.random = random.split()
         accounting = NodeAccounts(
             journal: Journal(
