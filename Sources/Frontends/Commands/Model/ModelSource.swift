@@ -25,20 +25,24 @@ enum ModelSource {
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
         let isPath = ModelReference.isPath(word)
         if !isPath {
-            // Unlike `askedStore`, this creates no data directory.
             let given = settings.string("data")
-            let path = given ?? DataDirectory.defaultPath(environment: environmentValue)
-            let store = ModelStore(inDirectoryAt: path, beside: given == nil ? .service : nil)
-            // The service's store may have pieces that the user's own lacks.
-            let own = try ModelStore(inDirectoryAt: path, beside: nil).model(named: word)
-            if let own, let model = store.model(own.manifest.digest) {
-                return .stored(model, store)
+            let own = ModelStore(
+                path: (given ?? DataDirectory.defaultPath(environment: environmentValue))
+                    + "/models")
+            let service =
+                given == nil ? ModelStore(path: ControlClient.service.path + "/models") : nil
+            if let model = try own.model(named: word) {
+                // A prompt may have left a few pieces here of a model that the service has whole.
+                guard !model.hasAllPieces, let service,
+                    let whole = service.model(model.manifest.digest), whole.hasAllPieces
+                else { return .stored(model, own) }
+                return .stored(whole, service)
             }
             if EmbeddedModel.isMeant(by: word) {
                 return .checkpoint(try EmbeddedModel.checkpoint(), name: EmbeddedModel.name)
             }
-            if !ModelFiles.isThere(word), let model = try store.model(named: word) {
-                return .stored(model, store)
+            if !ModelFiles.isThere(word), let service, let model = try service.model(named: word) {
+                return .stored(model, service)
             }
         }
         guard ModelFiles.isThere(word) else {
