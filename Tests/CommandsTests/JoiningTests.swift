@@ -55,7 +55,7 @@ struct JoiningTests {
         let text = invitation.text
         for (line, reason) in [
             ("192.0.2.7:7777", "no word that starts with 'bored'"),
-            (String(text.dropLast(9)), "this one is incomplete"),
+            (String(text.dropLast(9)), "code is incomplete"),
             (String(text.dropLast(9)) + "aaaaaaaaa", "a wrong or missing character"),
         ] { #expect(refusal(["--join", line])?.contains(reason) == true, "\(line)") }
         let conflict = refusal(["--join", text, "--swarm", "office"])
