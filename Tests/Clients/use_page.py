@@ -348,6 +348,14 @@ def two_tabs(browser: Browser, tab: Tab) -> None:
     other.call("Page.close")
 
 
+# Moves the focus to the search field the next time that a chat's messages are being read.
+SEARCH_WHILE_LOADING = """IDBIndex.prototype.getAll = (original => function (...words) {
+  IDBIndex.prototype.getAll = original;
+  document.getElementById("search").focus();
+  return original.apply(this, words);
+})(IDBIndex.prototype.getAll), true"""
+
+
 def chats_as_files(browser: Browser, tab: Tab) -> None:
     tab.press("Control", "k")
     tab.press("ArrowDown")
@@ -370,8 +378,10 @@ def chats_as_files(browser: Browser, tab: Tab) -> None:
     tab.wait(f"{count('#list li')} === {number - 1}")
     say("deleted", tab.value(texts(".note > span")))
     tab_to(tab, ".note .plain")
+    tab.value(SEARCH_WHILE_LOADING)
     tab.press("Enter")
-    tab.wait(f"{count('#list li')} === {number}")
+    tab.wait(f"{count('#list li')} === {number} && document.title.startsWith('A name of my own')")
+    say("focus after undoing", tab.value("document.activeElement.id"))
     tab.press("Control", "k")
     for left in reversed(range(number)):
         tab.press("ArrowDown")

@@ -124,6 +124,7 @@ extension PageTests {
         "as Markdown": "['# A name of my own', '', '## You']",
         "all chats": "True",
         "deleted": "Deleted “A name of my own”.",
+        "focus after undoing": "search",
         "read again": "A name of my own",
         "keeps nothing": "Browser storage is unavailable, so chats are lost when this tab closes. "
             + "Export any you need.",

@@ -163,7 +163,6 @@ async function remove(chat) {
   (left[Math.min(index, left.length - 1)]?.firstElementChild || $("new")).focus();
   toast(`Deleted “${chat.title || "New chat"}”.`, "Undo", async () => {
     await store.restore(kept);
-    await refresh();
     actions.open(chat);
   });
 }

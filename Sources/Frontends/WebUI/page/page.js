@@ -205,6 +205,7 @@ const actions = {
 
 /// Opens a chat, or a new one, and optionally scrolls to a message.
 async function openChat(chat, message) {
+  const focused = document.activeElement;
   let conversation = chat && opened.get(chat.id);
   if (chat && !conversation) {
     conversation = new Conversation(chat, await store.messages(chat.id));
@@ -222,7 +223,9 @@ async function openChat(chat, message) {
   composer.turnTo(chat?.id);
   chats.refresh(open.chat);
   showChats(!isNarrow.matches && $("chats").dataset.shown === "true");
-  if (message) log.reveal(message); else toPrompt();
+  // The user may have begun to search or rename while the messages were loading.
+  const isTyping = document.activeElement !== focused && document.activeElement.matches("input");
+  if (message) log.reveal(message); else if (!isTyping) toPrompt();
 }
 
 /// Focuses the input, except on phones, where the keyboard would cover half the page.
