@@ -36,8 +36,10 @@ import Testing
         try #require(try mesh.run(["model", "import", file, "--name", "mine"] + data).code == 0)
         try mesh.start(0, ["--model", "mine"])
         try mesh.waitForLayers(0)
+        // With one seed in forty, the random model's first token would end the response.
         let chat = try TerminalProcess(
-            mesh.program, ["chat", "--swarm", mesh.swarm, "--max-tokens", "1"] + data)
+            mesh.program,
+            ["chat", "--swarm", mesh.swarm, "--max-tokens", "1", "--seed", "7"] + data)
         #expect(try chat.wait(for: "> ").contains("(model: mine)"))
         chat.type("Hi\r")
         try chat.wait(for: "(response truncated")
