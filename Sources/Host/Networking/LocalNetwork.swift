@@ -186,11 +186,12 @@ extension LocalNetwork {
         // Only the time spent listening counts. A busy client would otherwise give up on responses
         // that have arrived, or before its query has left.
         var now = Instant.origin
-        var (end, nextQuestion) = (now + patience, now)
+        var (end, nextQuestion, backoff) = (now + patience, now, Interval.zero)
         while now < end {
             if found.isEmpty, nextQuestion <= now {
                 for socket in sockets { socket.send(question) }
-                nextQuestion = now + DiscoverySettings.secondQuestionTime + now.since(.origin)
+                backoff = DiscoverySettings.wait(after: backoff)
+                nextQuestion = now + backoff
             }
             var tokens = [UInt32](repeating: 0, count: 16)
             let wait = min(end, found.isEmpty ? nextQuestion : end).since(now).nanoseconds

@@ -120,8 +120,8 @@ extension DataDirectory {
 extension ModelStore {
     /// Opens a model store that also offers another local node's models, where this user can read
     /// them.
-    public convenience init(inDirectoryAt path: String, beside node: ControlClient?) {
-        let lender = node.flatMap { $0.path == path ? nil : ModelStore(path: $0.path + "/models") }
-        self.init(path: path + "/models", lender: lender)
+    public convenience init(in directory: DataDirectory, beside node: ControlClient) {
+        let lender = node.path == directory.path ? nil : ModelStore(path: node.path + "/models")
+        self.init(path: directory.path + "/models", lender: lender)
     }
 }

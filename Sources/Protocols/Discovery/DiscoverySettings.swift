@@ -38,10 +38,9 @@ public enum DiscoverySettings {
     static let plainSeconds: UInt32 = 10
 
     /// How long an ephemeral client waits for a first mDNS response if local discovery is optional,
-    /// and if it is required. In the second case it repeats its query after `secondQuestionTime`.
+    /// and at least if it is required.
     public static let lookTime = Interval.milliseconds(300)
     public static let searchTime = Interval.milliseconds(1_500)
-    public static let secondQuestionTime = Interval.seconds(1)
     /// How long a client collects more mDNS responses after the first, since the node that answered
     /// first may be behind a firewall.
     public static let gatherTime = Interval.milliseconds(30)

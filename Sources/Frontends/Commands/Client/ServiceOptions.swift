@@ -159,8 +159,9 @@ extension Settings {
     /// The models available for prompts: those in the data directory and, without `--data`, any of
     /// the installed service's that this user can read.
     func askedStore() throws -> ModelStore {
-        ModelStore(
-            inDirectoryAt: try dataDirectory().path, beside: string("data") == nil ? .service : nil)
+        let directory = try dataDirectory()
+        return string("data") == nil
+            ? ModelStore(in: directory, beside: ControlClient.service) : ModelStore(in: directory)
     }
 
     /// The local node: the data directory's or, without `--data`, the installed service's, even if

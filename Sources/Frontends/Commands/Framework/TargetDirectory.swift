@@ -4,7 +4,6 @@ import Platform
 import Primitives
 import Runtime
 import Store
-import Transformers
 import Wire
 
 extension OptionSpecification {
@@ -129,7 +128,7 @@ extension TargetDirectory {
     /// user. It takes the place of `variants`, earlier imports that had the model's name.
     func serve(_ model: ModelManifest, replacing variants: [Digest]) throws {
         // The gateway runs embedding models and rerankers itself.
-        guard (try? ModelShape(decoding: model.shape))?.generatesText != false else { return }
+        guard model.generatesText else { return }
         var served = ServedModels()
         try served.add(model.digest)
         for variant in variants where served.digests.contains(variant) {
