@@ -28,6 +28,10 @@ import Wire
         return try #require(words.drop { $0 != label }.dropFirst(offset).first.flatMap { Int($0) })
     }
 
+    /// Without this, a node on some CPUs times its kernels at startup, in 48 MiB of memory. That
+    /// peak would hide the ones that these tests look for.
+    private let fixedKernel = ["--kernel", "scalar"]
+
     private func peakKibibytes(of process: pid_t?) throws -> Int {
         try number(1, behind: "VmHWM:", in: "status", of: process)
     }
@@ -37,7 +41,7 @@ import Wire
         throws
     {
         let mesh = try ProcessMesh(named: "early")
-        try mesh.start(0, ["--cache", "16M"])
+        try mesh.start(0, ["--cache", "16M"] + fixedKernel)
         try mesh.waitForLayers(0)
         let model = try #require(ModelStore(in: try DataDirectory(mesh.data(0))).models().first)
             .manifest
@@ -61,7 +65,7 @@ import Wire
             _ = try mesh.run([
                 "model", "import", path, "--name", "wide", "--data", mesh.data(index),
             ])
-            try mesh.start(index, ["--model", "wide", "--memory", memory])
+            try mesh.start(index, ["--model", "wide", "--memory", memory] + fixedKernel)
             try mesh.waitForLayers(index)
             return try peakKibibytes(of: mesh.processID(index))
         }
