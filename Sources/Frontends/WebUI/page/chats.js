@@ -1,6 +1,6 @@
 // The chat list, with full-text search, renaming and deletion.
 
-import { $, button, iconButton, make, tell, toast } from "./nodes.js";
+import { $, button, iconButton, isolated, make, tell, toast } from "./nodes.js";
 import * as store from "./store.js";
 import { readChats, saveAll, saveOne } from "./transfer.js";
 
@@ -80,12 +80,12 @@ function draw() {
 function item(chat) {
   const hit = found?.get(chat.id);
   const open = button(make("span", "name", chat.title || "New chat"), () => actions.open(chat, hit?.message), "chat");
-  open.firstChild.dir = "auto";
-  if (hit?.around) open.append(make("span", "around", hit.around[0], make("mark", "", hit.around[1]), hit.around[2]));
+  if (hit?.around) open.append(make("bdi", "around", hit.around[0], make("mark", "", hit.around[1]), hit.around[2]));
   if (chat.id === current?.id) open.setAttribute("aria-current", "page");
   open.tabIndex = -1;
   const node = make("li", "", open);
   node.id = `chat-${chat.id}`;
+  node.dir = "auto";
   // There may be a thousand chats, so buttons are added only on hover or focus.
   node.addTools = () => {
     if (!node.querySelector(".tools")) {
@@ -126,6 +126,7 @@ function move(event) {
 function rename(chat, node) {
   const field = make("input");
   field.value = chat.title;
+  field.dir = "auto";
   field.maxLength = 100;
   field.setAttribute("aria-label", "Chat name");
   let isOver = false;
@@ -161,7 +162,7 @@ async function remove(chat) {
   await refresh();
   const left = $("list").querySelectorAll("li");
   (left[Math.min(index, left.length - 1)]?.firstElementChild || $("new")).focus();
-  toast(`Deleted “${chat.title || "New chat"}”.`, "Undo", async () => {
+  toast(`Deleted “${isolated(chat.title || "New chat")}”.`, "Undo", async () => {
     await store.restore(kept);
     actions.open(chat);
   });

@@ -1,6 +1,7 @@
 // Remembers which named computers held which layers, so that the page can say who is missing even
 // after a computer has vanished from the mesh's status.
 
+import { isolated } from "./nodes.js";
 import { recall, remember } from "./remember.js";
 
 const computerLimit = 64;
@@ -37,5 +38,5 @@ export function absentees(name, missing) {
   const isNeeded = ({ model, layers: [from, to] }) =>
     model === name && (!missing || missing.some(layer => from <= layer && layer < to));
   return [...known.values()].filter(({ presence, holdings }) => presence !== "idle" && holdings.some(isNeeded))
-    .map(({ name, presence }) => `${name} ${reasons[presence] || `is unavailable (${presence})`}.`).join(" ");
+    .map(({ name, presence }) => `${isolated(name)} ${reasons[presence] || `is unavailable (${presence})`}.`).join(" ");
 }

@@ -2,7 +2,7 @@
 // `bored train`.
 
 import { call } from "./gateway.js";
-import { $, make, many } from "./nodes.js";
+import { $, isolated, make, many } from "./nodes.js";
 
 const busyMilliseconds = 1000, idleMilliseconds = 3000;
 let token = "", timer, drawn = "";
@@ -60,7 +60,7 @@ function card(job) {
   grid.ariaLabel = `Map of ${job.module}: ${done} done${failed}`;
   const key = (className, label) => make("span", "", make("i", className), label);
   const legend = make("div", "legend",
-    ...job.workers.map(({ name, doneCount }, place) => key(`worker${place}`, `${name}: ${doneCount.toLocaleString("en")}`)),
+    ...job.workers.map(({ name, doneCount }, place) => key(`worker${place}`, `${isolated(name)}: ${doneCount.toLocaleString("en")}`)),
     ...Object.entries(states).filter(([cell]) => job.cells.includes(cell)).map(([, state]) => key(...state)));
   return make("div", "card",
     make("h3", "", job.module), make("p", "hush output", `Results in ${job.output}`),
@@ -83,7 +83,7 @@ function trainingCard(run) {
     // Repeating the first point makes a single one visible.
     line.setAttribute("points", [points[0], ...points].map(([step, loss]) => `${100 * step / run.stepCount},${100 - 100 * loss / highest}`).join(" "));
   }
-  const workers = run.workers.map(({ name, doneCount }) => `${name}: ${many(doneCount, "task")}`).join(", ");
+  const workers = run.workers.map(({ name, doneCount }) => `${isolated(name)}: ${many(doneCount, "task")}`).join(", ");
   return make("div", "card",
     make("h3", "", `Fine-tuning ${run.model}`), make("p", "hush output", `Adapter in ${run.output}`),
     make("div", "figures", make("span", "", done), make("span", "", pace)), curve,

@@ -1,6 +1,6 @@
 // Renders the open chat's messages and their actions.
 
-import { $, button, copyButton, icon, iconButton, make, many, tell } from "./nodes.js";
+import { $, button, copyButton, icon, iconButton, isolated, make, many, tell } from "./nodes.js";
 import { running } from "./answering.js";
 import { thisTab } from "./conversation.js";
 import { previewOf, thumbnailOf } from "./images.js";
@@ -169,9 +169,9 @@ function foot(message) {
     tools.append(same);
   }
   const facts = [
-    message.model, message.tokens && many(message.tokens, "token"),
+    isolated(message.model), message.tokens && many(message.tokens, "token"),
     message.speed && `${+message.speed.toPrecision(message.speed < 100 ? 2 : 3)} tokens/s`, `seed ${message.seed}`,
-    message.computers?.length && `computed by ${message.computers.join(", ")}`,
+    message.computers?.length && `computed by ${message.computers.map(isolated).join(", ")}`,
   ];
   tools.append(make("span", "facts", facts.filter(Boolean).join(" · ")));
   return [notice(message), tools].filter(Boolean);

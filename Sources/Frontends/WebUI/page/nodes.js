@@ -34,6 +34,11 @@ export function iconButton(name, label, action) {
   return node;
 }
 
+/// Isolates a name's text direction, so that it can't reorder the words around it (Unicode UAX #9).
+/// No character below U+0590 is right-to-left.
+export const isolated = name =>
+  /[^\0-\u058f]/.test(name) ? `\u2068${name.replace(/[\u202a-\u202e\u2066-\u2069]/g, "")}\u2069` : name;
+
 export const many = (count, one, more = one + "s") =>
   `${count.toLocaleString("en")} ${count === 1 ? one : more}`;
 

@@ -1,6 +1,6 @@
 // The web UI's entry point: the open chat, sending messages and the global keyboard shortcuts.
 
-import { $, make, tell, toast } from "./nodes.js";
+import { $, isolated, make, tell, toast } from "./nodes.js";
 import { hasKey, useKey } from "./gateway.js";
 import { Conversation, newAnswer, newChat, newQuestion, thisTab, titleOf } from "./conversation.js";
 import { Answering, running } from "./answering.js";
@@ -26,7 +26,7 @@ function draw() {
   composer.setBusy(!!runningHere());
   const title = open.chat.title || "New chat";
   $("title").textContent = title;
-  document.title = open.chat.title ? `${title} – BoredMesh` : "BoredMesh";
+  document.title = open.chat.title ? `${isolated(title)} – BoredMesh` : "BoredMesh";
 }
 
 // Saving
