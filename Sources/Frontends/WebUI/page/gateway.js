@@ -13,7 +13,22 @@ export function useKey(text, isKept) {
   key = text;
   remember("key", key, "sessionStorage");
   remember("key", isKept ? key : "");
+  remember("key-source", "typed");
 }
+
+/// Takes the key that `bored page --share` puts in the URL, and removes it from the address bar.
+export function takeKey() {
+  if (!location.hash.startsWith("#key=")) return;
+  const text = new URLSearchParams(location.hash.slice(1).replaceAll("+", "%2B")).get("key");
+  history.replaceState(null, "", location.pathname + location.search);
+  // A key that no header can carry would fail every request.
+  if (!/^[ -~]+$/.test(text)) return;
+  useKey(text, true);
+  remember("key-source", "link");
+}
+
+const withdrawn = "This device's key no longer works. To get a new one, run “bored page --share” on the computer "
+  + "that shared this page, and scan the code.";
 
 /// A failed request, with the server's error message.
 export class Refusal extends Error {
@@ -43,6 +58,7 @@ export async function call(path, options = {}) {
     throw new Refusal("The server is not responding.");
   }
   if (reply.ok) return reply;
+  if (reply.status === 401 && recall("key-source") === "link") throw new Refusal(withdrawn, { status: 401 });
   const text = await reply.text().catch(() => "");
   const seconds = +reply.headers.get("Retry-After") || 0;
   let error;

@@ -1,7 +1,7 @@
 // The web UI's entry point: the open chat, sending messages and the global keyboard shortcuts.
 
 import { $, isolated, make, tell, toast } from "./nodes.js";
-import { hasKey, useKey } from "./gateway.js";
+import { hasKey, takeKey, useKey } from "./gateway.js";
 import { Conversation, newAnswer, newChat, newQuestion, thisTab, titleOf } from "./conversation.js";
 import { Answering, running } from "./answering.js";
 import { beginningOf, firstThatFits, roomOf } from "./memory.js";
@@ -233,6 +233,7 @@ const toPrompt = () => (matchMedia("(hover: none) and (pointer: coarse)").matche
 
 /// Opens the chat named in the URL, so that reloading and history navigation work.
 async function openAddress() {
+  takeKey();
   models.takeToken();
   const id = location.hash.slice(1), chat = (await store.chats()).find(chat => chat.id === id);
   const isOpen = id === (opened.has(open.chat.id) ? open.chat.id : "");
@@ -382,9 +383,11 @@ function meshChanged(error) {
   if (!error) models.update();
   drawState();
   if (error?.status === 401) askForKey(error);
+  if (!error) $("trouble").replaceChildren();
 }
 
 async function begin() {
+  takeKey();
   log.begin(actions);
   composer.begin({
     send, stop, modelChanged: drawState,
