@@ -178,12 +178,12 @@ def absences(tab: Tab, pictures: str | None) -> None:
     for name, presence in {"paused": "paused", "left": None, "back": "idle"}.items():
         Owned.status = home(presence)
         tab.value(REFRESH)
-        say(name, f"[{tab.value(texts('.absent'))}] {tab.value(obstacle)}")
+        say(name, f"[{tab.value(texts('.verdict.none'))}] {tab.value(obstacle)}")
     Owned.status = home("paused") | {"nodeCount": 1, "idleCount": 0, "ownModels": ["qwen3-4b"]}
     Owned.status["nodes"] = Owned.status["nodes"][1:2]
     Owned.status["models"][0]["holders"] = [0] * 32
     tab.value(REFRESH)
-    say("single", tab.value(texts("#map :is(h2, .verdict)")))
+    say("single", tab.value(texts("#state, .verdict")))
     say("red", tab.value(count("#map .none, .state.bad")))
     tab.value("document.getElementById('mesh').scrollTop = 0")
     tab.picture(pictures, "single")

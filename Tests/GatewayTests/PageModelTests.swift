@@ -9,6 +9,7 @@ import Testing
         for (subject, value) in Self.expected { #expect(seen[subject] == value, "\(subject)") }
     }
 
+    private static let missing = "Unavailable: no computer has layers 17–31."
     private static let waiting = "Waiting for a computer with layers 17–31 of qwen3-4b."
 
     private static let expected: [String: String] = [
@@ -33,8 +34,8 @@ import Testing
         "posts": #"fetch {"source":"a/b:Q4_K_M"} fetch {"source":"/a/file"} "#
             + #"fetch {"source":"c/d","name":"mine"} load {"model":"it's small"} cancel {} "#
             + #"unload {"model":"qwen3-4b"}"#,
-        "paused": "[laptop is paused.] laptop is paused. \(waiting)",
-        "left": "[laptop has left.] laptop has left. \(waiting)",
+        "paused": "[\(missing) laptop is paused.] laptop is paused. \(waiting)",
+        "left": "[\(missing) laptop has left.] laptop has left. \(waiting)",
         "back": "[] Looking for computers that have qwen3-4b…",
         "single": "This computer | Answered by this computer.",
         "red": "0",

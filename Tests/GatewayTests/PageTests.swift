@@ -45,7 +45,7 @@ let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
                 String($0.split(separator: "\"")[1].dropFirst(2))
             }
         }
-        #expect(seen.count == 25)
+        #expect(seen.count == 26)
         for path in ["/page", "/page/", "/page/page.html", "/page/../page.js", "/other"] {
             #expect(Gateway.page(at: path) == nil, "\(path)")
         }
@@ -87,9 +87,7 @@ let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
 extension PageTests {
     /// The expected results that don't depend on the theme or window size.
     private static let everywhere = [
-        "mesh": "Available, even if any one computer leaves. | "
-            + "Available. Layers 4–5 are on only one computer. | "
-            + "Unavailable: layers 61–65 are missing.",
+        "mesh": "Loaded, in 2 copies. | Loaded. | Unavailable: no computer has layers 61–65.",
         "blocks": "P H4 OL DIV DIV BLOCKQUOTE P",
         "nested list": "at mountains, | where the ground is warm.",
         "table": "cloud | height | rain | cumulonimbus | 12 km | showers",

@@ -51,6 +51,9 @@ static const unsigned char jobs_js[] = {
 static const unsigned char log_js[] = {
 #embed "page/log.js"
 };
+static const unsigned char map_js[] = {
+#embed "page/map.js"
+};
 static const unsigned char markdown_js[] = {
 #embed "page/markdown.js"
 };
@@ -111,6 +114,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("images.js", images_js),
     SCRIPT("jobs.js", jobs_js),
     SCRIPT("log.js", log_js),
+    SCRIPT("map.js", map_js),
     SCRIPT("markdown.js", markdown_js),
     SCRIPT("memory.js", memory_js),
     SCRIPT("mesh.js", mesh_js),

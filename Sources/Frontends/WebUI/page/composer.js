@@ -1,11 +1,11 @@
 // The message composer: the text field, attachments, model picker and options.
 
-import { $, button, icon, iconButton, make, many, tell, toast } from "./nodes.js";
+import { $, button, icon, iconButton, isolated, make, many, tell, toast } from "./nodes.js";
 import { fit, isSending } from "./log.js";
 import { readText } from "./files.js";
 import { imageType, mostBytes, readImage, thumbnailOf } from "./images.js";
 import { beginningOf, lengthOf, roomOf } from "./memory.js";
-import { mesh, models } from "./mesh.js";
+import { bestModel, cannotChat, fleetModel, labelOf, mesh, models } from "./mesh.js";
 import { recall, remember } from "./remember.js";
 
 const field = $("prompt");
@@ -32,9 +32,9 @@ export function followChat(name) {
   drawModels();
 }
 
-/// Selects an available model, as if the user had picked it.
+/// Selects a model, as if the user had picked it.
 export function choose(name) {
-  $("model").value = name;
+  followChat(name);
   $("model").onchange();
 }
 
@@ -134,13 +134,15 @@ export function setBusy(isBusy) {
 export function drawModels() {
   const ready = (models || []).map(({ id }) => id), chosen = $("model").value || recall("model");
   // A model whose computers have left stays selected, so that its chat waits instead of switching.
-  const isKnown = (mesh.models || []).some(({ name }) => name === chosen);
-  const isKept = chosen && !ready.includes(chosen) && (isKnown || chosen === chatModel);
+  const isKnown = fleetModel(chosen) || (mesh.models || []).some(({ name }) => name === chosen);
+  const isKept = chosen && !ready.includes(chosen) && !cannotChat(chosen) && (isKnown || chosen === chatModel);
   const names = isKept ? [...ready, chosen] : ready;
-  const labels = names.map(name => ready.includes(name) ? name : `${name} (unavailable)`);
-  if (labels.join("\n") !== [...$("model").options].map(({ text }) => text).join("\n")) {
-    $("model").replaceChildren(...names.map((name, index) => new Option(labels[index], name)));
-    if (names.includes(chosen)) $("model").value = chosen;
+  const labels = names.map(name =>
+    (fleetModel(name) ? labelOf(fleetModel(name)) : isolated(name)) + (ready.includes(name) ? "" : " (unavailable)"));
+  const options = names.map((name, index) => new Option(labels[index], name)), shown = $("model").options;
+  if (options.length !== shown.length || options.some((option, index) => !option.isEqualNode(shown[index]))) {
+    $("model").replaceChildren(...options);
+    $("model").value = names.includes(chosen) ? chosen : bestModel();
     measureAll();
   }
   $("model").hidden = !names.length;
@@ -231,7 +233,7 @@ function drawFiles() {
 function whyNoImages() {
   const other = models?.find(model => model.accepts_images)?.id;
   const cause = chosenName() ? `${chosenName()} doesn't accept images.` : "No model that accepts images is ready.";
-  return `${cause} ${other ? `Choose a model that does, such as ${other}.` : "Download or load a vision model under “Models”."}`;
+  return `${cause} ${other ? `Choose a model that does, such as ${other}.` : "Download a vision model under “Models”."}`;
 }
 
 /// Shows the image buttons if the selected model accepts images, and otherwise a notice beside any

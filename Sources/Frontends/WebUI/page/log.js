@@ -1,11 +1,11 @@
 // Renders the open chat's messages and their actions.
 
-import { $, button, copyButton, icon, iconButton, isolated, make, many, tell } from "./nodes.js";
+import { $, button, copyButton, gauge, icon, iconButton, isolated, make, many, patch, tell } from "./nodes.js";
 import { running } from "./answering.js";
 import { thisTab } from "./conversation.js";
 import { previewOf, thumbnailOf } from "./images.js";
 import { Writing } from "./markdown.js";
-import { obstacle, stall } from "./mesh.js";
+import { fleet, fleetModel, isLoading, layerRange, obstacle, stall } from "./mesh.js";
 
 const log = $("log");
 let actions = {};
@@ -68,11 +68,11 @@ export function grow(message) {
 function create(message) {
   const isQuestion = message.role === "user";
   const text = make("div", "text"), extra = make("div", isQuestion ? "files" : "thoughts");
-  const status = isQuestion ? null : make("p", "status hush");
+  const status = isQuestion ? null : make("p", "status hush"), loads = isQuestion ? null : make("ul", "loads");
   const foot = make("div", "foot"), node = make("article", isQuestion ? "turn question" : "turn answer",
-    make("h2", "unseen", isQuestion ? "You" : "Assistant"), extra, text, status, foot);
+    make("h2", "unseen", isQuestion ? "You" : "Assistant"), extra, text, status, loads, foot);
   node.tabIndex = -1;
-  const entry = { node, text, extra, status, foot };
+  const entry = { node, text, extra, status, loads, foot };
   if (isQuestion) {
     text.dir = "auto";
     text.textContent = message.text;
@@ -125,6 +125,17 @@ function write(entry, message) {
   }
   entry.phase = answering?.phase;
   entry.status.hidden = !status;
+  patch(entry.loads, ...(status ? loadProgress(fleetModel(message.model)) : []));
+}
+
+/// A row for each computer that is copying or has loaded its share of a model that is not ready yet.
+function loadProgress(model) {
+  return !isLoading(model) ? [] : fleet.computers.map(({ name, models, downloads }) => {
+    const copy = downloads.find(each => each.model === model.name), held = models.filter(each => each.name === model.name);
+    if (!copy && !held.length) return null;
+    return make("li", "", make("span", "", isolated(name)), copy ? gauge(`Copying to ${name}`, copy.bytes, copy.totalBytes)
+      : make("span", "hush", `Loaded ${held.map(({ layers }) => layerRange(layers)).join(", ")}`));
+  });
 }
 
 function progress({ phase, obstacle: error, answer, caughtUp, wroteAt, encoded }) {

@@ -1,18 +1,22 @@
-// The mesh's status: the available models, and a map of which nodes hold which layers.
+// The mesh's status: the available models, the fleet, and what a request is waiting for.
 
 import { call } from "./gateway.js";
-import { absentees, nameOf, note } from "./circle.js";
-import { $, make, many } from "./nodes.js";
+import { absentees, note } from "./circle.js";
+import { isolated, many } from "./nodes.js";
 
 /// The response to `GET /mesh`.
 export let mesh = {};
-/// The list from `GET /v1/models`, or null before the first response.
+/// The user's computers and their models. Customers see none.
+export let fleet = { computers: [], models: [] };
+/// The models from `GET /v1/models` that can chat, or null before the first response.
 export let models = null;
+/// The rest of that list: embedding models and rerankers.
+let encoders = [];
 let isConnected = true;
 /// The last response bodies, for detecting changes.
 let mapped = "", listed = "";
 const waiting = new Set();
-let changed = () => {};
+let changed = () => {}, isUrgent = () => false;
 let timer;
 
 /// Resolves when the mesh or its models change, or after a timeout.
@@ -31,10 +35,10 @@ export async function ready(signal) {
   while (!models?.length && !signal.aborted) await nextChange(4000, signal);
 }
 
-/// Polls every few seconds, and more often while a request waits. `heard` is called after each
-/// poll, with the error if there was one.
-export function watch(heard) {
-  changed = heard;
+/// Polls every few seconds, and more often while a request waits or `hurries()` is true. `heard` is
+/// called after each poll, with the error if there was one.
+export function watch(heard, hurries) {
+  [changed, isUrgent] = [heard, hurries];
   document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
   window.addEventListener("online", refresh);
   return refresh();
@@ -49,9 +53,14 @@ async function lookNow() {
   try {
     const [list, map] = await Promise.all(["v1/models", "mesh"].map(async path => (await call(path)).text()));
     const isNew = list !== listed || map !== mapped || !isConnected;
-    if (list !== listed) models = JSON.parse(list).data;
-    // Redraw only on a change, to preserve scroll position and focus.
-    if (map !== mapped) { mesh = JSON.parse(map); note(mesh); draw(); }
+    if (list !== listed) {
+      const { data } = JSON.parse(list);
+      [models, encoders] = [data.filter(model => !isEncoder(model)), data.filter(isEncoder)];
+    }
+    if (map !== mapped) {
+      note(mesh = JSON.parse(map));
+      fleet = mesh.fleet || { computers: [], models: [] };
+    }
     [listed, mapped, isConnected] = [list, map, true];
     if (isNew) for (const end of [...waiting]) end();
   } catch (error) {
@@ -59,7 +68,40 @@ async function lookNow() {
     isConnected = false;
   }
   changed(problem);
-  if (!document.hidden || waiting.size) timer = setTimeout(refresh, waiting.size || problem ? 1500 : 5000);
+  if (!document.hidden || waiting.size) timer = setTimeout(refresh, waiting.size || problem || isUrgent() ? 1500 : 5000);
+}
+
+// Models
+
+const isEncoder = ({ kind }) => kind === "embedding" || kind === "reranker";
+
+export const isReady = name => !!models?.some(({ id }) => id === name);
+
+/// What requests call a model: its name, or its digest if another model has taken the name.
+export const idOf = ({ name, digest }) => isReady(digest) ? digest : name;
+
+/// The fleet's entry for the model that a request for `id` gets, if it has one.
+export function fleetModel(id) {
+  const found = fleet.models.filter(model => model.digest === id || idOf(model) === id);
+  return found.find(({ state }) => state !== "unavailable") || found[0];
+}
+
+/// Whether a model is known to be an embedding model or a reranker.
+export const cannotChat = name => isEncoder(encoders.find(({ id }) => id === name) || fleetModel(name) || {});
+
+/// A model's name for display, with the start of its digest if the fleet has another of that name.
+export function labelOf({ name, digest }) {
+  const isShared = fleet.models.some(other => other.name === name && other.digest !== digest);
+  return isShared ? `${isolated(name)} (${digest.slice(0, 8)})` : isolated(name);
+}
+
+/// The model for a user who has not chosen one.
+export function bestModel() {
+  const rank = id => {
+    const { state, isBuiltIn = id === "boredling" } = fleetModel(id) || {};
+    return isBuiltIn ? 4 : id === mesh.defaultModel ? 0 : { pinned: 1, loaded: 2 }[state] || 3;
+  };
+  return (models || []).map(({ id }) => id).sort((one, other) => rank(one) - rank(other))[0];
 }
 
 // Status text
@@ -67,6 +109,9 @@ async function lookNow() {
 /// Explains what a request is waiting for, without referring to the command line.
 export function obstacle(name, error) {
   if (!isConnected || error?.status === 0) return "Waiting for the server. Will resume automatically.";
+  const own = fleetModel(name);
+  if (own?.reason) return `Waiting for ${labelOf(own)}, which is unavailable: ${own.reason}.`;
+  if (isLoading(own) && error?.status !== 429) return `Loading ${labelOf(own)}…`;
   if (isHere(name)) return `Loading ${name} on this computer…`;
   const model = (mesh.models || []).find(each => each.name === name);
   const missing = model ? model.holders.flatMap((count, layer) => count === 0 ? [layer] : []) : [];
@@ -93,19 +138,27 @@ export function stall(name) {
 }
 
 /// Whether this computer can run the model when no other can.
-const isHere = name => mesh.isAlone || (mesh.ownModels || []).includes(name);
+export const isHere = name => mesh.isAlone || (mesh.ownModels || []).includes(name);
 
-/// The header's status: whether the named model is available, and the number of computers.
+/// Whether a request for one of the fleet's models has to wait for it to load.
+export const isLoading = model => model?.state === "loading" || model?.state === "not loaded";
+
+/// The header's status for a chat with the named model: a class for its color, and its text.
 export function summary(problem, name) {
-  if (problem) return [false, problem.status === 401 ? "API key required" : "No connection"];
-  if (mesh.isCustomer) return [models.some(({ id }) => id === name), "Connected"];
-  const isLonely = mesh.isAlone || !mesh.idleCount && mesh.ownModels?.length;
-  return [models.some(({ id }) => id === name), isLonely ? "This computer" : many(mesh.idleCount || 0, "computer")];
+  if (problem) return ["bad", problem.status === 401 ? "API key required" : "No connection"];
+  if (name && !isReady(name)) return ["bad", "Model unavailable"];
+  const color = name ? "good" : "";
+  if (mesh.isCustomer) return [color, "Connected"];
+  const online = fleet.computers.filter(({ state }) => state !== "offline");
+  const count = fleet.isPrivate ? online.length + fleet.omittedCount : mesh.idleCount || 0;
+  return [color, mesh.isAlone || !count && mesh.ownModels?.length ? "This computer" : many(count, "computer")];
 }
 
-const holdings = (node, model) => (node.holdings || []).filter(holding => holding.model === model.digest);
+export const holdings = (node, model) => (node.holdings || []).filter(holding => holding.model === model.digest);
 
-function layers(numbers) {
+export const layerRange = ([from, to]) => to - from === 1 ? `layer ${from}` : `layers ${from}–${to - 1}`;
+
+export function layers(numbers) {
   const parts = [];
   for (const layer of numbers) {
     const last = parts[parts.length - 1];
@@ -113,102 +166,4 @@ function layers(numbers) {
   }
   const names = parts.map(([from, to]) => from === to ? `${from}` : `${from}–${to}`).join(", ");
   return `${numbers.length === 1 ? "Layer" : "Layers"} ${names}`;
-}
-
-function verdict({ name, holders }) {
-  const with_ = wanted => holders.flatMap((count, layer) => count === wanted ? [layer] : []);
-  const missing = with_(0), thin = with_(1), are = list => list.length === 1 ? "is" : "are";
-  if (missing.length && isHere(name)) {
-    return ["here", missing.length === holders.length ? "Answered by this computer."
-      : "Available. This computer runs the missing layers."];
-  }
-  if (missing.length === holders.length) return ["none", "Unavailable: no computer has it loaded."];
-  if (missing.length) return ["none", `Unavailable: ${layers(missing).toLowerCase()} ${are(missing)} missing.`];
-  if (thin.length === holders.length) return ["thin", "Available. Each layer is on only one computer."];
-  if (thin.length) return ["thin", `Available. ${layers(thin)} ${are(thin)} on only one computer.`];
-  return ["", "Available, even if any one computer leaves."];
-}
-
-// The map
-
-/// `isLocal` says that this computer runs the layers that no node holds.
-function strip(counts, isLocal) {
-  const node = make("div", counts.length > 48 ? "strip many" : "strip", ...counts.map((count, layer) => {
-    const cell = make("i", [isLocal ? "here" : "none", "thin", ""][Math.min(2, count)]);
-    cell.title = `Layer ${layer}: ${isLocal && !count ? "this computer" : many(count, "computer")}`;
-    return cell;
-  }));
-  node.setAttribute("role", "img");
-  return node;
-}
-
-/// The models whose holder list is expanded.
-const opened = new Set();
-
-function modelCard(model) {
-  const [state, sentence] = verdict(model), count = model.holders.length, map = strip(model.holders, state === "here");
-  const missing = model.holders.flatMap((holders, layer) => holders ? [] : [layer]);
-  const absent = absentees(model.name, missing);
-  map.setAttribute("aria-label", `${many(count, "layer")}. ${sentence}`);
-  const card = make("div", "card", make("h3", "", model.name), make("p", `verdict ${state}`, sentence),
-    absent ? make("p", "absent hush", absent) : null, map,
-    make("div", "scale", make("span", "", "layer 0"), make("span", "", `layer ${count - 1}`)));
-  const parts = (mesh.nodes || []).flatMap(node =>
-    holdings(node, model).map(({ layers: [from, to] }) => ({ node, from, to })));
-  if (!parts.length) return card;
-  const details = make("details", "", make("summary", "", many(parts.length, "computer")));
-  details.open = opened.has(model.digest);
-  details.ontoggle = () => opened[details.open ? "add" : "delete"](model.digest);
-  for (const { node, from, to } of parts.sort((one, other) => one.from - other.from)) {
-    const bar = make("i"), isAway = node.presence !== "idle";
-    bar.style.left = `${100 * from / count}%`;
-    bar.style.width = `${100 * (to - from) / count}%`;
-    const row = make("div", isAway ? "holder away" : "holder",
-      make("span", "", nameOf(node)), make("div", "track", bar));
-    row.title = `Layers ${from}–${to - 1}${isAway ? `, unavailable (${node.presence})` : ""}`;
-    row.append(make("span", "unseen", row.title));
-    details.append(row);
-  }
-  card.append(details);
-  return card;
-}
-
-function legend(known) {
-  const entry = (count, text, isLocal) => {
-    const sample = strip([count], isLocal);
-    sample.setAttribute("aria-hidden", "true");
-    return make("span", "", sample, text);
-  };
-  const states = known.map(model => verdict(model)[0]);
-  return make("div", "legend", entry(2, "2+ copies"), entry(1, "1 copy"),
-    states.includes("here") ? entry(0, "this computer", true) : null, states.includes("none") ? entry(0, "missing") : null);
-}
-
-function cost() {
-  const energy = mesh.energy, price = energy?.pricePerMillionTokens;
-  if (!energy?.tokensPerJoule) return null;
-  return make("section", "", make("h2", "", "Energy cost"), make("div", "card",
-    make("p", "", `${many(+energy.tokensPerJoule.toPrecision(3), "token")} per joule`),
-    price ? make("p", "hush", `A million tokens cost ${price.toPrecision(3)} at your electricity price.`) : null));
-}
-
-function draw() {
-  if (mesh.isCustomer) {
-    $("map").replaceChildren(make("p", "hush", "Only the server's operator can see its computers."));
-    return $("cost").replaceChildren();
-  }
-  const known = mesh.models || [], away = (mesh.nodeCount || 0) - (mesh.idleCount || 0);
-  const count = `${many(mesh.idleCount || 0, "computer")} available${away > 0 ? `, ${away} unavailable` : ""}`;
-  const isSingle = !mesh.idleCount && away <= 1 && mesh.ownModels?.length;
-  const section = make("section", "", make("h2", "", mesh.isAlone ? "Models" : isSingle ? "This computer" : count));
-  for (const model of known) section.append(modelCard(model));
-  if (known.length) section.append(legend(known));
-  else if (isSingle && away) section.append(make("div", "card", make("p", "verdict here", "Answered by this computer.")));
-  else {
-    section.append(make("div", "card",
-      make("p", "", mesh.isAlone ? "This computer runs without a mesh." : "No computer has loaded a model yet."),
-      mesh.isAlone ? null : make("p", "hush", "Add a computer with ", make("code", "", "bored node"), ".")));
-  }
-  $("map").replaceChildren(section);
-  $("cost").replaceChildren(cost() || "");
 }

@@ -9,6 +9,43 @@ export function make(tag, className, ...content) {
   return node;
 }
 
+/// Gives a node the identity by which `patch` finds it among its siblings.
+export function keyed(key, node) {
+  node.dataset.key = key;
+  return node;
+}
+
+/// Like `replaceChildren`, but updates the existing nodes that have the same tag and key. They keep
+/// the focus, a selection, and a click that has begun.
+export function patch(parent, ...content) {
+  const unused = [...parent.childNodes];
+  const nodes = [...make("div", "", ...content).childNodes].map(node => {
+    const index = unused.findIndex(old => old.nodeName === node.nodeName && old.dataset?.key === node.dataset?.key);
+    return index < 0 ? node : update(unused.splice(index, 1)[0], node);
+  });
+  for (const old of unused) old.remove();
+  nodes.forEach((node, index) => {
+    if (parent.childNodes[index] !== node) parent.insertBefore(node, parent.childNodes[index] || null);
+  });
+}
+
+function update(old, node) {
+  if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue;
+  if (old instanceof Text) return old;
+  for (const name of [...old.getAttributeNames(), ...node.getAttributeNames()]) {
+    const value = node.getAttribute(name);
+    // Only the user opens and closes details.
+    if (name === "open" || value === old.getAttribute(name)) continue;
+    if (value === null) old.removeAttribute(name);
+    // The content security policy forbids setting this attribute directly.
+    else if (name === "style") old.style.cssText = value;
+    else old.setAttribute(name, value);
+  }
+  old.onclick = node.onclick;
+  patch(old, ...node.childNodes);
+  return old;
+}
+
 /// One of the SVG symbols at the end of page.html.
 export function icon(name) {
   const space = "http://www.w3.org/2000/svg";
@@ -45,7 +82,13 @@ export const many = (count, one, more = one + "s") =>
 export function size(bytes) {
   const gigabytes = bytes / 1e9;
   if (gigabytes >= 1) return `${gigabytes.toFixed(gigabytes < 10 ? 1 : 0)} GB`;
-  return bytes >= 1e6 ? `${Math.round(bytes / 1e6)} MB` : `${Math.max(1, Math.round(bytes / 1e3))} kB`;
+  return bytes >= 1e6 ? `${Math.round(bytes / 1e6)} MB` : `${Math.ceil(bytes / 1e3)} kB`;
+}
+
+/// A bar above a count of bytes. `label` names it for screen readers.
+export function gauge(label, bytes, totalBytes) {
+  const bar = Object.assign(make("progress"), { value: totalBytes ? bytes / totalBytes : 0, ariaLabel: label });
+  return make("div", "gauge", bar, totalBytes ? make("span", "hush", `${size(bytes)} of ${size(totalBytes)}`) : null);
 }
 
 /// Announces text to screen readers.
@@ -81,13 +124,12 @@ export async function copy(text) {
 
 /// A button that copies the result of `text` and shows a confirmation.
 export function copyButton(text, label = "Copy") {
-  const node = iconButton("copy", label, async () => {
+  return iconButton("copy", label, async ({ currentTarget: node }) => {
     const isCopied = await copy(text());
     node.replaceChildren(icon(isCopied ? "check" : "close"));
     tell(isCopied ? "Copied" : "The browser blocked copying");
     setTimeout(() => node.replaceChildren(icon("copy")), 2000);
   });
-  return node;
 }
 
 /// Offers text as a file download.

@@ -9,6 +9,7 @@ import * as chats from "./chats.js";
 import * as composer from "./composer.js";
 import * as earnings from "./earnings.js";
 import * as log from "./log.js";
+import * as map from "./map.js";
 import * as mesh from "./mesh.js";
 import * as models from "./models.js";
 import * as originals from "./originals.js";
@@ -102,6 +103,7 @@ async function run(conversation, answer, earlier) {
   draw();
   log.toEnd();
   tell("Generating a response");
+  if (mesh.isLoading(mesh.fleetModel(answer.model))) mesh.refresh();
   // Refresh the status, which appears only during long waits.
   const clock = setInterval(answering.changed, 1000);
   try {
@@ -372,9 +374,10 @@ let meshError = null;
 
 function drawState() {
   if (!mesh.models && !meshError) return;
-  const [isGood, words] = mesh.summary(meshError, composer.chosenName());
-  $("state").className = `state quiet ${isGood ? "good" : "bad"}`;
+  const [color, words] = mesh.summary(meshError, composer.chosenName());
+  $("state").className = `state quiet ${color}`;
   if ($("state").textContent !== words) $("state").firstElementChild.textContent = words;
+  if (mesh.models) map.draw(composer.chosenName());
 }
 
 function meshChanged(error) {
@@ -415,7 +418,7 @@ async function begin() {
   window.addEventListener("popstate", openAddress);
   window.addEventListener("pagehide", () => { for (const { answer } of running.values()) store.saveMessage(answer); });
   composer.turnTo();
-  mesh.watch(meshChanged);
+  mesh.watch(meshChanged, () => runningHere()?.phase === "asking");
   if (!await store.isKept) {
     toast("Browser storage is unavailable, so chats are lost when this tab closes. Export any you need.");
   }
