@@ -17,6 +17,7 @@ from use_page import LOOKS, count, each_of, say, tab_to, texts
 TOKEN = "0123abcd"
 # The first refresh may only join a poll that is already under way.
 REFRESH = "import('/page/mesh.js').then(mesh => mesh.refresh().then(mesh.refresh))"
+OVERFLOW = each_of("#pages", "each.scrollWidth - each.clientWidth")
 
 
 def home(laptop: str | None = "idle") -> JSON:
@@ -33,9 +34,8 @@ def home(laptop: str | None = "idle") -> JSON:
     for node in nodes:
         node["holdings"] = [{"model": digest, "layers": node["layers"]}]
     status = mesh(True) | {
-        "nodes": nodes, "nodeCount": len(nodes), "idleCount": len(idle), "isInstalled": True,
+        "nodes": nodes, "nodeCount": len(nodes), "idleCount": len(idle),
         "models": [{"name": "qwen3-4b", "digest": digest, "holders": holders}],
-        "storedModels": ["it's small"],
         "suggestedFor": {"memoryMebibytes": 9000, "computerCount": 2, "isLocal": False},
     }  # fmt: skip
     status["suggestions"][0] |= {"repository": "a/b", "source": "a/b:Q4_K_M"}
@@ -48,6 +48,7 @@ class Owned(Handler):
     status: ClassVar[JSON] = home()
     token: ClassVar[str] = TOKEN
     action: ClassVar[JSON | None] = None
+    is_slow: ClassVar[bool] = False
     posts: ClassVar[list[str]] = []
 
     def is_owner(self) -> bool:
@@ -78,9 +79,10 @@ class Owned(Handler):
         if step == "cancel":
             advance(state="canceled")
         else:
-            Owned.action = {"id": body, "state": "running", "step": step} | json.loads(body)
+            number = str(len(self.posts))
+            Owned.action = {"id": number, "state": "running", "step": step} | json.loads(body)
         action = self.action
-        if step == "load":
+        if self.is_slow and step != "cancel":
             # The user cancels this action at once. That must not overtake the slow response.
             time.sleep(0.5)
             self.posts.extend([] if self.action is action else ["overtaken"])
@@ -111,10 +113,10 @@ def card(tab: Tab, state: str) -> str:
 
 def visitor(tab: Tab, address: str, pictures: str | None) -> None:
     tab.go(address)
-    tab.wait(count("#models:not([hidden])"))
+    tab.wait(count("#show-models:not([hidden])"))
     activate(tab, "#show-models")
     say("fits", tab.value(texts("#fits")))
-    say("visitor", tab.value(texts("#models :is(.command code, .pill, #owner-hint code)")))
+    say("visitor", tab.value(texts("#pages :is(code, .pill)")))
     say("names", tab.value(each_of(".holder > :first-child", "each.textContent")))
     tab.picture(pictures, "models-visitor")
 
@@ -123,25 +125,26 @@ def owner(tab: Tab, address: str, pictures: str | None) -> None:
     tab.go(f"{address}#owner={TOKEN}")
     tab.wait(count("#models[data-owner=true]"))
     say("address", tab.value("location.href") == address)
-    say("owner", tab.value(texts("#models :is(.command code, .pill, #owner-hint code)")))
-    start(tab, "[data-fetch]")
+    activate(tab, "#show-models")
+    say("owner", tab.value(texts("#pages :is(code, .pill)")))
+    start(tab, "[data-key=fetch]")
     advance(bytes=10**9, totalBytes=25 * 10**8)
     tab.go("about:blank")
     tab.go(f"{address}#owner=wrong")
     tab.wait("document.getElementById('action-progress')?.value === 0.4")
+    tab.wait(count("#show-models:not([hidden])"))
+    activate(tab, "#show-models")
     say("after a reload", card(tab, "running"))
-    say("buttons meanwhile", tab.value(count("#models .pill:enabled")))
+    say("buttons meanwhile", tab.value(count("#models .pill:enabled:not([hidden])")))
     for look in ["dark", "phone", "light"] if pictures else ["phone", "light"]:
         tab.show(*LOOKS[look])
         tab.value("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
         tab.value("document.getElementById('show-models').click()")
-        say(f"overflow, {look}", tab.value(each_of("#mesh", "each.scrollWidth - each.clientWidth")))
+        say(f"overflow, {look}", tab.value(OVERFLOW))
         tab.picture(pictures, f"models-{look}")
     advance(step="load", model="boredling", layers=32, loadedLayers=8)
     tab.wait(count("#action[data-step=load]"))
     say("loading", card(tab, "running"))
-    Owned.status = home() | {"storedModels": ["boredling", "it's small"]}
-    tab.value(REFRESH)
     advance(state="done")
     say("done", card(tab, "done"))
     before = tab.value("document.getElementById('model').value")
@@ -150,6 +153,7 @@ def owner(tab: Tab, address: str, pictures: str | None) -> None:
 
 
 def mishaps(tab: Tab, pictures: str | None) -> None:
+    activate(tab, "#show-models")
     tab_to(tab, "#fetch-source")
     tab.type("/a/file")
     tab.press("Enter")
@@ -161,12 +165,10 @@ def mishaps(tab: Tab, pictures: str | None) -> None:
     advance(state="failed", error="No <i>such</i> model.")
     say("failed", card(tab, "failed"))
     tab.picture(pictures, "models-failed")
-    start(tab, "[data-load^=it]")
+    Owned.is_slow = True
+    start(tab, "[data-key=fetch]")
     activate(tab, "#action-cancel")
     say("canceled", card(tab, "canceled"))
-    start(tab, "[data-unload^=qwen]")
-    advance(state="done")
-    say("unloaded", card(tab, "done"))
     say("posts", " ".join(Owned.posts))
     Owned.token = "new"
     tab.value(REFRESH)
@@ -174,6 +176,7 @@ def mishaps(tab: Tab, pictures: str | None) -> None:
 
 
 def absences(tab: Tab, pictures: str | None) -> None:
+    activate(tab, "#state")
     obstacle = "import('/page/mesh.js').then(mesh => mesh.obstacle('qwen3-4b'))"
     for name, presence in {"paused": "paused", "left": None, "back": "idle"}.items():
         Owned.status = home(presence)

@@ -72,7 +72,7 @@ $$
 
 
 def mesh(is_whole: bool) -> JSON:
-    """Three models: one replicated (if `is_whole`), one at risk, one with missing layers."""
+    """Three models: one replicated (if `is_whole`), one with a single copy, one with missing layers."""
     models = []
     nodes: list[JSON] = [
         {"id": f"{number:08x}" * 8, "presence": "idle", "holdings": []} for number in range(4)
@@ -93,7 +93,7 @@ def mesh(is_whole: bool) -> JSON:
                 for layer in range(start, end):
                     holders[layer] += 1
         models.append({"name": name, "digest": digest, "holders": holders})
-    command = "bored model get unsloth/Qwen3-4B-Instruct-2507-GGUF:Q4_K_M"
+    command = "bored pull unsloth/Qwen3-4B-Instruct-2507-GGUF:Q4_K_M"
     fits = {
         "name": "Qwen3 4B",
         "byteCount": 2_500_000_000,
@@ -103,6 +103,7 @@ def mesh(is_whole: bool) -> JSON:
     return {
         "nodeCount": 4, "idleCount": 3, "nodes": nodes, "models": models, "isAlone": False,
         "memoryMebibytes": 15900, "suggestions": [fits],
+        "fleet": {"isPrivate": False, "omittedCount": 0, "computers": [], "models": []},
         "energy": {"tokensPerJoule": 0.412, "pricePerMillionTokens": 0.2023},
     }  # fmt: skip
 
@@ -124,6 +125,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     """Requires the API key if one is set. The context is `context` words long."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
     folder = ""
     key: ClassVar[str | None] = None
     context: ClassVar[int] = 40960

@@ -82,7 +82,7 @@ def main() -> None:
         tab = browser.tab()
         tab.show(*LOOKS["light"])
         tab.go(server.address)
-        tab.wait("!document.getElementById('models').hidden")
+        tab.wait("!document.getElementById('show-models').hidden")
         say("visitor", tab.value(count("#jobs[hidden], #show-jobs[hidden]")))
         owner(tab, server.address, sys.argv[2] if len(sys.argv) > 2 else None)
         say("complaints", browser.complaints)

@@ -3,7 +3,7 @@ import Testing
 /// Tests the web UI's model controls and node names in a headless browser.
 @Suite struct PageModelTests {
     @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
-    func `the owner manages models by keyboard, and absent computers are named`() throws {
+    func `the owner downloads models by keyboard, and absent computers are named`() throws {
         let seen = try usePage("manage_models.py")
         #expect(seen["complaints"] == "[]", "\(seen)")
         for (subject, value) in Self.expected { #expect(seen[subject] == value, "\(subject)") }
@@ -14,26 +14,22 @@ import Testing
 
     private static let expected: [String: String] = [
         "fits": "Fits your 2 computers",
-        "visitor": #"bored model load 'it'\''s small' | bored model unload qwen3-4b | "#
-            + "bored model get unsloth/Qwen3-4B-Instruct-2507-GGUF:Q4_K_M | "
-            + "bored page | bored | sudo bored page",
+        "visitor": "bored page | bored pull unsloth/Qwen3-4B-Instruct-2507-GGUF:Q4_K_M",
         "names": "<b>desk</b> | cccccccc | laptop",
         "address": "True",
-        "owner": "Load | Unload | Load | Unload | Download | Download",
+        "owner": "Download | Download",
         "after a reload": "Downloading a/b:Q4_K_M | 1.0 GB of 2.5 GB | Cancel",
         "buttons meanwhile": "0",
         "overflow, phone": "0",
         "overflow, light": "0",
         "loading": "Loading boredling | 8 of 32 layers | Cancel",
-        "done": "boredling is ready | Use in this chat | Dismiss",
+        "done": "Downloaded boredling | Use in this chat | Dismiss",
         "model": "qwen3-4b, then boredling",
         "refused": "Could not download /a/file | Enter a Hugging Face name. | Dismiss",
         "failed": "Could not download c/d | No <i>such</i> model. | Dismiss",
-        "canceled": "Stopped loading it's small | Dismiss",
-        "unloaded": "Unloaded qwen3-4b | Dismiss",
+        "canceled": "Stopped downloading a/b:Q4_K_M | Dismiss",
         "posts": #"fetch {"source":"a/b:Q4_K_M"} fetch {"source":"/a/file"} "#
-            + #"fetch {"source":"c/d","name":"mine"} load {"model":"it's small"} cancel {} "#
-            + #"unload {"model":"qwen3-4b"}"#,
+            + #"fetch {"source":"c/d","name":"mine"} fetch {"source":"a/b:Q4_K_M"} cancel {}"#,
         "paused": "[\(missing) laptop is paused.] laptop is paused. \(waiting)",
         "left": "[\(missing) laptop has left.] laptop has left. \(waiting)",
         "back": "[] Looking for computers that have qwen3-4b…",

@@ -18,6 +18,9 @@ static const unsigned char page_css[] = {
 static const unsigned char page_js[] = {
 #embed "page/page.js"
 };
+static const unsigned char action_js[] = {
+#embed "page/action.js"
+};
 static const unsigned char answering_js[] = {
 #embed "page/answering.js"
 };
@@ -29,6 +32,9 @@ static const unsigned char circle_js[] = {
 };
 static const unsigned char composer_js[] = {
 #embed "page/composer.js"
+};
+static const unsigned char computers_js[] = {
+#embed "page/computers.js"
 };
 static const unsigned char conversation_js[] = {
 #embed "page/conversation.js"
@@ -44,6 +50,9 @@ static const unsigned char gateway_js[] = {
 };
 static const unsigned char images_js[] = {
 #embed "page/images.js"
+};
+static const unsigned char invitation_js[] = {
+#embed "page/invitation.js"
 };
 static const unsigned char jobs_js[] = {
 #embed "page/jobs.js"
@@ -71,6 +80,12 @@ static const unsigned char nodes_js[] = {
 };
 static const unsigned char originals_js[] = {
 #embed "page/originals.js"
+};
+static const unsigned char owner_js[] = {
+#embed "page/owner.js"
+};
+static const unsigned char pages_js[] = {
+#embed "page/pages.js"
 };
 static const unsigned char remember_js[] = {
 #embed "page/remember.js"
@@ -103,15 +118,18 @@ static const struct bored_page_part parts[] = {
     {"", "text/html; charset=utf-8", page_html, sizeof page_html},
     {"page.css", "text/css; charset=utf-8", page_css, sizeof page_css},
     SCRIPT("page.js", page_js),
+    SCRIPT("action.js", action_js),
     SCRIPT("answering.js", answering_js),
     SCRIPT("chats.js", chats_js),
     SCRIPT("circle.js", circle_js),
     SCRIPT("composer.js", composer_js),
+    SCRIPT("computers.js", computers_js),
     SCRIPT("conversation.js", conversation_js),
     SCRIPT("earnings.js", earnings_js),
     SCRIPT("files.js", files_js),
     SCRIPT("gateway.js", gateway_js),
     SCRIPT("images.js", images_js),
+    SCRIPT("invitation.js", invitation_js),
     SCRIPT("jobs.js", jobs_js),
     SCRIPT("log.js", log_js),
     SCRIPT("map.js", map_js),
@@ -121,6 +139,8 @@ static const struct bored_page_part parts[] = {
     SCRIPT("models.js", models_js),
     SCRIPT("nodes.js", nodes_js),
     SCRIPT("originals.js", originals_js),
+    SCRIPT("owner.js", owner_js),
+    SCRIPT("pages.js", pages_js),
     SCRIPT("remember.js", remember_js),
     SCRIPT("store.js", store_js),
     SCRIPT("transfer.js", transfer_js),

@@ -232,8 +232,8 @@ function drawFiles() {
 /// Explains that the selected model accepts no images, and names one that does.
 function whyNoImages() {
   const other = models?.find(model => model.accepts_images)?.id;
-  const cause = chosenName() ? `${chosenName()} doesn't accept images.` : "No model that accepts images is ready.";
-  return `${cause} ${other ? `Choose a model that does, such as ${other}.` : "Download a vision model under “Models”."}`;
+  const cause = chosenName() ? `${isolated(chosenName())} doesn't accept images.` : "No model that accepts images is ready.";
+  return `${cause} ${other ? `Choose a model that does, such as ${isolated(other)}.` : "Download a vision model under “Models”."}`;
 }
 
 /// Shows the image buttons if the selected model accepts images, and otherwise a notice beside any

@@ -27,8 +27,8 @@ export function takeKey() {
   remember("key-source", "link");
 }
 
-const withdrawn = "This device's key no longer works. To get a new one, run “bored page --share” on the computer "
-  + "that shared this page, and scan the code.";
+const withdrawn = "This device's key no longer works. For a new code to scan, run this on the computer that shared "
+  + "the page:\nbored page --share";
 
 /// A failed request, with the server's error message.
 export class Refusal extends Error {

@@ -109,32 +109,35 @@ export function bestModel() {
 /// Explains what a request is waiting for, without referring to the command line.
 export function obstacle(name, error) {
   if (!isConnected || error?.status === 0) return "Waiting for the server. Will resume automatically.";
-  const own = fleetModel(name);
-  if (own?.reason) return `Waiting for ${labelOf(own)}, which is unavailable: ${own.reason}.`;
-  if (isLoading(own) && error?.status !== 429) return `Loading ${labelOf(own)}…`;
-  if (isHere(name)) return `Loading ${name} on this computer…`;
-  const model = (mesh.models || []).find(each => each.name === name);
+  const own = fleetModel(name), label = own ? labelOf(own) : isolated(name);
+  if (own?.reason) return `Waiting for ${label}, which is unavailable: ${own.reason}.`;
+  if (isLoading(own) && error?.status !== 429) return `Loading ${label}…`;
+  if (isHere(name)) return `Loading ${label} on this computer…`;
+  // The fleet's computers serve their own members even when they don't count as holders.
+  const model = !own && (mesh.models || []).find(each => each.name === name);
   const missing = model ? model.holders.flatMap((count, layer) => count === 0 ? [layer] : []) : [];
-  const absent = absentees(name, model && missing);
+  const absent = !own && absentees(name, model && missing);
   if (absent) {
     const part = missing.length < model?.holders.length ? `${layers(missing).toLowerCase()} of ` : "";
-    return `${absent} Waiting for a computer with ${part}${name}.`;
+    return `${absent} Waiting for a computer with ${part}${label}.`;
   }
   if (model && missing.length === model.holders.length) {
     const isInUse = (mesh.nodes || []).some(node => holdings(node, model).length);
-    return isInUse ? `Waiting: the computers that have ${name} are in use by their owners.`
-      : `Waiting for a computer to load ${name}.`;
+    return isInUse ? `Waiting: the computers that have ${label} are in use by their owners.`
+      : `Waiting for a computer to load ${label}.`;
   }
-  if (missing.length) return `Waiting for a computer with ${layers(missing).toLowerCase()} of ${name}.`;
+  if (missing.length) return `Waiting for a computer with ${layers(missing).toLowerCase()} of ${label}.`;
   if (!models?.length) return "Waiting for a computer to load a model.";
   if (error?.status === 429) return "The server is busy. Waiting to retry.";
-  return error ? `Waiting for the computers that have ${name}.` : `Looking for computers that have ${name}…`;
+  return error ? `Waiting for the computers that have ${label}.` : `Looking for computers that have ${label}…`;
 }
 
 /// Explains why a response that has begun is not growing.
 export function stall(name) {
+  const own = fleetModel(name);
   const model = (mesh.models || []).find(each => each.name === name);
-  return (model ? model.holders.includes(0) : absentees(name)) && !isHere(name) ? obstacle(name) : "Waiting for the next token…";
+  const isBlocked = own ? own.reason || isLoading(own) : (model ? model.holders.includes(0) : absentees(name)) && !isHere(name);
+  return isBlocked ? obstacle(name) : "Waiting for the next token…";
 }
 
 /// Whether this computer can run the model when no other can.
@@ -150,7 +153,7 @@ export function summary(problem, name) {
   const color = name ? "good" : "";
   if (mesh.isCustomer) return [color, "Connected"];
   const online = fleet.computers.filter(({ state }) => state !== "offline");
-  const count = fleet.isPrivate ? online.length + fleet.omittedCount : mesh.idleCount || 0;
+  const count = fleet.isPrivate && online.length ? online.length + fleet.omittedCount : mesh.idleCount || 0;
   return [color, mesh.isAlone || !count && mesh.ownModels?.length ? "This computer" : many(count, "computer")];
 }
 

@@ -63,6 +63,19 @@ export function button(label, action, className = "quiet") {
   return node;
 }
 
+/// A button in a list. Screen readers also hear the `subject` of its row.
+export const pill = (label, subject, action) => Object.assign(button(label, action, "pill"), { ariaLabel: `${label}: ${subject}` });
+
+/// A line of secondary text, or null if there is no text.
+export const remark = text => text ? make("p", "hush", text) : null;
+
+/// The state of a computer or a model, after a dot whose color depends on it.
+export function stateLabel(state) {
+  const node = make("p", "state", capitalized(state));
+  node.dataset.state = state;
+  return node;
+}
+
 /// An icon button, with a label for screen readers and the tooltip.
 export function iconButton(name, label, action) {
   const node = button(icon(name), action, "icon");
@@ -76,19 +89,24 @@ export function iconButton(name, label, action) {
 export const isolated = name =>
   /[^\0-\u058f]/.test(name) ? `\u2068${name.replace(/[\u202a-\u202e\u2066-\u2069]/g, "")}\u2069` : name;
 
+export const capitalized = text => text.charAt(0).toUpperCase() + text.slice(1);
+
+/// Names as a list in a sentence.
+export const listOf = names => new Intl.ListFormat("en").format(names.map(isolated));
+
 export const many = (count, one, more = one + "s") =>
   `${count.toLocaleString("en")} ${count === 1 ? one : more}`;
 
 export function size(bytes) {
   const gigabytes = bytes / 1e9;
   if (gigabytes >= 1) return `${gigabytes.toFixed(gigabytes < 10 ? 1 : 0)} GB`;
-  return bytes >= 1e6 ? `${Math.round(bytes / 1e6)} MB` : `${Math.ceil(bytes / 1e3)} kB`;
+  return bytes >= 1e6 ? `${Math.round(bytes / 1e6)} MB` : `${Math.max(1, Math.round(bytes / 1e3))} kB`;
 }
 
 /// A bar above a count of bytes. `label` names it for screen readers.
 export function gauge(label, bytes, totalBytes) {
   const bar = Object.assign(make("progress"), { value: totalBytes ? bytes / totalBytes : 0, ariaLabel: label });
-  return make("div", "gauge", bar, totalBytes ? make("span", "hush", `${size(bytes)} of ${size(totalBytes)}`) : null);
+  return make("div", "gauge", bar, totalBytes ? make("span", "hush", `${bytes && size(bytes)} of ${size(totalBytes)}`) : null);
 }
 
 /// Announces text to screen readers.
@@ -131,6 +149,9 @@ export function copyButton(text, label = "Copy") {
     setTimeout(() => node.replaceChildren(icon("copy")), 2000);
   });
 }
+
+/// A shell command with a button that copies it.
+export const command = text => make("div", "command", make("code", "", text), copyButton(() => text, `Copy ${text}`));
 
 /// Offers text as a file download.
 export function save(name, type, text) {

@@ -1,6 +1,6 @@
 // The web UI's entry point: the open chat, sending messages and the global keyboard shortcuts.
 
-import { $, isolated, make, tell, toast } from "./nodes.js";
+import { $, capitalized, isolated, make, patch, tell, toast } from "./nodes.js";
 import { hasKey, takeKey, useKey } from "./gateway.js";
 import { Conversation, newAnswer, newChat, newQuestion, thisTab, titleOf } from "./conversation.js";
 import { Answering, running } from "./answering.js";
@@ -8,11 +8,14 @@ import { beginningOf, firstThatFits, roomOf } from "./memory.js";
 import * as chats from "./chats.js";
 import * as composer from "./composer.js";
 import * as earnings from "./earnings.js";
+import * as invitation from "./invitation.js";
+import * as jobs from "./jobs.js";
 import * as log from "./log.js";
 import * as map from "./map.js";
 import * as mesh from "./mesh.js";
-import * as models from "./models.js";
 import * as originals from "./originals.js";
+import * as owner from "./owner.js";
+import * as pages from "./pages.js";
 import * as store from "./store.js";
 import { recall, remember } from "./remember.js";
 
@@ -25,9 +28,17 @@ const runningHere = () => [...running.values()].find(({ answer }) => answer.chat
 function draw() {
   log.draw(open);
   composer.setBusy(!!runningHere());
-  const title = open.chat.title || "New chat";
-  $("title").textContent = title;
-  document.title = open.chat.title ? `${isolated(title)} – BoredMesh` : "BoredMesh";
+  drawView();
+}
+
+/// Shows the chat or a page, with its title and the owner's controls.
+function drawView() {
+  pages.draw(meshError?.status === 401);
+  earnings.follow(owner.token);
+  jobs.follow(owner.token);
+  const title = pages.shown ? capitalized(pages.shown) : open.chat.title;
+  patch($("title"), title || "New chat");
+  document.title = title ? `${isolated(title)} – BoredMesh` : "BoredMesh";
 }
 
 // Saving
@@ -152,14 +163,14 @@ function problem(error, path, { model }) {
   if (error.isTooLong && (error.isAlone || questions === 1)) {
     const length = mesh.models?.find(({ id }) => id === model)?.context_length;
     const most = length ? ` Its context is ${length.toLocaleString("en")} tokens, including the response.` : "";
-    return { kind: "alone", text: `This message is too long for ${model}.${most}` };
+    return { kind: "alone", text: `This message is too long for ${isolated(model)}.${most}` };
   }
-  if (error.isTooLong) return { kind: "long", text: `This chat no longer fits in the context of ${model}.` };
+  if (error.isTooLong) return { kind: "long", text: `This chat no longer fits in the context of ${isolated(model)}.` };
   if (error.code === "model_not_found") {
-    return { kind: "model", text: `${model} is no longer available. Choose another model and try again.` };
+    return { kind: "model", text: `${isolated(model)} is no longer available. Choose another model and try again.` };
   }
   if (error.code === "images_not_supported") {
-    return { kind: "model", text: `This chat has images, which ${model} doesn't accept. Choose another model and try again.` };
+    return { kind: "model", text: `This chat has images, which ${isolated(model)} doesn't accept. Choose another model and try again.` };
   }
   return { kind: "other", text: error.message };
 }
@@ -233,10 +244,21 @@ async function openChat(chat, message) {
 /// Focuses the input, except on phones, where the keyboard would cover half the page.
 const toPrompt = () => (matchMedia("(hover: none) and (pointer: coarse)").matches ? $("log") : $("prompt")).focus();
 
-/// Opens the chat named in the URL, so that reloading and history navigation work.
+function openPage(name) {
+  if (pages.wanted() !== name) history.pushState(null, "", `#${name}`);
+  drawView();
+  closeDrawers();
+  $("pages").scrollTop = 0;
+  $(name).focus({ preventScroll: true });
+  mesh.refresh();
+}
+
+/// Opens the chat or page named in the URL, so that reloading and history navigation work.
 async function openAddress() {
   takeKey();
-  models.takeToken();
+  owner.takeToken();
+  drawView();
+  if (pages.wanted()) return;
   const id = location.hash.slice(1), chat = (await store.chats()).find(chat => chat.id === id);
   const isOpen = id === (opened.has(open.chat.id) ? open.chat.id : "");
   // The user may have sent a message in the meantime.
@@ -310,10 +332,9 @@ function showSection(id) {
   $(id).scrollIntoView();
 }
 
-function useModel(name) {
+async function useModel(name) {
+  await openChat(opened.get(open.chat.id)?.chat);
   composer.choose(name);
-  closeDrawers();
-  toPrompt();
 }
 
 function arrange() {
@@ -354,6 +375,7 @@ function askForKey(error) {
 // Keyboard shortcuts
 
 function press(event) {
+  if ($("delete").open) return;
   const isCommand = event.ctrlKey || event.metaKey, key = event.key.toLowerCase();
   if (isCommand && !event.shiftKey && key === "k") {
     showChats(true);
@@ -361,7 +383,7 @@ function press(event) {
     $("search").select();
   } else if (isCommand && event.shiftKey && key === "o") openChat();
   else if (event.key === "Escape" && !$("veil").hidden) closeDrawers();
-  else if (event.key === "Escape" && runningHere()) stop();
+  else if (event.key === "Escape" && runningHere() && !pages.shown) stop();
   else if (event.key === "Escape" && document.activeElement !== $("prompt")) $("prompt").focus();
   else return;
   event.preventDefault();
@@ -381,9 +403,10 @@ function drawState() {
 }
 
 function meshChanged(error) {
-  meshError = error;
+  meshError = invitation.expects(error) ? null : error;
   composer.drawModels();
-  if (!error) models.update();
+  if (!error) owner.poll();
+  drawView();
   drawState();
   if (error?.status === 401) askForKey(error);
   if (!error) $("trouble").replaceChildren();
@@ -401,9 +424,9 @@ async function begin() {
     renamed: chat => { const known = opened.get(chat.id); if (known) Object.assign(known.chat, chat); draw(); },
     removed: ({ id }) => forgetChat(id),
   });
-  models.begin({ choose: useModel });
-  models.takeToken();
-  $("show-models").onclick = () => showSection("models");
+  pages.begin({ open: openPage, choose: useModel });
+  owner.begin(drawView);
+  owner.takeToken();
   $("show-earnings").onclick = () => { earnings.refresh(); showSection("earnings"); };
   $("show-jobs").onclick = () => showSection("jobs");
   $("new").onclick = () => openChat();
@@ -418,7 +441,7 @@ async function begin() {
   window.addEventListener("popstate", openAddress);
   window.addEventListener("pagehide", () => { for (const { answer } of running.values()) store.saveMessage(answer); });
   composer.turnTo();
-  mesh.watch(meshChanged, () => runningHere()?.phase === "asking");
+  mesh.watch(meshChanged, () => !!pages.shown || runningHere()?.phase === "asking");
   if (!await store.isKept) {
     toast("Browser storage is unavailable, so chats are lost when this tab closes. Export any you need.");
   }

@@ -1,0 +1,89 @@
+// The Computers page: a row for each of the fleet's computers.
+
+import { fleet, layerRange, mesh, refresh } from "./mesh.js";
+import { $, gauge, isolated, keyed, make, many, patch, pill, remark, size, stateLabel, toast } from "./nodes.js";
+import * as owner from "./owner.js";
+
+const patienceMilliseconds = 10000;
+/// The pauses and resumptions that have yet to take effect, by computer ID: `wasPaused` and `time`.
+const asked = new Map();
+
+async function toggle(id, wasPaused) {
+  asked.set(id, { wasPaused, time: performance.now() });
+  draw();
+  try { await owner.post(wasPaused ? "resume" : "pause", { computer: id }); } catch (error) {
+    asked.delete(id);
+    toast(error.message);
+  }
+  refresh();
+}
+
+function pauseButton({ id, name, state, canPause }) {
+  if (!owner.token || !canPause || state === "offline") return null;
+  const isPaused = state === "paused", request = asked.get(id);
+  if (request?.wasPaused !== isPaused || performance.now() - request.time > patienceMilliseconds) asked.delete(id);
+  // A button that is really disabled would lose the focus.
+  if (asked.has(id)) return Object.assign(pill(isPaused ? "Resuming" : "Pausing", name, null), { ariaDisabled: true });
+  return pill(isPaused ? "Resume" : "Pause", name, () => toggle(id, isPaused));
+}
+
+function ago(unixSeconds) {
+  const seconds = Date.now() / 1000 - unixSeconds;
+  const [length, unit] = [[86400, "day"], [3600, "hour"], [60, "minute"]].find(([length]) => seconds >= length) || [];
+  return unit ? `${many(Math.floor(seconds / length), unit)} ago` : "just now";
+}
+
+function loaded({ name, layers, layerCount }) {
+  return make("p", "", isolated(name), " ", make("span", "hush", layers[1] - layers[0] === layerCount ? "all layers" : layerRange(layers)));
+}
+
+/// The layers that a computer is copying from others, and its download from Hugging Face.
+function transfers({ isLocal, downloads }) {
+  const transfer = (label, { bytes = 0, totalBytes }) => make("div", "transfer", label, gauge(label, bytes, totalBytes));
+  const { action } = owner, isFetching = isLocal && action?.state === "running" && action.step === "fetch";
+  return [...downloads.map(copy => transfer(`Copying ${isolated(copy.model)}`, copy)),
+    isFetching && transfer(`Downloading ${isolated(action.model || action.source)}`, action)];
+}
+
+/// A cell that shows its column's `label` when the rows are laid out as cards.
+function cell(label, ...content) {
+  const node = make("td", "", ...content.filter(Boolean));
+  node.dataset.label = label;
+  return node;
+}
+
+/// A computer's row, and below it any problem that it has.
+function rows(computer) {
+  const { id, name, isLocal, state, reason, lastSeen, version, problem } = computer;
+  const { memoryBytes, memoryUsedBytes, diskFreeBytes, storeBytes, tokensPerSecond: speed } = computer;
+  const row = make("tr", "",
+    make("th", "", isolated(name), remark(isLocal && "hosts this page"), remark(version && `version ${version}`)),
+    make("td", "", stateLabel(state), remark(lastSeen ? `seen ${ago(lastSeen)}` : reason)),
+    cell("Memory", state !== "offline" && memoryBytes && gauge("Memory in use", memoryUsedBytes, memoryBytes)),
+    cell("Disk", diskFreeBytes != null && `${diskFreeBytes && size(diskFreeBytes)} free`, remark(storeBytes && `${size(storeBytes)} used`)),
+    cell("Models", ...computer.models.map(loaded), ...transfers(computer)),
+    cell("Speed", speed && `${+speed.toPrecision(speed < 100 ? 2 : 3)} tokens/s`),
+    make("td", "pause", pauseButton(computer)));
+  const notice = Object.assign(make("td", "wide", make("p", "notice", problem)), { colSpan: row.cells.length });
+  return [keyed(id, row), problem ? make("tr", "problem", notice) : null];
+}
+
+function overview() {
+  if (mesh.isAlone) return "This server runs with --alone, so it uses no other computers.";
+  if (!fleet.computers.length) return "No node is running on this computer. “bored status” says why.";
+  if (!fleet.isPrivate) return "Add a computer to start a fleet. Together they can run larger models.";
+  const online = fleet.computers.filter(({ state }) => state !== "offline");
+  const memory = size(online.reduce((sum, { memoryBytes }) => sum + memoryBytes, 0));
+  const rest = fleet.omittedCount ? ` Not listed: ${fleet.omittedCount.toLocaleString("en")} more.` : "";
+  return `${online.length} of ${many(fleet.computers.length, "computer")} online, with ${memory} of memory for models.${rest}`;
+}
+
+export function draw() {
+  // The order ignores the state, so that rows don't move under the pointer.
+  const sorted = fleet.computers.toSorted((one, other) =>
+    other.isLocal - one.isLocal || one.name.localeCompare(other.name) || one.id.localeCompare(other.id));
+  patch($("overview"), overview());
+  patch($("members"), ...sorted.flatMap(rows));
+  $("members").parentNode.hidden = !sorted.length;
+  $("add-computer").hidden = !!mesh.isAlone;
+}

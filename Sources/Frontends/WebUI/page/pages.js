@@ -1,0 +1,38 @@
+// Shows the Computers page or the Models page in place of the chat, as the URL says.
+
+import * as action from "./action.js";
+import * as computers from "./computers.js";
+import * as invitation from "./invitation.js";
+import * as models from "./models.js";
+import { mesh } from "./mesh.js";
+import { $ } from "./nodes.js";
+import { token } from "./owner.js";
+
+const names = ["computers", "models"];
+/// The name of the page in view, or undefined for the chat.
+export let shown;
+
+/// The name of the page that the URL asks for, if any.
+export const wanted = () => names.find(name => location.hash === `#${name}`);
+
+/// `open(name)` goes to a page, and `choose(name)` selects a model for the open chat.
+export function begin({ open, choose }) {
+  for (const name of names) $(`show-${name}`).onclick = () => open(name);
+  action.begin(choose);
+  models.begin(choose);
+  invitation.begin();
+}
+
+/// `needsKey` brings back the chat, which asks for the API key.
+export function draw(needsKey) {
+  const isAllowed = !!mesh.fleet && !needsKey;
+  shown = isAllowed ? wanted() : undefined;
+  $("pages").hidden = !shown;
+  $("log").hidden = $("ask").hidden = !!shown;
+  $("owner-hint").hidden = !!token;
+  for (const name of names) {
+    $(name).hidden = name !== shown;
+    Object.assign($(`show-${name}`), { hidden: !isAllowed, ariaCurrent: name === shown ? "page" : null });
+  }
+  for (const part of [action, computers, invitation, models]) part.draw();
+}
