@@ -14,6 +14,7 @@ extension PlacementCore {
         placements.update(model) { [settings] placement in
             let since = placement.waiting.flatMap { $0.until > now ? $0.since : nil }
             placement.waiting = (since ?? now, now + settings.requestTime)
+            placement.isOnlyClaimed = false
             if placement.failures == 0 { placement.dueAt = min(placement.dueAt, dueAt) }
         }
     }
@@ -34,6 +35,18 @@ extension PlacementCore {
         for model in placements.keys {
             placements.update(model) { $0.isPinned = models.contains(model) }
         }
+    }
+
+    /// Lets a pinned model with uncovered layers replace unpinned ones as if a request were waiting
+    /// for it, provided that all pinned models may fit. Repeat this within `requestTime`.
+    public mutating func claimMemory(forPinned model: Digest, at now: Instant) {
+        guard let placement = placements[model], placement.failures == 0,
+            placement.waiting == nil || placement.isOnlyClaimed,
+            placements.values.contains(where: { !$0.isPinned && $0.takenByteCount > 0 }),
+            isCompeting(placement), mayFitBesideOthers(placement, where: \.isPinned)
+        else { return }
+        noteRequest(for: model, at: now)
+        placements.update(model) { $0.isOnlyClaimed = true }
     }
 
     /// Whether a model has lacked holders for a while only because other models take the memory.
@@ -108,10 +121,13 @@ extension PlacementCore {
 
     /// Whether the nodes that serve a model offer enough bytes for it and for one copy of
     /// the layers that they hold of other models. Whole layers may still not fit.
-    private func mayFitBesideOthers(_ placement: ModelPlacement) -> Bool {
+    private func mayFitBesideOthers(
+        _ placement: ModelPlacement, where counts: (ModelPlacement) -> Bool = { _ in true }
+    ) -> Bool {
         let servers = servers(of: placement.model)
         var needed = placement.model.layerByteCounts.reduce(0, +)
-        for other in placements.values where other.model.model != placement.model.model {
+        for other in placements.values
+        where other.model.model != placement.model.model && counts(other) {
             let held = servers.map { $0.plan(for: other.model).intended } + [other.chosen]
             for (layer, byteCount) in other.model.layerByteCounts.enumerated()
             where held.contains(where: { $0?.contains(layer) ?? false }) { needed += byteCount }
@@ -177,7 +193,7 @@ extension PlacementCore {
         // A complete model that was requested is still loading, or its request is about to start.
         let victims = others.filter { other, hasGap in
             other.takenByteCount > 0 && isUnused(other, at: now) && (other.waiting == nil || hasGap)
-                && (!other.isPinned || placement.isPinned)
+                && (!other.isPinned || placement.isPinned && !placement.isOnlyClaimed)
         }
         let freed = victims.reduce(0) { $0 + $1.placement.takenByteCount }
         guard let victim = victims.first?.placement.model.model,

@@ -310,6 +310,8 @@ struct ModelPlacement: Sendable {
     let model: WantedModel
     /// Whether the owner has pinned the model, so that only another pinned model can replace it.
     var isPinned = false
+    /// Whether it is only the model's pin that is `waiting` for it, and no request.
+    var isOnlyClaimed = false
     /// The number of holders per layer that a fleet's policy sets for a model, if any.
     var replicaCount: Int?
     /// The layers that this node intends to hold. Equal to `ready` once they are loaded, and empty
