@@ -221,7 +221,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Tasks", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Images",
                 "Transformers", "Vision", "Chats", "Mailboxes", "Platform", "Store", "Engine",
-                "ImageDecoding", "Workloads", "Runtime", "MeshSession", "TextGeneration",
+                "ImageDecoding", "Workloads", "Runtime", "MeshSession", "TextGeneration", "Circle",
             ]),
         module(
             "Client/TaskRunning",
@@ -235,7 +235,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Accounting",
                 "Policies", "MeshNode", "Platform", "Store", "Ledger", "Statements", "Runtime",
-                "TextInput", "MeshSession",
+                "TextInput", "MeshSession", "Circle",
             ]),
         module(
             "Client/ModelMeasurement",
@@ -261,6 +261,7 @@ let package = Package(
                 "Transformers", "Chats", "Mailboxes", "Platform", "Store", "Sensors", "Customers",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
+                "Circle", "Networking",
             ]),
         module(
             "Frontends/Commands",
@@ -397,7 +398,7 @@ let package = Package(
                 "TestProcesses",
             ]),
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
-        tests("MeshSession", ["Primitives", "Networking", "MeshSession"]),
+        tests("MeshSession", ["Primitives", "Wire", "Circle", "Networking", "MeshSession"]),
         tests(
             "Generating",
             [

@@ -79,6 +79,7 @@ class Invitation(NamedTuple):
     seed: bytes | None = None
     member: bytes | None = None
     role: int | None = None
+    is_home: bool = False
 
 
 def text_of(value: bytes) -> str | None:
@@ -109,6 +110,8 @@ def invitation_fields(reader: Reader) -> Invitation:
                 found = found._replace(seed=value)
             case 6, _:
                 found = found._replace(circle_secret=value)
+            case 9, _:
+                found = found._replace(is_home=True)
             case 7, text:
                 found = found._replace(name=text if text and is_plain(text) else None)
     fleet = (
@@ -150,6 +153,7 @@ def check_invitations() -> None:
         "fleetInvite": admission._replace(seed=repeated(2)),
         "admission": admission,
         "enrollment": fleet._replace(seed=repeated(4), role=ENROLLMENT),
+        "home": fleet._replace(seed=repeated(4), role=ENROLLMENT, is_home=True),
         "administrator": Invitation(fleet.swarm, name="vans", seed=repeated(4), role=ADMINISTRATOR),
         "unknownTag": guest,
         "repeatedTag": guest,

@@ -103,6 +103,23 @@ def pin(reader: Reader) -> object:
     return reader.take(32), reader.varint(2**62 - 1), reader.u8() == 1
 
 
+def amounts(reader: Reader, count: int) -> list[int]:
+    return [reader.varint(2**48 - 1) for _ in range(count)]
+
+
+def model_copy(reader: Reader) -> object:
+    model, name, layers = reader.take(32), plain(reader, 64), reader.varint(1024)
+    bits, kind = int.from_bytes(reader.take(layers // 8 + 1), "little"), reader.u8()
+    check(layers > 0 and kind <= 2, "no layers, or an unknown kind")
+    pieces = [piece for piece in range(layers + 1) if bits >> piece & 1]
+    return model, name, pieces, kind, reader.u8() & 15, amounts(reader, 8)
+
+
+def inventory(reader: Reader) -> object:
+    head = reader.take(32), plain(reader, 64), amounts(reader, 3), reader.u8() & 3
+    return *head, reader.list(256, model_copy)
+
+
 def circle_message(reader: Reader, secret: bytes, sender: bytes, recipient: bytes) -> object:
     number = reader.u8()
     proof = hashlib.blake2b(b"bored circle" + sender + recipient, digest_size=16, key=secret)
@@ -122,11 +139,20 @@ def circle_message(reader: Reader, secret: bytes, sender: bytes, recipient: byte
             return "keepPiece", root, size
         case 0x75:
             return "pieceKept", reader.take(32), reader.u8() == 1
+        case 0x76:
+            return ("askInventory",)
+        case 0x77:
+            return "inventories", reader.list(33, inventory)
+        case 0x78:
+            return "deleteModel", reader.list(33, lambda r: (r.take(32), r.take(32), amounts(r, 1)))
+        case 0x79:
+            return "setPause", reader.u8() == 1
     raise WireError("an unknown kind")
 
 
 def check_circle() -> None:
     secret, one, other, model = bytes(range(16)), repeated(1), repeated(2), repeated(3)
+    copy = model, "tiny", [0, 8], 2, 0b1010, [1_800_000_000_123, 512, 900, 800, 200, 300, 100, 40]
     expected: dict[str, tuple[object, ...]] = {
         "circleHello": (),
         "circleMembers": ([(one, "Zoë's laptop", [1, 4], True)],),
@@ -134,6 +160,10 @@ def check_circle() -> None:
         "modelPins": (True, [(model, 300, True)]),
         "keepPiece": (model, 1_000_000),
         "pieceKept": (model, True),
+        "askInventory": (),
+        "inventories": ([(one, "desk", [1_800_000_000, 1_800_000_060, 1 << 40], 1, [copy])],),
+        "deleteModel": ([(other, model, [1_800_000_000_123])],),
+        "setPause": (True,),
     }
     with checklist("circle.json") as vectors:
         for name, fields in expected.items():

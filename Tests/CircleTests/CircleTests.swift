@@ -76,7 +76,18 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         let model = Digest(Bytes32(Array(repeating: 3, count: 32)))
         let member = CircleMember(
             id: sender, name: "Zoë's laptop", servesDuring: [.userActive, .foreignLoad])
+        var copy = ModelCopy(of: model, name: "tiny", hasPiece: (0...8).map { $0 % 8 == 0 })
+        (copy.kind, copy.isImported, copy.isDeletable) = (.reranker, true, true)
+        (copy.stamp, copy.contextLength, copy.layerMicroseconds) = (1_800_000_000_123, 512, 40)
+        (copy.byteCount, copy.layersByteCount, copy.storedByteCount) = (900, 800, 200)
+        (copy.wantedByteCount, copy.fetchedByteCount) = (300, 100)
+        var inventory = Inventory(of: sender)
+        (inventory.name, inventory.freeByteCount, inventory.copies) = ("desk", 1 << 40, [copy])
+        (inventory.takenAt, inventory.seenAt) = (1_800_000_000, 1_800_000_060)
         let messages: [String: CircleMessage] = [
+            "askInventory": .askInventory, "inventories": .inventories([inventory]),
+            "deleteModel": .deleteModel([Deletion(of: model, on: recipient, stamp: copy.stamp)]),
+            "setPause": .setPause(true),
             "circleHello": .hello, "circleMembers": .members([member]),
             "serveModel": .serveModel(model),
             "modelPins": .pins(

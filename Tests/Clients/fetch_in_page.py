@@ -1,6 +1,8 @@
 """Downloads a model in the web UI, chats with it, and prints what the page shows as JSON.
 
     fetch_in_page.py OWNER_URL SOURCE NAME QUESTION MAX_TOKENS
+
+If SOURCE is empty, the model is one that the fleet already has.
 """
 
 import json
@@ -51,6 +53,12 @@ def fetch(tab: Tab, source: str, name: str) -> None:
     tab.wait(f"{element('#model')}.value === {json.dumps(name)}")
 
 
+def choose(tab: Tab, name: str) -> None:
+    click(tab, "#show-models")
+    click(tab, f'[aria-label="Use in chat: {name}"]')
+    tab.wait(f"{element('#model')}.value === {json.dumps(name)}")
+
+
 def ask(tab: Tab, question: str, max_tokens: str) -> dict[str, object]:
     click(tab, "#more")
     fill(tab, "#temperature", "0")
@@ -75,7 +83,10 @@ def main(address: str, source: str, name: str, question: str, max_tokens: str) -
         tab.go(address)
         try:
             tab.wait(f"!!{element('#model')}?.value")
-            fetch(tab, source, name)
+            if source:
+                fetch(tab, source, name)
+            else:
+                choose(tab, name)
             print(json.dumps(ask(tab, question, max_tokens) | {"errors": browser.complaints}))
         except RuntimeError:
             text = tab.value("document.body.innerText")

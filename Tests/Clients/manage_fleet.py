@@ -68,7 +68,7 @@ def finish(tab: Tab) -> None:
 
 def look(tab: Tab, name: str) -> None:
     """Checks the wording, and that the page fits a phone and a desktop."""
-    expect(re.findall("circle|swarm|sudo|--service", tab.value("document.body.innerText")), [])
+    expect(re.findall("circle|swarm|sudo bored|--service", tab.value("document.body.innerText")), [])
     for width in [360, 1280]:
         for scheme in ["dark", "light"] if PICTURES else ["light"]:
             tab.show(width, 800, scheme)

@@ -37,6 +37,8 @@ struct InvitationVectorTests {
         enrollment.secret = delegate.signingSeed
         enrollment.delegation = Delegation(
             to: delegate.signingKey, role: .enrollment, region: "eu", until: until, fleet: fleet)
+        var home = enrollment
+        home.isHome = true
         var administrator = Invitation(swarm: plain.swarm, addresses: [])
         (administrator.secret, administrator.memberName) = (delegate.signingSeed, "vans")
         administrator.delegation = Delegation(
@@ -45,6 +47,7 @@ struct InvitationVectorTests {
         for (name, invitation) in [
             ("guest", guest), ("circle", circle), ("fleetInvite", fleetInvite),
             ("admission", admission), ("enrollment", enrollment), ("administrator", administrator),
+            ("home", home),
         ] {
             let text = try code(name)
             #expect(invitation.text == text, "\(name)")

@@ -182,6 +182,21 @@ import Wire
         #expect(prompt(other, from: user).chain.count >= 2)
     }
 
+    @Test func `a pinned model takes back its memory without a request`() {
+        for name in ["desk", "laptop"] { node(name) }
+        for model in [large, other] { store(model, at: 0) }
+        network.run(for: .seconds(5))
+        let user = client()
+        for model in [large, other] { #expect(prompt(model, from: user).chain.count == 2) }
+        decide(large, isPinned: true, from: user)
+        network.run(for: .seconds(30))
+        #expect(holders(of: large) == [0, 1] && holders(of: other).isEmpty)
+        // Two pins that don't fit together leave each other alone.
+        decide(other, isPinned: true, from: user)
+        network.run(for: .seconds(60))
+        #expect(holders(of: large) == [0, 1] && holders(of: other).isEmpty)
+    }
+
     @Test func `a client downloads no layers of a pinned model`() {
         for name in ["desk", "laptop"] { node(name) }
         store(large, at: 0)

@@ -219,7 +219,7 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
         case .removePiece(let piece), .discardDeposit(let piece): host.disk.remove(piece.root)
         case .keepSharedModels(let models): host.sharedModels = models
         case .findStoredModel(let query):
-            let found = host.manifests.first { $0.manifest.name == query.name }.map { signed in
+            let found = host.manifests.first { query.wanted.matches($0.manifest) }.map { signed in
                 (signed, signed.manifest.pieces.map { status(of: $0, at: host) }, true)
             }
             host.node.answer(query, with: found, at: now, into: &outbox)

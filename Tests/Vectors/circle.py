@@ -13,6 +13,12 @@ PROOF = hashlib.blake2b(b"bored circle" + SENDER + RECIPIENT, digest_size=16, ke
 USER_ACTIVE, FOREIGN_LOAD = 1, 4
 SERVES_DURING = struct.pack("<H", 1 << USER_ACTIVE | 1 << FOREIGN_LOAD)
 
+# A reranker of eight layers, of which the last is stored with the embedding.
+COPY = MODEL + blob(b"tiny") + varint(8) + b"\1\1" + b"\2" + bytes([0b1010])
+COPY += b"".join(map(varint, (1_800_000_000_123, 512, 900, 800, 200, 300, 100, 40)))
+TIMES = varint(1_800_000_000) + varint(1_800_000_060)
+INVENTORY = SENDER + blob(b"desk") + TIMES + varint(1 << 40) + b"\1" + varint(1) + COPY
+
 BODIES = {
     "circleHello": b"",
     "circleMembers": varint(1) + SENDER + blob("Zoë's laptop".encode()) + SERVES_DURING + b"\1",
@@ -20,6 +26,10 @@ BODIES = {
     "modelPins": b"\1" + varint(1) + MODEL + varint(300) + b"\1",
     "keepPiece": MODEL + varint(1_000_000),
     "pieceKept": MODEL + b"\1",
+    "askInventory": b"",
+    "inventories": varint(1) + INVENTORY,
+    "deleteModel": varint(1) + RECIPIENT + MODEL + varint(1_800_000_000_123),
+    "setPause": b"\1",
 }
 VECTORS = {
     name: (bytes([0x70 + index]) + PROOF + body).hex()

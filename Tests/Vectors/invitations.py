@@ -47,6 +47,7 @@ VECTORS = {
     "fleetInvite": code(FLEET, CERTIFICATE, (5, MEMBER_SEED), NAME, FOUR),
     "admission": code(FLEET, CERTIFICATE, NAME, FOUR),
     "enrollment": code(FLEET, (5, DELEGATE_SEED), (8, delegation(2, b"eu")), FOUR),
+    "home": code(FLEET, (5, DELEGATE_SEED), (8, delegation(2, b"eu")), (9, b""), FOUR),
     "administrator": code(FLEET, (5, DELEGATE_SEED), (7, b"vans"), (8, delegation(1, b""))),
     # These mean the same as "guest".
     "unknownTag": code((200, b"later"), FOUR),

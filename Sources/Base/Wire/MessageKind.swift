@@ -77,6 +77,10 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case modelPins = 0x73
     case keepPiece = 0x74
     case pieceKept = 0x75
+    case askInventory = 0x76
+    case inventories = 0x77
+    case deleteModel = 0x78
+    case setPause = 0x79
 
     // Accounting
     case claim = 0x80
@@ -133,7 +137,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
             .certificates:
             .reachability
-        case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept:
+        case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept,
+            .askInventory, .inventories, .deleteModel, .setPause:
             .circle
         case .claim, .voucher: .accounting
         case .askVouchers, .vouchers: .collection

@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 static int failed(int fd) {
@@ -81,6 +82,10 @@ int bored_file_bypass_cache(int fd, int bypasses) {
     if (flags < 0) return -errno;
     flags = bypasses ? flags | O_DIRECT : flags & ~O_DIRECT;
     return fcntl(fd, F_SETFL, flags) < 0 ? -errno : 0;
+}
+
+int bored_file_set_attribute(const char *path, const char *name, const void *value, size_t size) {
+    return setxattr(path, name, value, size, 0) < 0 ? -errno : 0;
 }
 
 void bored_thread_background(void) {

@@ -31,6 +31,7 @@ struct AnswerLoop: ~Copyable {
     var closing: [ClosingAnswer] = []
     var defaults = DefaultModelQueue()
     private var observers = Observers()
+    var fleetWatch = FleetWatch()
 
     init(
         _ settings: AnswerSettings, _ session: consuming SessionLoop, _ messages: Mailbox<Message>,
@@ -64,6 +65,7 @@ struct AnswerLoop: ~Copyable {
                 var answer = answer
                 return answer.take(events) ? nil : answer
             }
+            followFleet(isObserved: observers.isWaiting)
             for completion in observers.takeReady(events, session.loop.node) {
                 models.look(&session.loop) { [counters = images?.counters] view in
                     var view = view
@@ -76,7 +78,8 @@ struct AnswerLoop: ~Copyable {
 
     private var nextDeadline: Instant {
         var deadline = min(
-            models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline)
+            models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline,
+            fleetWatch.deadline)
         for answer in closing { deadline = min(deadline, answer.deadline) }
         for place in scheduler.polled {
             let generation = requests[place.request]?.answers[place.answer].generation
@@ -140,6 +143,7 @@ struct AnswerLoop: ~Copyable {
         encoders.forget(id)
         images?.remove(id)
         scheduler.remove(id)
+        fleetWatch.waiting[id] = nil
         for index in request.answers.indices where request.answers[index].isUnderWay {
             scheduler.release(request.answers[index].generation.request)
             request.answers[index].generation.cancel(on: &session.loop)

@@ -1,5 +1,6 @@
 public import Chats
 import Mailboxes
+import MeshNode
 public import MeshSession
 public import Platform
 public import Primitives
@@ -109,6 +110,15 @@ public final class AnswerService: Sendable {
     /// the callback once.
     public func look(completion: @escaping @Sendable (MeshView) -> Void) {
         messages.require { $0.look(completion) }
+    }
+
+    /// Asks a node of the user's fleet to pause or to resume, without waiting for it.
+    public func ask(_ member: NodeID, toPause isPaused: Bool) {
+        messages.require { client in
+            client.session.loop.with { node, now, outbox in
+                node.ask(member, toPause: isPaused, at: now, into: &outbox)
+            }
+        }
     }
 
     /// Shuts the client down: fails all active requests and leaves the mesh gracefully.

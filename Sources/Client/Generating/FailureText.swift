@@ -2,6 +2,7 @@ public import MeshNode
 import Pipelines
 import Presence
 import Primitives
+import Store
 import Transformers
 import Wire
 
@@ -20,6 +21,11 @@ public enum FailureText {
         for end: RequestEnd, model: String, advice: Advice = .option,
         names: NodeNames = NodeNames()
     ) -> String {
+        if case .modelTooLarge(let shortage) = end, let absences = absences(behind: end, names),
+            names.absences.contains(where: { $0.presence == .leaving })
+        {
+            return "\(absences), and \(tooLarge(shortage, model: model)). See bored status."
+        }
         let cause = cause(of: end, model: model, advice: advice, names: names)
         return absences(behind: end, names).map { "\(cause) (\($0).)" } ?? cause
     }
@@ -45,14 +51,16 @@ public enum FailureText {
         switch end {
         case .layersMissing(let missing):
             let layers = layerList(missing)
-            return
-                "No reachable node holds layers \(layers) of \(model). Start one with bored node "
-                + "--model \(model), or \(waiting)."
+            let remedy =
+                names.isEmpty
+                ? "Start one with \(Installation.command(setting: "--model " + model))"
+                : "See bored status"
+            return "No reachable node holds layers \(layers) of \(model). \(remedy), or \(waiting)."
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
         case .memoryInUse:
             return "\(model) doesn't fit beside the other models on its nodes, which give way only "
                 + "when no request is using them. A pinned model stays until bored model unload. "
-                + "Offer more with bored node --memory SIZE, or \(waiting)."
+                + "Offer more with \(memoryCommand), or \(waiting)."
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): \(waiting)."
@@ -63,7 +71,7 @@ public enum FailureText {
         case .holdersNotIdle(_, let count, let presence):
             return "\(nodes(count)) \(model) but \(count == 1 ? "is" : "are") not idle "
                 + "(\(presence.word)): \(waiting), or run without --peer on a computer that "
-                + "has the model (bored model get). Your own requests always run there."
+                + "has the model (bored pull). Your own requests always run there."
         case .unknownModel: return "No manifest has been found for \(model) yet. Try again."
         case .tooMany: return "This node has reached its request limit. Try again."
         case .holdersNotAllowed(let missing):
@@ -103,9 +111,10 @@ public enum FailureText {
         return "\(tooLarge(shortage, model: model)): its layers need "
             + "\(size(shortage.neededByteCount)), and \(nodes) "
             + "\(size(shortage.lentByteCount, .down)) (a node holds only whole layers). Offer "
-            + "more with bored node --memory SIZE, or start another node with --model "
-            + "\(model)."
+            + "more with \(memoryCommand), or add a computer."
     }
+
+    private static var memoryCommand: String { Installation.command(setting: "--memory SIZE") }
 
     /// Says how much memory a model's nodes lack, as in `qwen is too large by 1.5 GiB for the 2
     /// nodes that serve it`.

@@ -4,9 +4,10 @@ public import MeshSession
 /// A snapshot of the mesh's health and of the models that a service can use.
 public struct MeshView: Sendable {
     public var health: HealthReport
-    /// The models that a client can use now, on the mesh or from its own store.
+    /// The models that a client can use now, on the mesh, from its own store or from its fleet's.
     public var models: [ModelTraits]
     /// The names of the models that this computer can run by itself.
     public var ownModels: [String] = []
+    public var fleet = FleetReport()
     public var images = ImageCounters()
 }

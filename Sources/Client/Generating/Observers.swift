@@ -21,6 +21,8 @@ struct Observers {
     /// The time at which waiting callers get a snapshot of the mesh even if peers have not replied.
     private(set) var deadline = Instant.never
 
+    var isWaiting: Bool { !waiting.isEmpty }
+
     mutating func add(_ completion: @escaping @Sendable (MeshView) -> Void, on loop: inout NodeLoop)
     {
         let now = SystemClock.now()
@@ -45,7 +47,9 @@ struct Observers {
         let isKnown = node.workingStates.flatMap(\.state.holdings).allSatisfy {
             node.manifest($0.model) != nil
         }
-        let isReady = !node.isTransient || (hasAnswer && isKnown)
+        let isReady =
+            !node.isTransient
+            || (hasAnswer && isKnown && !node.awaitsInventories(at: SystemClock.now()))
         guard isReady || deadline <= SystemClock.now() else { return [] }
         defer {
             waiting = []

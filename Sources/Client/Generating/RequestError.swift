@@ -2,6 +2,7 @@ public import Chats
 public import MeshNode
 public import Platform
 import Primitives
+import Store
 public import TextGeneration
 import Transformers
 
@@ -53,9 +54,10 @@ public enum RequestError: Error, CustomStringConvertible {
             let rest = names.count > 10 ? " and \(names.count - 10) more" : ""
             return "Model '\(name)' was not found locally\(isAlone ? "" : " or on the mesh"). "
                 + (names.isEmpty
-                    ? "Download one with bored model get."
-                    : "Available: \(shown)\(rest). Download others with bored model get.")
-        case .noPeers: return "No node in the mesh is responding. Start one with bored node."
+                    ? "Download one with bored pull."
+                    : "Available: \(shown)\(rest). Download others with bored pull.")
+        case .noPeers:
+            return "No node in the mesh is responding. Start one with \(Installation.startCommand)."
         case .download(let sentence), .unusable(let sentence): return sentence
         case .encoder(let model):
             return "\(model) is an embedding model and cannot generate text. Use bored embed "

@@ -26,7 +26,7 @@ public struct FleetMembership {
             try invitation.secret.map {
                 NodeKeys(signingSeed: $0, agreementSecret: .zero, puzzleNonce: nonce)
             } ?? directory.keys()
-        let paths = [directory.path, ControlClient.service.path]
+        let paths = [directory.path, Installation.path]
         revocations = paths.flatMap { DataDirectory.revocations(in: $0) }
         certificate = issued
         var admission = uncheckedAdmission(for: member.id)
@@ -94,6 +94,7 @@ extension Invitation {
             throw MembershipError.administratorCode
         }
         var own = Invitation(swarm: swarm, addresses: addresses)
+        own.isHome = isHome
         own.certificate = Certificate(
             member: try node(), region: delegation.region, until: delegation.until, fleet: delegate)
         return own

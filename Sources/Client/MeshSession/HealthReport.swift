@@ -1,3 +1,4 @@
+import Circle
 public import Identity
 public import JSON
 public import MeshNode
@@ -168,6 +169,9 @@ extension Node {
     public var namedModels: [String] {
         HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
     }
+
+    /// The names of those models, and of the ones that the user's other computers store.
+    public var knownModelNames: [String] { namedModels + inventories.flatMap(\.copies).map(\.name) }
 
     /// Whether neighbors have announced models and all their manifests are known.
     public var knowsItsModels: Bool {

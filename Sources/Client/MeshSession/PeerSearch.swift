@@ -66,7 +66,7 @@ extension RunningNode {
     public static func ofInstalledService(
         _ readFile: (String) -> [UInt8]? = { try? FileBytes.read($0) }
     ) -> RunningNode? {
-        readFile(ControlClient.service.path + "/node.json").flatMap { RunningNode(json: $0) }
+        readFile(Installation.path + "/node.json").flatMap { RunningNode(json: $0) }
     }
 
     /// The address at which a client reaches the local node, which is loopback if the node is bound

@@ -2,6 +2,8 @@ import Primitives
 
 /// Limits on inspecting, spreading and loading models.
 extension Limits {
+    /// The pieces that are downloaded at once when a model is copied from other computers.
+    static let copiedPieceCount = 8
     /// The size up to which a model is downloaded right away, because inspecting it first would
     /// save nothing.
     static let uninspectedModelByteCount = 1 << 20

@@ -30,7 +30,10 @@ public enum ModelManagementError: Error {
     /// No node confirmed that a model is pinned or released.
     case unconfirmed
     /// The circle can't load a model. `staysPinned` says whether its nodes keep trying.
-    case loadFailed(RequestEnd, model: String, names: NodeNames, staysPinned: Bool)
+    case loadFailed(RequestEnd, model: String, names: NodeNames)
+    case unavailable(model: String, FleetModel.Obstacle)
+    /// The pieces of another computer's model stopped arriving.
+    case copyStalled(model: String)
 
     /// No other computer can take the pieces of a model that is to be spread.
     case noOtherComputer

@@ -6,7 +6,7 @@ import Primitives
 /// `bored model` commands that carry it out.
 struct ActionProgress: Sendable {
     /// The `bored model` command that a model action is running, or ended with.
-    enum Step: String { case fetch, load, unload }
+    enum Step: String { case fetch, load, unload, delete }
     /// Whether a model action is still running, or how it ended.
     enum State: String { case running, done, failed, canceled }
 
@@ -31,6 +31,7 @@ struct ActionProgress: Sendable {
         case .fetch(let source, let name): (step, self.source, model) = (.fetch, source, name)
         case .load(let name): (step, model) = (.load, name)
         case .unload(let name): (step, model) = (.unload, name)
+        case .delete(let name): (step, model) = (.delete, name)
         }
     }
 
@@ -53,8 +54,9 @@ struct ActionProgress: Sendable {
 
     /// Marks a model action as ended. For a failure, `reason` is shown unless its command gave one.
     mutating func end(_ state: State, reason: String? = nil) {
-        self.state = state
-        guard state == .failed else { return }
+        // A downloaded model is usable even if the fleet can't load it now. Its state says why.
+        self.state = state == .failed && source != nil && step == .load ? .done : state
+        guard self.state == .failed else { return }
         let lines = errorLines
         let start = lines.lastIndex { $0.hasPrefix("bored: ") }
         failure =
@@ -67,6 +69,12 @@ struct ActionProgress: Sendable {
     private var errorLines: [String] {
         String(decoding: errorTail, as: UTF8.self).split(separator: "\n")
             .filter { !$0.drop(while: \.isNumber).hasPrefix("%, ") }.map(String.init)
+    }
+
+    /// Why a model action has ended without success, if it has.
+    var error: GatewayError? {
+        [.failed, .canceled].contains(state)
+            ? GatewayError(.invalidRequest, failure ?? "Canceled.") : nil
     }
 
     /// A model action's progress as `GET /mesh/action` reports it.

@@ -36,13 +36,17 @@ final class Embedder: Sendable {
     }
 
     private let catalog: SequenceCatalog
+    /// Copies a model from another computer. Requests for the same one wait for the first.
+    private let copyModel: Mutex<@Sendable (String) throws -> Void>
     private let backlog: Backlog
     private let smallThread: WorkerThread
     private let largeThreads: [WorkerThread]
     /// The embedding and reranking requests whose clients still wait for a reply.
     private let wanted = Mutex<Set<ClientRequestID>>([])
 
-    init(_ settings: ClientSettings) throws {
+    init(_ settings: ClientSettings, copyModel: @escaping @Sendable (String) throws -> Void) throws
+    {
+        self.copyModel = Mutex(copyModel)
         let backlog = Backlog()
         self.backlog = backlog
         catalog = SequenceCatalog(settings)
@@ -88,6 +92,12 @@ final class Embedder: Sendable {
 
     private func run(_ job: Job, isInBacklog: Bool) {
         let customer = job.meter?.customer
+        if customer == nil, catalog.lacks(job.call.modelName) {
+            guard isInBacklog else { return postpone(job) }
+            do { try copyModel.withLock { try $0(job.call.modelName) } } catch {
+                return end(job, .failure(GatewayError(.busy(retryAfter: 5), "\(error)")))
+            }
+        }
         do throws(SequenceError) {
             try checkIsWanted(job)
             let model = try catalog.model(named: job.call.modelName, for: job.call.purpose) {

@@ -2,6 +2,7 @@ import Chats
 public import Gateway
 public import Generating
 import MeshNode
+import Store
 public import TaskRunning
 import TextGeneration
 import Transformers
@@ -20,7 +21,8 @@ extension GatewayError {
         case .noPeers:
             self.init(
                 .unavailable,
-                "No node in the mesh is responding. Start one with bored node, or run this server "
+                "No node in the mesh is responding. Start one with \(Installation.startCommand), "
+                    + "or run this server "
                     + "with --peer ADDR:PORT or --alone.")
         case .download: self.init(.unavailable, error.description)
         case .encoder(let model): self.init(InvalidRequest.embeddingModel(model))

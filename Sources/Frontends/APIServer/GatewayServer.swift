@@ -38,6 +38,8 @@ public struct GatewayServer: ~Copyable {
     /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
     /// until such a signal arrives.
     private var stopAt = Instant.never
+    private var isRestarting = false
+    private var nextSwarmCheck = Instant.origin
 
     public var addresses: [PeerAddress] { http.addresses }
 
@@ -45,18 +47,21 @@ public struct GatewayServer: ~Copyable {
     /// worker threads.
     public init(_ settings: GatewaySettings) throws {
         // Everything that can throw must come before the first property is set.
-        let http = try HTTPServer(listen: settings.listen) { [settings] head in
+        var http = try HTTPServer(listen: settings.listen) { [settings] head in
             // Reject unauthorized requests before their body is received.
             guard settings.customers.checkIsCurrent(),
                 case .refused(let error, let headers) = settings.verdict(for: head)
             else { return nil }
             return HTTPRefusal(Gateway.reply(to: head.path, error), headers)
         }
+        do { try settings.phones.restore(on: &http) } catch {
+            settings.log("phones cannot reach the web UI: \(error)")
+        }
         let messages = Mailbox<Message>(capacity: Limits.answerEventCount, doorbell: http.doorbell)
         var inner = settings.service
         inner.waitsForDownloads = false
         inner.session.onSignal = { messages.require { $0.stop() } }
-        let embedder = try Embedder(inner.session)
+        let embedder = try Embedder(inner.session, copyModel: settings.copyModel)
         let reader = try FairWorker(
             jobLimit: Limits.httpConnectionCount, byteLimit: Limits.httpBodiesByteCount)
         service = try AnswerService(inner)
@@ -73,14 +78,15 @@ public struct GatewayServer: ~Copyable {
     }
 
     /// Serves API requests until SIGTERM or SIGINT, then gives running responses a grace period to
-    /// finish.
-    public consuming func run() {
+    /// finish. Returns true if it has ended because its settings are outdated.
+    public consuming func run() -> Bool {
         while stopAt == .never || (!exchanges.isEmpty && SystemClock.now() < stopAt) {
             let events = http.turn(until: nextDeadline, now: SystemClock.now())
             for event in events { handle(event) }
             beginUnchecked(at: SystemClock.now())
             for message in messages.takeAll() { message(&self) }
             keepAlive(at: SystemClock.now())
+            followLocalNode(at: SystemClock.now())
         }
         for id in Array(exchanges.keys) { fail(id, .shuttingDown) }
         // Flush the remaining output.
@@ -90,12 +96,23 @@ public struct GatewayServer: ~Copyable {
         reader.finish()
         embedder.finish()
         service.finish()
+        return isRestarting
+    }
+
+    private mutating func followLocalNode(at now: Instant) {
+        guard nextSwarmCheck <= now else { return }
+        nextSwarmCheck = now + .seconds(1)
+        guard stopAt == .never, settings.isOutdated() else { return }
+        stop()
+        isRestarting = true
     }
 
     private var nextDeadline: Instant {
         let poll =
             unchecked.isEmpty ? .never : SystemClock.now() + GatewaySettings.keyReloadPollInterval
-        return exchanges.values.reduce(min(stopAt, poll)) { min($0, $1.nextDeadline) }
+        return exchanges.values.reduce(min(stopAt, poll, nextSwarmCheck)) {
+            min($0, $1.nextDeadline)
+        }
     }
 
     // MARK: requests
@@ -125,6 +142,7 @@ public struct GatewayServer: ~Copyable {
     /// grace period for running responses.
     private mutating func stop() {
         stopAt = stopAt == .never ? SystemClock.now() + GatewaySettings.stopTime : .origin
+        isRestarting = false
         http.stopListening()
         actions.cancel()
     }
@@ -213,7 +231,34 @@ public struct GatewayServer: ~Copyable {
                     settings, energy: LocalReports(settings).energy(), price: settings.price)
                 complete(.success(page))
             }
-        case .fetch, .load, .unload:
+        default: try manage(builtin, call, id, of: request.head.client)
+        }
+    }
+
+    /// Handles a request to one of the routes that need the owner token.
+    private mutating func manage(
+        _ builtin: Gateway.BuiltinRoute, _ call: GatewayCall, _ id: ClientRequestID,
+        of client: String
+    ) throws(GatewayError) {
+        switch builtin {
+        case .home, .asset, .health, .metrics, .mesh: preconditionFailure("open to all clients")
+        case .pause, .resume:
+            let request = try PauseRequest(call.body, isPaused: builtin == .pause)
+            service.look { [service, settings, complete = completion(for: id)] view in
+                complete(request.perform(in: view.fleet, service, settings))
+            }
+        case .share, .unshare:
+            do {
+                if builtin == .unshare { try settings.phones.unshare(on: &http) }
+                let body = builtin == .share ? try settings.phones.share(on: &http).text : "{}"
+                finish(id, GatewayReply(body: body))
+            } catch { throw GatewayError(.failed, "\(error)") }
+        case .ollamaDelete:
+            let action = try ModelAction(builtin, body: call.body, isName: ModelStore.isUsableName)
+            try actions.begin(action) { [complete = completion(for: id)] error in
+                complete(error.map { .failure($0) } ?? .success(GatewayReply(body: "{}")))
+            }
+        case .fetch, .load, .unload, .delete:
             try actions.begin(
                 try ModelAction(builtin, body: call.body, isName: ModelStore.isUsableName))
             finishWithAction(id, status: 202)
@@ -222,8 +267,8 @@ public struct GatewayServer: ~Copyable {
             finishWithAction(id, status: 202)
         case .action: finishWithAction(id, status: 200)
         case .earnings:
-            try report(LocalReports(settings).earnings, for: id, of: request.head.client)
-        case .jobs: try report(LocalReports(settings).jobs, for: id, of: request.head.client)
+            try report(LocalReports(settings).earnings, for: id, of: client)
+        case .jobs: try report(LocalReports(settings).jobs, for: id, of: client)
         }
     }
 
@@ -429,14 +474,20 @@ extension AccessRules {
 
 extension GatewaySettings {
     fileprivate func verdict(for head: HTTPHead) -> AccessRules.Verdict {
-        access.verdict(for: head, customers: customers.keys)
+        var access = access
+        access.phoneKey = phones.key
+        return access.verdict(for: head, customers: customers.keys)
     }
 }
 
 extension MeshView {
     /// The available models that a customer may use, or all of them for the owner.
     func models(for customer: Customer?) -> [ModelTraits] {
-        models.filter { customer?.mayUse(model: $0.name, digest: $0.digest) ?? true }
+        guard let customer else { return models }
+        // What the fleet's owners keep on their disks is not on offer.
+        return models.filter {
+            !$0.needsLoading && customer.mayUse(model: $0.name, digest: $0.digest)
+        }
     }
 }
 

@@ -17,18 +17,24 @@ public struct GatewaySettings: Sendable {
     /// Receives the API server's log lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: AnswerSettings
-    /// Whether this process is the installed system service, whose models only an administrator can
-    /// change.
+    /// Whether this process is the installed system service.
     public var isInstalled = false
     /// The `BORED_` environment variables, as `NAME=VALUE`, that give the `bored model` commands
     /// which the API server runs its data directory and swarm.
     public var commandOptions: [String] = []
+    /// Returns whether the local node has joined another swarm, which the server has to follow by
+    /// starting again. It is called every second, and may read a file.
+    public var isOutdated: @Sendable () -> Bool = { false }
+    /// Copies the named model from the user's other computers, if they have it. It blocks.
+    public var copyModel: @Sendable (String) throws -> Void = { _ in }
+    let phones: PhoneAccess
 
     public init(
         listen: [PeerAddress], service: AnswerSettings, customers: CustomerAccounts,
         data: DataDirectory
     ) {
         self.data = data
+        phones = PhoneAccess(in: data)
         self.customers = customers
         self.listen = listen
         self.service = service

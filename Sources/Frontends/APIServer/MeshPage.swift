@@ -21,6 +21,8 @@ extension MeshView {
         var line = health.json
         line.add("isAlone", settings.isAlone)
         line.add("ownModels", ownModels)
+        line.add("fleet", fleet.json)
+        if let name = gateway.service.settledDefaultModel { line.add("defaultModel", name) }
         line.add("memoryMebibytes", Int(clamping: MachineMemory.byteCount >> 20))
         line.add("isInstalled", gateway.isInstalled)
         let stored = settings.store.models().filter {
@@ -39,7 +41,7 @@ extension MeshView {
             machineByteCount: MachineMemory.byteCount)
         line.add("suggestedFor", budget.json)
         let known = KnownModel.fitting(into: UInt64(budget.mebibyteCount) << 20)
-        line.add("suggestions", known.map { $0.json(isInstalled: gateway.isInstalled) })
+        line.add("suggestions", known.map(\.json))
         if let energy, let each = energy.positionsPerJoule {
             var cost = JSONLine()
             cost.add("tokensPerJoule", each)
@@ -98,16 +100,13 @@ private struct KnownModel {
     }
 
     /// Describes a suggested model for the web UI, with the command that downloads it.
-    ///
-    /// - Parameter isInstalled: whether the model is for the installed system service.
-    func json(isInstalled: Bool) -> JSONLine {
+    var json: JSONLine {
         var line = JSONLine()
         line.add("name", name)
         line.add("byteCount", byteCount)
         line.add("repository", repository)
         line.add("source", "\(repository):Q4_K_M")
-        let command = "bored model get \(repository):Q4_K_M"
-        line.add("command", isInstalled ? "sudo \(command) --service" : command)
+        line.add("command", "bored pull \(repository):Q4_K_M")
         line.add("about", about)
         return line
     }

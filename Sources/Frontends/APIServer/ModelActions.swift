@@ -6,7 +6,7 @@ import Primitives
 public import Store
 import Synchronization
 
-/// Carries out the API server's model actions (download, load and unload), one at a time, by
+/// Carries out the API server's model actions (download, load, unload and delete), one at a time, by
 /// running `bored model` commands as child processes. Its methods can be called from any thread.
 ///
 /// A thread would not do. An import exits if a mapped file becomes unreadable, changes the
@@ -47,16 +47,24 @@ public final class ModelActions: Sendable {
     }
 
     /// Starts a model action in the background. Throws if another one is running.
-    public func begin(_ action: ModelAction) throws(GatewayError) {
+    ///
+    /// - Parameter ended: Called at the action's end, with an error unless it succeeded.
+    public func begin(
+        _ action: ModelAction, ended: @escaping @Sendable (GatewayError?) -> Void = { _ in }
+    ) throws(GatewayError) {
         let progress = ActionProgress(action, id: String(SystemEntropy.seed(), radix: 36))
-        if progress.step != .fetch, let name = progress.model { try check(name) }
+        if [.load, .unload].contains(progress.step), let name = progress.model { try check(name) }
         try shared.withLock { shared throws(GatewayError) in
             guard shared.progress?.state != .running else {
                 throw GatewayError(
                     .busy(retryAfter: 5),
                     "Another model action is running. Wait for it to end, or cancel it.")
             }
-            guard let thread = try? PlainThread(name: "bored-action", { self.perform(action) })
+            let thread = try? PlainThread(name: "bored-action") {
+                self.perform(action)
+                ended(self.shared.withLock { $0.progress?.error })
+            }
+            guard let thread
             else { throw GatewayError(.failed, "The server cannot start a thread. Try again.") }
             shared.thread?.detach()
             shared = Shared(progress: progress, thread: thread)
@@ -97,9 +105,11 @@ public final class ModelActions: Sendable {
                 store.models(matching: stored).allSatisfy(\.generatesText)
             else { break }
             shared.withLock { $0.progress?.step = .load }
-            guard run("load", ["--no-pin"], stored) else { return }
+            guard run("load", ["--no-pin", "--wait=10"], stored) else { return }
         case .load(let model): guard run("load", [], model) else { return }
         case .unload(let model): guard run("unload", [], model) else { return }
+        case .delete(let model):
+            guard run("remove", isAlone ? [] : ["--everywhere"], model) else { return }
         }
         shared.withLock { $0.progress?.end(.done) }
     }

@@ -1,7 +1,7 @@
 public import JSON
 
 /// The memory for which the web UI suggests models: what the nodes of the user's circle offer
-/// together, or half of this computer's memory if that is more.
+/// together, or half of this computer's memory if that is more and it runs no node.
 public struct ModelBudget: Hashable, Sendable {
     public private(set) var mebibyteCount: Int
     /// The number of computers that the memory for suggested models is spread over.
@@ -23,7 +23,7 @@ public struct ModelBudget: Hashable, Sendable {
         }
         // The cap keeps absurd claims from overflowing the sum.
         let offered = circle.reduce(0) { $0 + min($1["memoryMebibytes"]?.integer ?? 0, 1 << 30) }
-        guard offered > mebibyteCount else { return }
+        guard offered > mebibyteCount || circle.contains(where: isOwn) else { return }
         (mebibyteCount, computerCount, isLocal) = (offered, circle.count, circle.allSatisfy(isOwn))
     }
 

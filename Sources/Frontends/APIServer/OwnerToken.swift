@@ -6,9 +6,14 @@ public import Primitives
 /// one, in a file of its data directory for each address that it listens on.
 public struct OwnerToken: Sendable {
     /// The owner token itself: 256 random bits in hexadecimal.
-    public let text = Bytes32(SystemEntropy.bytes(32)).hexadecimal
+    public let text: String
 
-    public init() {}
+    /// - Parameter earlier: The token of the server that this one continues, if any.
+    public init(continuing earlier: String? = nil) {
+        text =
+            (earlier.flatMap { Bytes32(hexadecimal: $0) } ?? Bytes32(SystemEntropy.bytes(32)))
+            .hexadecimal
+    }
 
     /// Saves the owner token for a server's listening addresses, readable only by this user and,
     /// if `isForGroup`, by this process's group.

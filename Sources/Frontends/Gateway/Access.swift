@@ -17,6 +17,9 @@ public struct AccessRules: Hashable, Sendable {
     public var key: String?
     /// The secret that requests must carry in `X-Owner-Token` to manage models. If nil, none may.
     public var ownerToken: String?
+    /// The key of `bored page --share`, which opens a server that is otherwise for this computer
+    /// alone. Once it is withdrawn it is empty, and matches nothing on connections that remain.
+    public var phoneKey: String?
 
     public init(hosts: [String] = [], origins: [String] = [], key: String? = nil) {
         self.hosts = hosts
@@ -47,7 +50,9 @@ public struct AccessRules: Hashable, Sendable {
         if needsOwner, let error = ownerRefusal(method: method, header: header) {
             return .refused(error, headers: [:])
         }
-        let (host, hasKeys) = (header("Host"), key != nil || customers.isRequired)
+        let (host, hasKeys) = (
+            header("Host"), key != nil || customers.isRequired || phoneKey != nil && !isLoopback
+        )
         // Remote clients with a key skip the host check, because a foreign page can't know the key.
         if isLoopback || !hasKeys, let host, !knows(host) {
             return .refused(unknown(host), headers: [:])
@@ -83,7 +88,8 @@ public struct AccessRules: Hashable, Sendable {
     ) throws(GatewayError) -> Customer? {
         let offered = [bearer(header("Authorization")), header("x-api-key")].compactMap(\.self)
         // Compare every offered key, so that timing reveals nothing.
-        if offered.map({ isSame(Array($0.utf8), Array((key ?? "").utf8)) }).contains(true) {
+        let known = [key, phoneKey].map { Array(($0 ?? "").utf8) }
+        if offered.flatMap({ text in known.map { isSame(Array(text.utf8), $0) } }).contains(true) {
             return nil
         }
         let found = Result { () throws(GatewayError) in
@@ -94,7 +100,7 @@ public struct AccessRules: Hashable, Sendable {
         if key == nil, hasOwnerToken(header) { return nil }
         guard try found.get() == nil else { throw notForCustomers }
         guard !offered.isEmpty else { throw missingKey }
-        throw customers.isRequired ? .wrongCustomerKey : wrongKey
+        throw customers.isRequired ? .wrongCustomerKey : key == nil ? wrongPhoneKey : wrongKey
     }
 
     private func hasOwnerToken(_ header: (String) -> String?) -> Bool {
@@ -240,6 +246,10 @@ private let missingKey = GatewayError(
 
 private let wrongKey = GatewayError(
     .unauthorized, "Incorrect API key. Use the one that was passed to `bored serve --key`.",
+    code: "invalid_api_key")
+
+private let wrongPhoneKey = GatewayError(
+    .unauthorized, "Incorrect API key. Run `bored page --share` on the server for the current one.",
     code: "invalid_api_key")
 
 private let notForCustomers = GatewayError(

@@ -2,15 +2,16 @@ import JSON
 import Primitives
 
 /// A change to the mesh's models that the API server's owner asks for: a download from Hugging
-/// Face, or pinning or releasing a model. Parsing it ensures that no text in it is a command-line
+/// Face, or pinning, releasing or deleting a model. Parsing it ensures that no text in it is a command-line
 /// option, a file path or a URL.
 public enum ModelAction: Hashable, Sendable {
     /// Download the Hugging Face model `source`, store it under `name` if given, and load it.
     case fetch(source: String, name: String?)
     case load(model: String)
     case unload(model: String)
+    case delete(model: String)
 
-    /// Parses the JSON body of a request to `/mesh/fetch`, `/mesh/load` or `/mesh/unload`.
+    /// Parses the JSON body of a request to a route that manages models.
     ///
     /// - Parameter isName: whether a text is a valid model name.
     public init(
@@ -34,12 +35,16 @@ public enum ModelAction: Hashable, Sendable {
         switch route {
         case .load: self = .load(model: try name("model"))
         case .unload: self = .unload(model: try name("model"))
+        case .delete, .ollamaDelete:
+            self = .delete(
+                model: try name(fields["model"] == nil && route == .ollamaDelete ? "name" : "model")
+            )
         default:
             guard let source = fields["source"]?.string.flatMap(Self.repository) else {
                 throw GatewayError(
                     .invalidRequest,
                     "Enter a Hugging Face name such as unsloth/Qwen3.5-2B-GGUF:Q4_K_M. For files "
-                        + "and other servers, run bored model get in a terminal.",
+                        + "and other servers, run bored pull in a terminal.",
                     parameter: "source")
             }
             let isNamed = ![nil, .null, .string("")].contains(fields["name"])

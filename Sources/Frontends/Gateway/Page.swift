@@ -7,6 +7,7 @@ import CPage
 /// these fields:
 ///
 /// - `nodeCount`, `idleCount`, `nodes` and `models`, as in `bored health --json`.
+/// - `fleet`: the user's computers and their models, and `defaultModel`.
 /// - `isAlone`: whether the server runs without a mesh.
 /// - `ownModels`: the names of the models that this computer can run when no other node can.
 /// - `memoryMebibytes`: this machine's memory for models.

@@ -36,6 +36,12 @@ public enum Gateway {
         Route("POST", "/mesh/load", builtin: .load, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/unload", builtin: .unload, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/cancel", builtin: .cancel, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/delete", builtin: .delete, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/pause", builtin: .pause, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/resume", builtin: .resume, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/share", builtin: .share, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/unshare", builtin: .unshare, needsKey: true, allowsHead: false),
+        Route("DELETE", "/api/delete", builtin: .ollamaDelete, needsKey: true, allowsHead: false),
     ]
 
     /// One row of the route table: either an API route or a built-in one.
@@ -79,7 +85,7 @@ public enum Gateway {
             self.needsKey = needsKey
             self.builtin = builtin
             self.allowsHead = allowsHead
-            self.dialect = Dialect.openAI
+            self.dialect = builtin == .ollamaDelete ? Dialect.ollama : Dialect.openAI
             self.parse = nil
         }
 
@@ -102,7 +108,13 @@ public enum Gateway {
         case mesh
         /// The route that reports the progress of the latest model download, load or unload.
         case action
-        case fetch, load, unload, cancel
+        case fetch, load, unload, cancel, delete
+        /// Ollama's route for deleting a model, which responds only when that is done.
+        case ollamaDelete
+        /// The routes that pause and resume a computer of the fleet.
+        case pause, resume
+        /// The routes that open the server to phones on the network, and close it again.
+        case share, unshare
         /// The route that serves the local node's work, energy and pay of the last 30 days.
         case earnings
         /// The route that serves the progress of the `bored job run` commands on this computer.
@@ -112,12 +124,14 @@ public enum Gateway {
         /// web UI polls it, but tells customers nothing.
         var isOpenToCustomers: Bool { self == .mesh }
 
-        /// Whether a built-in route manages models or shows earnings or jobs, and so needs the
+        /// Whether a built-in route changes anything or shows earnings or jobs, and so needs the
         /// owner token.
         var needsOwner: Bool {
             switch self {
             case .home, .asset, .health, .metrics, .mesh: false
-            case .action, .fetch, .load, .unload, .cancel, .earnings, .jobs: true
+            case .action, .fetch, .load, .unload, .cancel, .delete, .ollamaDelete, .pause, .resume,
+                .share, .unshare, .earnings, .jobs:
+                true
             }
         }
     }

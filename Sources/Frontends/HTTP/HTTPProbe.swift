@@ -8,10 +8,24 @@ public enum HTTPProbe {
     public static func get(
         _ path: String, at address: PeerAddress, patience: Interval
     ) -> String? {
+        guard let descriptor = connection(to: address, patience: patience) else { return nil }
+        defer { close(descriptor) }
+        let question = Array(
+            "GET \(path) HTTP/1.1\r\nHost: \(address)\r\nConnection: close\r\n\r\n".utf8)
+        guard
+            unsafe send(descriptor, question, question.count, CInt(MSG_NOSIGNAL))
+                == question.count
+        else { return nil }
+        // The half-close makes even a keep-alive server close the connection.
+        shutdown(descriptor, CInt(SHUT_WR))
+        return answer(descriptor)
+    }
+
+    /// Opens a TCP connection whose reads and writes time out. The caller closes it.
+    static func connection(to address: PeerAddress, patience: Interval) -> CInt? {
         let kind = CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         let descriptor = socket(address.isIPv4 ? AF_INET : AF_INET6, kind, 0)
         guard descriptor >= 0 else { return nil }
-        defer { close(descriptor) }
         var time = timeval(patience)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
             // The length passed is the structure's.
@@ -23,15 +37,8 @@ public enum HTTPProbe {
             // `size` is the size of the structure behind `pointer`.
             unsafe connect(descriptor, pointer, size) == 0
         }
-        let question = Array(
-            "GET \(path) HTTP/1.1\r\nHost: \(address)\r\nConnection: close\r\n\r\n".utf8)
-        guard isConnected,
-            unsafe send(descriptor, question, question.count, CInt(MSG_NOSIGNAL))
-                == question.count
-        else { return nil }
-        // The half-close makes even a keep-alive server close the connection.
-        shutdown(descriptor, CInt(SHUT_WR))
-        return answer(descriptor)
+        if !isConnected { close(descriptor) }
+        return isConnected ? descriptor : nil
     }
 
     /// Reads an HTTP response from a socket until EOF or a size limit. Returns nil on an error or a

@@ -32,6 +32,17 @@ public struct HTTPServer: ~Copyable {
         self.loop = loop
     }
 
+    /// Listens on `new` instead of `old`, or throws and keeps `old`. Open connections stay.
+    public mutating func moveListener(from old: PeerAddress, to new: PeerAddress) throws(HTTPError)
+    {
+        // Two sockets can't listen on one port if either has the wildcard address.
+        loop.stopListening(on: old)
+        do { _ = try loop.listen(on: [new]) } catch {
+            _ = try loop.listen(on: [old])
+            throw error
+        }
+    }
+
     /// Runs the HTTP server's event loop until it has events to return, another thread wakes it, or
     /// the deadline `limit` is reached.
     public mutating func turn(until limit: Instant, now: Instant) -> [HTTPEvent] {
@@ -102,7 +113,7 @@ public struct HTTPSettings: Hashable, Sendable {
     private let base: OpaquePointer
     private let http: OpaquePointer
     /// The sockets on which the HTTP server accepts connections.
-    private var listeners: [Listener] = []
+    private var listeners: [(address: PeerAddress, socket: Listener)] = []
     private var isStopped = false
     /// The HTTP connections that were accepted during this iteration of the event loop and are not
     /// set up yet.
@@ -201,7 +212,7 @@ public struct HTTPSettings: Hashable, Sendable {
                 close(descriptor)
                 throw HTTPError(ENOMEM, at: address)
             }
-            listeners.append(listener)
+            listeners.append((own, listener))
             bound.append(own)
         }
         return bound
@@ -209,8 +220,13 @@ public struct HTTPSettings: Hashable, Sendable {
 
     func stopListening() {
         isStopped = true
-        for listener in listeners { unsafe listener.end(of: http) }
+        for (_, listener) in listeners { unsafe listener.end(of: http) }
         listeners = []
+    }
+
+    func stopListening(on address: PeerAddress) {
+        guard let index = listeners.firstIndex(where: { $0.address == address }) else { return }
+        unsafe listeners.remove(at: index).socket.end(of: http)
     }
 
     private var connectionCount: Int {
@@ -229,7 +245,7 @@ public struct HTTPSettings: Hashable, Sendable {
     /// Pauses or resumes accepting HTTP connections. While paused, new ones wait in the kernel's
     /// backlog.
     private func setListening(_ isOpen: Bool) {
-        for listener in listeners { listener.setOpen(isOpen) }
+        for (_, listener) in listeners { listener.setOpen(isOpen) }
     }
 
     /// Creates the socket buffers (a `bufferevent`) for a connection that libevent's HTTP server is

@@ -40,7 +40,7 @@ extension ModelChoice {
         guard listing.files.contains(where: { $0.name == "adapter_model.bin" }) else {
             return DownloadError(
                 "\(listing.name) has neither \(weightsName) nor a GGUF file. If it is a whole "
-                    + "model, run: bored model get \(listing.name)")
+                    + "model, run: bored pull \(listing.name)")
         }
         return DownloadError(
             "\(listing.name) has its adapter only in PyTorch's pickle format, which is not "

@@ -77,7 +77,7 @@ final class Hub {
             if request.range != nil, answer.status == 200 {
                 throw DownloadError(
                     "\(explanation.site) doesn't support range requests, so a model's header "
-                        + "can't be read alone. Download the model with bored model get."
+                        + "can't be read alone. Download the model with bored pull."
                 ).with(.downloadWholeFiles)
             }
             if RetryPolicy.verdict(on: answer) == .succeeded { return body }

@@ -43,7 +43,7 @@ public struct ModelChoice: Hashable, Sendable {
                 let other = models.first { $0 != found[0] }?.word(among: models) ?? ""
                 note =
                     "Using \(standard), the default of \(models.count) quantizations: "
-                    + "\(sizeText(byteCount)). To choose another: bored model get "
+                    + "\(sizeText(byteCount)). To choose another: bored pull "
                     + listing.name + other
                 return
             }
@@ -167,7 +167,7 @@ public struct ModelChoice: Hashable, Sendable {
             let word = model.word(among: models)
             return (
                 sizeText(model.files.reduce(0) { $0 + max(0, $1.byteCount) }),
-                "bored model get \(listing.name)\(word)"
+                "bored pull \(listing.name)\(word)"
             )
         }
         let width = rows.map(\.0.count).max() ?? 0
@@ -231,16 +231,4 @@ struct GGUFModel: Hashable {
         }
         return "/" + files[0].path
     }
-}
-
-/// Formats a byte count for display, such as `1.5 GiB`.
-public func sizeText(_ byteCount: Int) -> String {
-    let units = ["B", "KiB", "MiB", "GiB", "TiB"]
-    var value = Double(byteCount)
-    var unit = 0
-    while value >= 1_024, unit < units.count - 1 {
-        value /= 1_024
-        unit += 1
-    }
-    return decimal(value, unit == 0 ? 0 : 1) + " " + units[unit]
 }

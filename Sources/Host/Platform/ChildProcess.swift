@@ -7,6 +7,17 @@ public struct ChildProcess: Sendable {
     /// The path of this program's executable.
     public static var ownPath: String { "/proc/self/exe" }
 
+    /// Replaces this process with a new run of the same command line. The process ID stays, so a
+    /// service manager notices nothing.
+    public static func restartSelf() throws(SystemError) -> Never {
+        // The path gives the process its name. It is gone if the program has been replaced.
+        for path in [Files.linkTarget(ownPath) ?? ownPath, ownPath] {
+            // The arguments are null-terminated and live as long as the process.
+            _ = unsafe execv(path, CommandLine.unsafeArgv)
+        }
+        throw .last("restart")
+    }
+
     /// Spawns `path` with stdout and stderr appended to the file `log`. The child exits with this
     /// process.
     public init(path: String, arguments: [String], log: String) throws(SystemError) {

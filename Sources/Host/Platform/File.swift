@@ -7,10 +7,14 @@ package struct File: ~Copyable, Sendable {
 
     package init(_ path: String, _ flags: CInt, mode: mode_t = 0o644) throws(SystemError) {
         let call = "open \(path)"
-        // The C string is valid for the duration of the call.
-        let number = unsafe open(path, flags | O_CLOEXEC, mode)
+        let isShared = mode == .inherited
+        let mode = isShared ? Files.inheritedMode(of: path, isDirectory: false) : mode
+        // The C string is valid for the duration of the call. Another user of a shared directory
+        // could have left a link there.
+        let number = unsafe open(path, flags | O_CLOEXEC | (isShared ? O_NOFOLLOW : 0), mode)
         descriptor = try Descriptor(number >= 0 ? number : -errno, call)
         self.path = path
+        if isShared { fchmod(number, mode) }
     }
 
     package var number: CInt { descriptor.number }

@@ -102,8 +102,13 @@ package enum Files {
     package static func makeDirectory(_ path: String, mode: mode_t = 0o755) throws(SystemError) {
         if isDirectory(path) { return }
         let above = parent(of: path)
-        if above != path { try makeDirectory(above, mode: 0o755) }
-        guard unsafe mkdir(path, mode) != 0 else { return }
+        let isShared = mode == .inherited
+        if above != path { try makeDirectory(above, mode: isShared ? mode : 0o755) }
+        let mode = isShared ? inheritedMode(of: path, isDirectory: true) | 0o755 : mode
+        if unsafe mkdir(path, mode) == 0 {
+            if isShared { allow(mode, on: path) }
+            return
+        }
         guard errno == EEXIST else { throw .last("mkdir \(path)") }
     }
 
@@ -192,7 +197,7 @@ package enum Files {
     }
 
     /// Resolves symbolic links, `.` and `..`. Returns the path unchanged if it does not exist.
-    static func realPath(_ path: String) -> String {
+    package static func realPath(_ path: String) -> String {
         // The C library allocates the string, and it is freed here.
         guard let text = unsafe realpath(path, nil) else { return path }
         defer { unsafe free(text) }

@@ -48,6 +48,18 @@ public struct UserGroup: Hashable, Sendable {
         return groups.prefix(Int(count)).contains(id)
     }
 
+    /// The users that the group database lists as members. Not thread-safe.
+    package var memberIDs: [uid_t] {
+        // The entry is static data, and its list of names ends with a null pointer.
+        guard var next = unsafe getgrgid(id)?.pointee.gr_mem else { return [] }
+        var ids: [uid_t] = []
+        while let name = unsafe next.pointee {
+            if let user = unsafe getpwnam(name) { ids.append(unsafe user.pointee.pw_uid) }
+            unsafe next += 1
+        }
+        return ids
+    }
+
     /// Grants this Unix group access to a socket or a file, by default for reading and writing. The
     /// current user must own the file and be a member of the group.
     package func admit(to path: String, mode: mode_t = 0o660) throws(SystemError) {

@@ -14,7 +14,7 @@ public struct ControlClient: Sendable {
     public let path: String
 
     /// The control socket client for the node that is installed as a system service.
-    public static let service = ControlClient(path: "/var/lib/bored")
+    public static let service = ControlClient(path: Installation.path)
 
     public init(path: String) { self.path = path }
 
@@ -94,6 +94,12 @@ public struct ControlClient: Sendable {
 
     public func resume() throws(DataError) -> Bool { try isDone(.resume) }
 
+    /// Has the running node save an invite code, or forget its own if that is nil, and restart in
+    /// the new swarm. Returns false if it is not running.
+    public func changeSwarm(to code: String?) throws(DataError) -> Bool {
+        try isDone(code.map(ControlRequest.join) ?? .leave)
+    }
+
     private func isDone(_ request: ControlRequest) throws(DataError) -> Bool {
         guard let answer = ask(request) else { return false }
         let value = try? JSONValue(parsing: answer)
@@ -115,13 +121,4 @@ extension DataDirectory {
     /// Makes the running node reread the file in which `bored pause` records a pause. Returns false
     /// if none is running.
     public func nudge() -> Bool { node.ask(.look) != nil }
-}
-
-extension ModelStore {
-    /// Opens a model store that also offers another local node's models, where this user can read
-    /// them.
-    public convenience init(in directory: DataDirectory, beside node: ControlClient) {
-        let lender = node.path == directory.path ? nil : ModelStore(path: node.path + "/models")
-        self.init(path: directory.path + "/models", lender: lender)
-    }
 }

@@ -147,6 +147,9 @@ enum ControlRequest: Hashable {
     /// if nil.
     case pause(until: UInt64?)
     case resume
+    /// Moves the node to the swarm of an invite code.
+    case join(String)
+    case leave
 
     var line: String {
         switch self {
@@ -155,6 +158,8 @@ enum ControlRequest: Hashable {
         case .look: "look"
         case .pause(let end): "pause until " + (end.map(String.init) ?? "resumed")
         case .resume: "resume"
+        case .join(let code): "join " + code
+        case .leave: "leave"
         }
     }
 
@@ -165,7 +170,11 @@ enum ControlRequest: Hashable {
             self = .pause(until: UInt64(words[2]))
             return
         }
-        let plain: [ControlRequest] = [.presence, .counters, .look, .resume]
+        if words.count == 2, words[0] == "join" {
+            self = .join(String(words[1]))
+            return
+        }
+        let plain: [ControlRequest] = [.presence, .counters, .look, .resume, .leave]
         guard let request = plain.first(where: { $0.line == line }) else { return nil }
         self = request
     }

@@ -101,6 +101,7 @@ public struct NodeLoop: ~Copyable {
     /// Runs the node's tasks. Nil for a node without a store, which runs none.
     let tasks: TaskEngine?
     let store: ModelStore?
+    let storeWatch: StoreWatch?
     let directory: DataDirectory?
     let fleet: Fleet?
     /// The last model whose manifest was found in the mesh. Every queried holder reports it, but
@@ -191,6 +192,7 @@ public struct NodeLoop: ~Copyable {
         self.engine = engine
         address = socket.address
         self.store = store
+        storeWatch = settings.node.circle.hasInventory ? store.map(StoreWatch.init) : nil
         directory = settings.directory
         warn = settings.warn
         fleet = settings.node.sessions.door?.fleet
@@ -286,6 +288,7 @@ public struct NodeLoop: ~Copyable {
         tellPieceBudget(at: now)
         updateLedger(at: now)
         checkWeights(at: now)
+        storeWatch?.look(for: node.id, on: disk, at: now, answers: answers)
         return takeEvents()
     }
 
@@ -417,6 +420,7 @@ enum DiskAnswer: Sendable {
     case piecesFound(Digest, [PieceStatus])
     case pieceStored(Digest, Int, isWhole: Bool)
     case vouchers(VoucherPage, for: NodeID)
+    case inventory(Inventory)
 }
 
 /// Performs a node's effects by starting jobs on the disk and compute threads.
@@ -451,6 +455,9 @@ extension NodeLoop {
         case .discardDeposit(let piece):
             disk.submit { [store] in try? store?.removeUnused(among: [piece.root]) }
         case .keepSharedModels(let models): try? directory?.keep(models)
+        case .keepInventories(let table): try? directory?.keep(table)
+        case .deleteModel(let model): delete(model)
+        case .setPause(let isPaused): setPause(isPaused)
         // A chunk that fails to be written shows up as missing later, and is fetched again.
         case .storeChunkList(let piece, let digests):
             disk.submit { [store] in _ = try? store?.begin(piece, chunkDigests: digests) }
@@ -485,7 +492,7 @@ extension NodeLoop {
     private mutating func warnOfOrigin(of signed: SignedManifest) {
         let model = signed.manifest
         guard exchange(&lastFound, with: model.digest) != model.digest,
-            !node.isShared(model.digest)
+            !node.isShared(model.digest), !node.isInFleet
         else { return }
         warn(
             "\(model.name) is from the mesh: digest \(model.digest), published by the key "
@@ -561,7 +568,12 @@ extension NodeLoop {
 
     private mutating func findStoredModel(_ query: StoredModelQuery) {
         submit(disk, otherwise: .disk(.storedModel(query, nil, []))) { [store] answers in
-            let model = store?.models(matching: query.name).first { $0.manifest.name == query.name }
+            let model =
+                switch query.wanted {
+                case .name(let name):
+                    store?.models(matching: name).first { $0.manifest.name == name }
+                case .digest(let digest): store?.model(digest)
+                }
             let pieces = model.flatMap { store?.statuses(of: $0.manifest) } ?? []
             answers.post(.disk(.storedModel(query, model, pieces)))
         }
@@ -698,6 +710,7 @@ extension NodeLoop {
         case .storedModel(let query, let model, let pieces):
             let found = model.map { ($0.signed, pieces, $0.isKept) }
             node.answer(query, with: found, at: now, into: &outbox)
+        case .inventory(let inventory): node.setInventory(inventory, at: now, into: &outbox)
         case .manifestFound(let manifest): node.manifestFound(manifest, at: now, into: &outbox)
         case .depositChecked(let piece, let isComplete):
             node.depositChecked(piece, isComplete: isComplete, at: now, into: &outbox)

@@ -19,11 +19,13 @@ struct PresenceMonitor: ~Copyable {
     private let board: CounterBoard
     private let directory: DataDirectory?
     private var energy: EnergySensor
+    private let changeSwarm: @Sendable (String?) throws -> Void
 
     init(
         settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard, bell: Doorbell
     ) throws(SystemError) {
         self.board = board
+        changeSwarm = settings.changeSwarm
         sensors = PresenceSensors(settings: settings, directory: directory)
         energy = EnergySensor(
             watts: settings.watts, threadCount: settings.threadCount, root: settings.root)
@@ -75,6 +77,8 @@ struct PresenceMonitor: ~Copyable {
             case .look: return "{}"
             case .pause(let end): return Self.answer { try directory?.pause(until: end) }
             case .resume: return Self.answer { try directory?.resume() }
+            case .join(let code): return Self.answer { try changeSwarm(code) }
+            case .leave: return Self.answer { try changeSwarm(nil) }
             case nil:
                 SignalLine.read(line, into: &sensors.vehicle)
                 return nil

@@ -49,6 +49,9 @@ public final class PresenceWatch: Sendable {
         shared.bell.ring()
     }
 
+    /// Makes idle detection read its sensors and the pause file now.
+    func wake() { shared.bell.ring() }
+
     /// The bytes that the node has sent and received today, as of the last time that the idle
     /// sensors were read.
     public var todayByteCount: UInt64 { shared.todayByteCount.load(ordering: .relaxed) }

@@ -21,6 +21,8 @@ public struct PresenceSettings: Sendable {
     public var threadCount = 1
     /// A group whose members may pause the node and query its status, like its owner.
     public var group: UserGroup?
+    /// Handles a request on the control socket to join with an invite code, or to leave.
+    public var changeSwarm: @Sendable (String?) throws -> Void = { _ in }
     /// The sensor through which idle detection sees other programs' GPU use; nil if the node uses
     /// no GPU.
     public var card: (any GPUSensor)?

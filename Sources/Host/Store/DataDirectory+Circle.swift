@@ -31,6 +31,7 @@ extension DataDirectory {
     func leaveCircle() throws(SystemError) {
         try Files.remove(file("circle"))
         try Files.remove(file("shared-models"))
+        try Files.remove(file("inventories"))
     }
 
     /// The models that the node had on behalf of its circle when it last ran.
@@ -44,6 +45,16 @@ extension DataDirectory {
         let secret: [UInt8] = if case .secret(let secret) = key { secret } else { [] }
         let (circle, saved) = (Digest.of(secret + swarm.utf8, for: .token), sharedModels())
         return saved.circle == circle ? saved : SharedModels(circle: circle)
+    }
+
+    /// What the node in a data directory last knew of its circle's other nodes.
+    public static func inventories(in folder: String) -> InventoryTable? {
+        let bytes = try? Files.read(folder + "/inventories", limit: Limits.messageByteCount)
+        return try? InventoryTable(decoding: bytes ?? [])
+    }
+
+    public func keep(_ table: InventoryTable) throws(SystemError) {
+        try Files.write(table.encoded, to: file("inventories"), isDurable: false)
     }
 
     public func keep(_ models: SharedModels) throws(SystemError) {

@@ -28,6 +28,7 @@ extension DataDirectory {
             try Files.remove(Self.invitationPath(in: path))
             try Files.remove(file("certificate"))
             try leaveCircle()
+            for name in ["member", "swarm", "invited"] { try Files.remove(file(name)) }
         } catch {
             throw DataError(error)
         }

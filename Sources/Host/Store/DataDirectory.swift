@@ -9,6 +9,8 @@ public import Platform
 ///     joined         the invite code that the node used to join its swarm
 ///     circle         the secret of the node's circle, outside a fleet
 ///     shared-models  the models that the circle has asked for, pinned or released
+///     inventories    the models of the circle's other nodes, and deletions that await them
+///     phone-key      the API key of `bored page --share`
 ///     node.json      how to reach the running node; absent if none runs
 ///     lock           locked by the running node
 ///     presence.sock  the running node's socket: see ControlSocket
@@ -19,6 +21,15 @@ public import Platform
 public struct DataDirectory: Sendable {
     public let path: String
     let reservation: NumberedFolder.Reservation?
+    /// Whether this is a user's default directory, whose models are pooled with those of the
+    /// installed services.
+    public private(set) var isDefault = false
+
+    /// Opens the data directory that a user has named, or else their default one.
+    public init(named path: String?, environment: (String) -> String?) throws(DataError) {
+        try self.init(path ?? Self.defaultPath(environment: environment))
+        isDefault = path == nil && environment("BORED_DATA")?.isEmpty != false
+    }
 
     /// Opens a node's data directory, creating it (mode 0700) if it does not exist. In a path such
     /// as `/data/node-#`, the `#` stands for a number that gives each node its own directory: see

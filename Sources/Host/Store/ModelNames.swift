@@ -71,7 +71,8 @@ extension ModelStore {
         try markKept(digest)
         guard let source else { return }
         try attempt { () throws(SystemError) in
-            try Files.write(Array(source.text.utf8), to: sourceMark(digest), isDurable: false)
+            try Files.write(
+                Array(source.text.utf8), to: sourceMark(digest), mode: .inherited, isDurable: false)
         }
     }
 
@@ -80,7 +81,7 @@ extension ModelStore {
     func source(of model: StoredModel) -> ModelFiles.Source? {
         let limit = Limits.modelNameByteCount + 512
         guard let bytes = try? Files.read(sourceMark(model.manifest.digest), limit: limit) else {
-            return nil
+            return lender?.source(of: model)
         }
         return ModelFiles.Source(text: String(decoding: bytes, as: UTF8.self))
     }
@@ -100,7 +101,7 @@ extension ModelStore {
     /// The stored models that match a name or digest, or else those imported from the file at that
     /// path.
     public func models(meantBy name: String) -> [StoredModel] {
-        let found = models(matching: name)
+        let found = model(pulledFrom: name).map { [$0] } ?? models(matching: name)
         return found.isEmpty ? models(fromFile: name) : found
     }
 

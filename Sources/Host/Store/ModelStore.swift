@@ -49,11 +49,11 @@ public final class ModelStore: Sendable {
         case unexpected
     }
 
-    let path: String
+    public let path: String
     let files: PieceFiles
     /// A second, read-only model store whose models are available through this one.
-    let lender: ModelStore?
-    private var manifestsPath: String { path + "/manifests" }
+    public let lender: ModelStore?
+    var manifestsPath: String { path + "/manifests" }
     /// The path of the file that marks a stored model as manually imported, which protects it from
     /// eviction.
     private func keptMark(_ digest: Digest) -> String { manifestsPath + "/\(digest).kept" }
@@ -76,8 +76,25 @@ public final class ModelStore: Sendable {
         self.lender = lender
     }
 
+    /// Opens the store to which a data directory's new models go.
     public convenience init(in directory: DataDirectory) {
-        self.init(path: directory.path + "/models")
+        let isShared = directory.isDefault && Installation.sharesStore
+        self.init(path: isShared ? Installation.store.path : directory.path + "/models")
+    }
+
+    /// Opens the same store, through which the models of the user's other one are available too.
+    public convenience init(visibleIn directory: DataDirectory) {
+        self.init(visibleIn: directory.path, isDefault: directory.isDefault)
+    }
+
+    /// The same for a data directory that need not exist.
+    public convenience init(visibleIn directory: String, isDefault: Bool) {
+        let (own, shared) = (ModelStore(path: directory + "/models"), Installation.store)
+        if isDefault, Installation.sharesStore {
+            self.init(path: shared.path, lender: own)
+        } else {
+            self.init(path: own.path, lender: isDefault && Installation.isPresent ? shared : nil)
+        }
     }
 
     // MARK: models
@@ -89,7 +106,8 @@ public final class ModelStore: Sendable {
         }
         guard let lender else { return markingSuperseded(own) }
         let lent = lender.models().filter { model in
-            model.hasAllPieces && !own.contains { $0.manifest.digest == model.manifest.digest }
+            (model.hasAllPieces || model.isKept)
+                && !own.contains { $0.manifest.digest == model.manifest.digest }
         }
         return markingSuperseded((own + lent).sorted { $0.manifest.digest < $1.manifest.digest })
     }
@@ -97,6 +115,11 @@ public final class ModelStore: Sendable {
     /// Looks up a stored model by its digest; nil if the store has no valid manifest for it.
     public func model(_ digest: Digest) -> StoredModel? {
         ownModel(digest) ?? lender?.model(digest)
+    }
+
+    /// Whether a model's manifest is stored. It costs one system call per store.
+    public func contains(_ digest: Digest) -> Bool {
+        Files.byteCount(manifestsPath + "/\(digest)") != nil || lender?.contains(digest) == true
     }
 
     private func ownModel(_ digest: Digest) -> StoredModel? {
@@ -149,26 +172,36 @@ public final class ModelStore: Sendable {
         var writer = ByteWriter(reserving: signed.manifest.encoded.count + 128)
         signed.write(into: &writer)
         try attempt { () throws(SystemError) in
-            try Files.makeDirectory(manifestsPath)
+            try Files.makeDirectory(manifestsPath, mode: .inherited)
             try Files.write(
-                writer.bytes, to: manifestsPath + "/\(signed.manifest.digest)",
+                writer.bytes, to: manifestsPath + "/\(signed.manifest.digest)", mode: .inherited,
                 isDurable: isDurable)
         }
     }
 
     /// Removes a model and every piece that no other model uses. Throws during an import, whose
     /// pieces have no manifest yet.
-    public func remove(_ digest: Digest) throws(DataError) {
+    ///
+    /// - Parameter sweeps: Whether to also remove the pieces that interrupted imports have left.
+    public func remove(_ digest: Digest, sweeps: Bool = true) throws(DataError) {
         let lock = try lockForChange()
+        let roots = ownModel(digest)?.manifest.pieces.map(\.root) ?? []
         try attempt { () throws(SystemError) in
             try Files.remove(manifestsPath + "/\(digest)")
             try Files.remove(keptMark(digest))
             try Files.remove(programMark(digest))
             try Files.remove(turnMark(digest))
+            try Files.remove(originMark(digest))
             try Files.remove(manifestsPath + "/\(digest).sampling")
         }
-        try removeUnused()
+        try removeUnused(among: sweeps ? nil : roots)
         _ = consume lock
+    }
+
+    /// Removes a model from this store, and from the lender if that is the user's own.
+    public func delete(_ digest: Digest) throws(DataError) {
+        if lender?.path != Installation.store.path { try lender?.delete(digest) }
+        if ownModel(digest) != nil { try remove(digest, sweeps: false) }
     }
 
     /// Removes the pieces that no stored model's manifest lists: all of them, or only those whose
@@ -205,7 +238,7 @@ public final class ModelStore: Sendable {
     /// Marks a stored model as manually imported, so that its pieces are never evicted.
     func markKept(_ digest: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
-            try Files.write([], to: keptMark(digest), isDurable: false)
+            try Files.write([], to: keptMark(digest), mode: .inherited, isDurable: false)
         }
     }
 
@@ -214,7 +247,8 @@ public final class ModelStore: Sendable {
     func markFromProgram(_ digest: Digest, file: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
             try Files.write(
-                Array(file.description.utf8), to: programMark(digest), isDurable: false)
+                Array(file.description.utf8), to: programMark(digest), mode: .inherited,
+                isDurable: false)
         }
     }
 
@@ -229,12 +263,32 @@ public final class ModelStore: Sendable {
 
     // MARK: locks and errors
 
+    /// Why this process can't write to the store, or nil if it can.
+    public var writeFailure: SystemError? {
+        // A link leads nowhere while the disk to which the store was moved is not mounted.
+        let places = [files.path, path, Files.parent(of: path)]
+        guard
+            let place = places.first(where: { Files.isDirectory($0) || Files.linkTarget($0) != nil }
+            )
+        else { return nil }
+        // The C string is valid for the duration of the call.
+        return unsafe access(place, W_OK) == 0 ? nil : .last("write to \(path)")
+    }
+
+    /// The sentences that name a store that can't be written, and the remedy; nil if it can.
+    public var writeProblem: String? {
+        writeFailure.map { "The model store can't be written (\($0.reason)). \(Self.writeRemedy)" }
+    }
+
+    public static let writeRemedy =
+        "Check that its disk is mounted and writable, or move it with bored model move DIR."
+
     /// Takes the model store's exclusive lock for importing or removing a model. Throws if it is
     /// already held.
     func lockForChange() throws(DataError) -> FileLock {
         let file = try attempt { () throws(SystemError) in
             try Files.makeDirectory(path)
-            return try File(path + "/lock", O_RDWR | O_CREAT)
+            return try File(path + "/lock", O_RDWR | O_CREAT, mode: .inherited)
         }
         guard let lock = FileLock(file) else {
             throw DataError(
@@ -251,7 +305,8 @@ public final class ModelStore: Sendable {
             throw DataError(
                 error.isOfFullDisk
                     ? "The disk that holds \(path) is full. Free up space or remove models."
-                    : "Cannot access the model store: \(error).")
+                    : "Cannot access the model store: \(error)."
+                        + (writeFailure == nil ? "" : " " + Self.writeRemedy))
         }
     }
 }
@@ -274,7 +329,7 @@ extension ModelStore {
 
     /// The hashes of a piece's chunks, or nil if they are not known yet.
     public func chunkDigests(of entry: PieceEntry) -> [Digest]? {
-        (try? files.chunkDigests(of: entry)) ?? nil
+        (try? (place(of: entry) ?? self).files.chunkDigests(of: entry)) ?? nil
     }
 
     /// Prepares the store to receive a model piece's chunks from peers. Returns false if the given
@@ -286,7 +341,7 @@ extension ModelStore {
         guard entry.matches(chunkDigests: chunkDigests) else { return false }
         if files.isComplete(entry) { return true }
         try attempt { () throws(SystemError) in
-            try Files.makeDirectory(files.path)
+            try Files.makeDirectory(files.path, mode: .inherited)
             guard hasRoom(for: entry) else {
                 parts.withLock { _ = $0.remove(entry.root) }
                 try Files.remove(files.chunks(entry.root))

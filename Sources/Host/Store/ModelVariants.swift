@@ -1,3 +1,4 @@
+import Glibc
 import Platform
 public import Primitives
 public import Wire
@@ -29,9 +30,10 @@ extension ModelStore {
         let variants = models().map(\.manifest).filter(manifest.isVariant)
         guard let last = variants.map({ turn(of: $0.digest) }).max() else { return }
         try attempt { () throws(SystemError) in
-            try Files.makeDirectory(path + "/manifests")
+            try Files.makeDirectory(manifestsPath, mode: .inherited)
             try Files.write(
-                Array("\(last + 1)".utf8), to: turnMark(manifest.digest), isDurable: isDurable)
+                Array("\(last + 1)".utf8), to: turnMark(manifest.digest), mode: .inherited,
+                isDurable: isDurable)
         }
     }
 

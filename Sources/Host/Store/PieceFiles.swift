@@ -41,7 +41,8 @@ struct PieceFiles: Sendable {
         chunkDigests: [Digest], of entry: PieceEntry, isDurable: Bool = true
     ) throws(SystemError) {
         try Files.write(
-            chunkDigests.flatMap(\.bytes), to: chunks(entry.root), isDurable: isDurable)
+            chunkDigests.flatMap(\.bytes), to: chunks(entry.root), mode: .inherited,
+            isDurable: isDurable)
     }
 
     /// Reads one chunk of a model piece from the piece's open file.
@@ -89,7 +90,7 @@ struct PieceFiles: Sendable {
     /// written, the piece is verified again on its next use.
     func noteChecked(_ root: Digest, _ file: borrowing File) {
         guard let version = try? file.version else { return }
-        try? Files.write(Array(version.utf8), to: mark(root), isDurable: false)
+        try? Files.write(Array(version.utf8), to: mark(root), mode: .inherited, isDurable: false)
     }
 
     func forgetCheck(_ root: Digest) { try? Files.remove(mark(root)) }
@@ -127,7 +128,7 @@ struct PartialPiece: ~Copyable, Sendable {
     /// Opens or creates the `.part` file of a piece being fetched, and hashes its contents to find
     /// which chunks an earlier run already stored.
     init(_ entry: PieceEntry, chunkDigests: [Digest], in files: PieceFiles) throws(SystemError) {
-        let file = try File(files.part(entry.root), O_RDWR | O_CREAT)
+        let file = try File(files.part(entry.root), O_RDWR | O_CREAT, mode: .inherited)
         let isOld = try file.byteCount > 0
         if try file.byteCount != Int(entry.byteCount) { try file.resize(Int(entry.byteCount)) }
         var isPresent = [Bool](repeating: false, count: entry.chunkCount)

@@ -46,6 +46,10 @@ public struct Roster: Sendable {
         keys = NodeKeys(onlySigningWith: seed)
     }
 
+    /// The name of a fleet that `bored invite` has created for one household.
+    public static let homeName = "my computers"
+    public var isHome: Bool { name == Self.homeName }
+
     /// The key with which a roster's holder signs for the fleet.
     public var signer: any FleetSigner { delegation.map { Delegate(keys, $0) } ?? keys }
 

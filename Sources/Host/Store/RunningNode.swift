@@ -15,6 +15,20 @@ public struct RunningNode: Hashable, Sendable {
     /// Whether the node's owner chose its mesh by naming a peer, a swarm or an invite code, rather
     /// than leaving it to meet whoever is on the local network.
     public var hasChosenMesh = false
+    /// The model for prompts that name none, if the node was configured with none.
+    public var defaultModel: String?
+    public var warnings: [Warning] = []
+
+    /// Something wrong that a node has noticed about its computer. It names no path or address.
+    public struct Warning: Hashable, Sendable {
+        public var subject: String
+        public var sentence: String
+        public var remedy: String
+
+        public init(_ subject: String, _ sentence: String, _ remedy: String) {
+            (self.subject, self.sentence, self.remedy) = (subject, sentence, remedy)
+        }
+    }
 
     public init(
         address: PeerAddress, processID: Int, swarm: String, id: NodeID, models: [String] = []
@@ -31,12 +45,25 @@ public struct RunningNode: Hashable, Sendable {
     /// line also names its network namespace and an external address.
     public var json: String {
         let outside = reachableAddresses(of: address).filter { !$0.isLoopback }
-        return "{\"address\":\(JSONText.quoted(address.description)),\"pid\":\(processID),"
-            + "\"swarm\":\(JSONText.quoted(swarm)),\"id\":\(JSONText.quoted(id.description)),"
-            + "\"models\":[\(models.map(JSONText.quoted).joined(separator: ","))],"
-            + "\"chosenMesh\":\(hasChosenMesh),"
-            + "\"network\":\(JSONText.quoted(Files.linkTarget(Self.networkLink) ?? "")),"
-            + "\"outside\":\(JSONText.quoted(outside.first?.description ?? ""))}\n"
+        var line = JSONLine()
+        line.add("address", address.description)
+        line.add("pid", processID)
+        line.add("swarm", swarm)
+        line.add("id", id.description)
+        line.add("models", models)
+        line.add("chosenMesh", hasChosenMesh)
+        line.add("network", Files.linkTarget(Self.networkLink) ?? "")
+        line.add("outside", outside.first?.description ?? "")
+        if let defaultModel { line.add("defaultModel", defaultModel) }
+        let objects = warnings.map { warning in
+            var object = JSONLine()
+            object.add("subject", warning.subject)
+            object.add("sentence", warning.sentence)
+            object.add("remedy", warning.remedy)
+            return object
+        }
+        if !objects.isEmpty { line.add("warnings", objects) }
+        return line.text + "\n"
     }
 
     package init?(json bytes: [UInt8]) {
@@ -52,6 +79,11 @@ public struct RunningNode: Hashable, Sendable {
             address: isNear ? bound : outside ?? bound, processID: processID, swarm: swarm,
             id: NodeID(id), models: value["models"]?.array?.compactMap(\.string) ?? [])
         hasChosenMesh = value["chosenMesh"] == .bool(true)
+        defaultModel = value["defaultModel"]?.string
+        warnings = (value["warnings"]?.array ?? []).map { warning in
+            func text(_ key: String) -> String { warning[key]?.string ?? "" }
+            return Warning(text("subject"), text("sentence"), text("remedy"))
+        }
     }
 
     /// The symbolic link whose target identifies this process's network namespace (namespaces(7)).

@@ -5,7 +5,8 @@ public import Platform
 import Primitives
 
 /// The files that tell this computer's users which swarm the installed service has joined, and let
-/// their commands join it too. Only root can change them.
+/// their commands join it too. The node writes them in its data directory. Those that root writes
+/// take precedence, and then only root can choose another swarm.
 ///
 ///     /etc/bored/swarm    the swarm's name; anyone can read it
 ///     /etc/bored/member   in a fleet, the invite code with the member's signing key, and on a
@@ -16,6 +17,37 @@ public enum ServiceSwarm {
     public static let nodeSettingsPath = ServedModels.folder + "/node.env"
     /// The environment variables that override the swarm that the installed service has joined.
     public static let variables = ["BORED_JOIN", "BORED_FLEET", "BORED_SWARM"]
+
+    public static let namePaths = [namePath, Installation.path + "/swarm"]
+    public static let memberPaths = [memberPath, Installation.path + "/member"]
+
+    /// Whether root has chosen the installed service's swarm.
+    public static var isChosenByRoot: Bool {
+        Files.byteCount(namePath) != nil
+            || !overrides(in: (try? FileBytes.read(nodeSettingsPath)) ?? []).isEmpty
+    }
+
+    /// Records the invite code that the installed node is running with, if any.
+    public static func announce(_ invitation: Invitation?, keys: NodeKeys) throws(SystemError) {
+        let member = invitation.flatMap { $0.certificate == nil ? nil : memberText($0, keys) }
+        let files: [(text: String?, path: String, mode: mode_t)] = [
+            (invitation.map { $0.swarm + "\n" }, namePaths[1], 0o644),
+            (member, memberPaths[1], 0o640),
+        ]
+        for (text, path, mode) in files {
+            if let text {
+                try Files.write(Array(text.utf8), to: path, mode: mode)
+            } else {
+                try Files.remove(path)
+            }
+        }
+    }
+
+    private static func memberText(_ invitation: Invitation, _ keys: NodeKeys) -> String {
+        var shared = invitation
+        shared.secret = invitation.secret ?? keys.signingSeed
+        return "\(shared.text)\n\(invitation.secret == nil ? keys.puzzleNonce : 0)\n"
+    }
 
     /// Records for this computer's users the swarm that the installed service has joined.
     ///
@@ -31,12 +63,9 @@ public enum ServiceSwarm {
             // The name comes first: commands that find it without a membership refuse to run.
             try write(invitation.swarm + "\n", to: namePath, mode: 0o644, owner: (0, 0))
             guard invitation.certificate != nil else { return try Files.remove(memberPath) }
-            var shared = invitation
-            shared.secret = invitation.secret ?? keys.signingSeed
-            let nonce = invitation.secret == nil ? keys.puzzleNonce : 0
             let group = Files.owner(of: folder)?.group ?? 0
             try write(
-                "\(shared.text)\n\(nonce)\n", to: memberPath, mode: 0o440, owner: (reader.id, group)
+                memberText(invitation, keys), to: memberPath, mode: 0o440, owner: (reader.id, group)
             )
         } catch { throw DataError(error) }
     }

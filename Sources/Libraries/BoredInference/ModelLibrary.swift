@@ -20,14 +20,13 @@ public struct ModelLibrary: Sendable {
     ///
     /// - Parameter path: nil for the directory of the `bored` command: `BORED_DATA` or `~/.bored`.
     public init(directory path: String? = nil) throws(BoredError) {
-        let path =
-            path
-            ?? DataDirectory.defaultPath { name in
+        directory = try BoredError.catching {
+            try DataDirectory(named: path) { name in
                 // The variable's value is copied at once.
                 unsafe getenv(name).map { unsafe String(cString: $0) }
             }
-        directory = try BoredError.catching { try DataDirectory(path) }
-        store = ModelStore(in: directory)
+        }
+        store = ModelStore(visibleIn: directory)
     }
 
     /// Copies a GGUF file or a safetensors directory into the data directory, unless it is already
@@ -61,7 +60,7 @@ public struct ModelLibrary: Sendable {
                 throw BoredError(
                     found.isEmpty
                         ? "Model '\(name)' is not in \(directory.path). Import it, or download it "
-                            + "with bored model get."
+                            + "with bored pull."
                         : "\(found.count) stored models are named '\(name)'. Use a digest.")
             }
             return try LanguageModel(

@@ -47,9 +47,10 @@ extension Node {
     /// Asks the circle to pin a model on all its nodes, or to release it. The returned decision
     /// appears in `pins` once a node has accepted it.
     public mutating func propose(
-        _ model: Digest, isPinned: Bool, at now: Instant, into outbox: inout Outbox
+        _ model: Digest, isPinned: Bool, isNews: Bool = true, at now: Instant,
+        into outbox: inout Outbox
     ) -> ModelPin {
-        let pin = circle.propose(model, isPinned: isPinned, into: &outgoing)
+        let pin = circle.propose(model, isPinned: isPinned, isNews: isNews, into: &outgoing)
         settle(at: now, into: &outbox)
         return pin
     }
@@ -110,6 +111,12 @@ extension Node {
         case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)
         case .pieceAnswered(let root, let node, let isKept):
             emit(event: .pieceHandedOff(root: root, to: node, isKept: isKept))
+        case .nodeConnected(let node): shareInventory(with: node)
+        case .inventoryAsked(let client): sendInventories(to: client)
+        case .inventoriesArrived(let all, let node): receive(all, from: node, at: now)
+        case .deletionsAsked(let deletions, let member): receive(deletions, from: member, at: now)
+        case .pauseAsked(let isPaused, let member):
+            if permits(.pause, by: member), !isCrowded { emit(.setPause(isPaused)) }
         }
     }
 
@@ -159,11 +166,22 @@ extension Node {
         // A model that one computer can run, and that this one has, is not worth copying.
         let runsHere = request.loadsHere && canLoadAllLayers(of: request.model)
         guard !runsHere || !recruitment.fitsNearestNode else { return }
+        askToOffer(request.model, at: now)
         let waited = now.since(request.circleAskedAt ?? now)
         let asksAll = !isLoading && waited >= NodeSettings.circleEscalationTime
         for node in recruitment.recruits(asksAll: asksAll) {
             circle.send(.serveModel(request.model), to: node, into: &outgoing)
         }
+    }
+
+    /// Makes the circle's nodes offer the pieces of a model that they only have on disk, by asking
+    /// for its manifest.
+    mutating func askToOffer(_ model: Digest, at now: Instant) {
+        let peers = circlePeers(for: model).filter {
+            gossip.known[$0]?.signed.state.holding(of: model) == nil
+        }
+        guard !peers.isEmpty, let name = pieceCore.manifest(model)?.manifest.name else { return }
+        pieceCore.findManifest(.name(name), from: peers, at: now, into: &outgoing)
     }
 
     private func canLoadAllLayers(of model: Digest) -> Bool {

@@ -50,6 +50,13 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Makes a client forget a model that has left its store, so that it can't bring it back.
+    public mutating func modelDeleted(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
+        giveBackOwnLayers(of: model, at: now)
+        forget(deleted: model, at: now)
+        settle(at: now, into: &outbox)
+    }
+
     /// Tells the node that the driver has stored a model's manifest, and how much of each piece is
     /// on disk. This completes a `storeManifest` effect.
     public mutating func manifestStored(
@@ -94,6 +101,7 @@ extension Node {
         guard !events.isEmpty else { return }
         if isTransient, pieceSources(at: now).count(of: model, pieceIndex: pieceIndex) == 0 {
             askStates(at: now)
+            askToOffer(model, at: now)
         }
         apply(events, at: now)
         settle(at: now, into: &outbox)

@@ -1,6 +1,6 @@
 public import Circle
 internal import Gossip
-internal import Pieces
+public import Pieces
 internal import Pipelines
 internal import Placement
 internal import Policies
@@ -9,10 +9,10 @@ internal import Sessions
 internal import Trust
 public import Wire
 
-/// A circle member's request for a manifest by name, which waits while the driver looks in the
+/// A circle member's request for a manifest, which waits while the driver looks in the
 /// store.
 public struct StoredModelQuery: Sendable {
-    public let name: String
+    public let wanted: ManifestQuery
     let message: [UInt8]
     let asker: NodeID
 }
@@ -49,6 +49,13 @@ extension Node {
             let model = manifest.manifest.digest
             pieceCore.keepHeard(manifest)
             circle.request(model, isServed: false)
+            // The store may have the only copy, so it displaces the least recently used model.
+            while !sharedModels.contains(where: { $0.model == model }), case .name = query.wanted,
+                let unused = sharedModels.last(where: { isDispensable($0.model) })
+            {
+                circle.forgetModel(unused.model)
+                circle.request(model, isServed: false)
+            }
             dropUnwantedModels(at: now)
             if sharedModels.contains(where: { $0.model == model }) {
                 let events = catalog.add(
@@ -71,6 +78,11 @@ extension Node {
     /// The models that the fleet's policy and the circle want this node to have.
     var sharedModels: [SharedModels.Entry] {
         sharing.wantedModels(ofPolicy: duties.servedModels, circle: circle.models, in: catalog)
+    }
+
+    private func isDispensable(_ model: Digest) -> Bool {
+        catalog[model]?.isShared != false && stageCount(of: model) == 0
+            && !circle.models.isPinned(model) && !duties.servedModels.contains(model)
     }
 
     /// Whether the circle wants this node to serve a model whose manifest has just arrived.
@@ -141,14 +153,21 @@ extension Node {
         }
     }
 
-    /// Holds back a circle member's request for a manifest by a name that this node doesn't know,
+    /// Gives pinned models the memory that others took while this node was off or busy.
+    mutating func restorePins(at now: Instant) {
+        for pin in circle.models.pins where pin.isPinned {
+            placement.claimMemory(forPinned: sharing.aliases.resolve(pin.model), at: now)
+        }
+    }
+
+    /// Holds back a circle member's request for the manifest of a model that this node lacks,
     /// until the driver has looked in the store. Returns whether it did.
     mutating func asksStore(for message: [UInt8], from peer: NodeID) -> Bool {
         guard !isCrowded, permits(.addModel, by: peer),
-            case .name(let name) = ManifestQuery(askedIn: message),
-            !catalog.entries.contains(where: { $0.name == name })
+            let query = ManifestQuery(askedIn: message),
+            !catalog.entries.contains(where: { query.matches($0.manifest.manifest) })
         else { return false }
-        emit(.findStoredModel(StoredModelQuery(name: name, message: message, asker: peer)))
+        emit(.findStoredModel(StoredModelQuery(wanted: query, message: message, asker: peer)))
         return true
     }
 

@@ -45,6 +45,8 @@ extension Node {
             measureDemand(at: now)
             apply(deposits.expire(at: now), at: now)
             tendPolicyModels(at: now)
+            restorePins(at: now)
+            reviewInventories(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
             tendUplink(at: now)

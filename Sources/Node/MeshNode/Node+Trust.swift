@@ -16,6 +16,7 @@ extension Node {
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
         guard seconds != verifier.policy.calendarSeconds else { return }
         verifier.setCalendar(seconds: seconds)
+        stock.unixSeconds = seconds
         accounting.journal.today = CalendarDay(unixSeconds: seconds)
         sessions.setCalendar(seconds: seconds, at: now, into: &outbox)
         settle(at: now, into: &outbox)
@@ -27,6 +28,8 @@ extension Node {
         permissions.servesCircleDuring = settings.circle.servesDuring
         (permissions.isClient, permissions.isMetered) = (isTransient, record.isMetered)
         permissions.takesModels = settings.circle.takesModels
+        (permissions.isInFleet, permissions.isHome) = (isInFleet, settings.circle.isHome)
+        permissions.hasPolicy = policy != nil
         permissions.check = settings.trust.check
         return permissions
     }

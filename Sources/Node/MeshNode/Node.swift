@@ -42,6 +42,7 @@ public struct Node: ~Copyable, Core {
     /// Nil unless this is a client that asks its fleet for status reports.
     var statusPoll: StatusPoll?
     var sharing: ModelSharing
+    var stock = Stocktaking()
     var deposits = PieceDeposits() {
         didSet { catalog.depositedByteCount = deposits.byteCount }
     }

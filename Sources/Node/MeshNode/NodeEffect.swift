@@ -35,7 +35,12 @@ public enum NodeEffect: Sendable {
     case policy(PolicyEffect)
     /// Persist the list of models that the node has on behalf of its circle.
     case keepSharedModels(SharedModels)
-    /// Look for a model of this name in the store, then call `Node.answer(_:with:)`.
+    case keepInventories(InventoryTable)
+    /// Remove a model from the store, with the pieces that no other model uses.
+    case deleteModel(Digest)
+    /// Pause or resume the node as its owner would, then call `Node.setPresence`.
+    case setPause(Bool)
+    /// Look for a model in the store, then call `Node.answer(_:with:)`.
     case findStoredModel(StoredModelQuery)
     /// Check whether a piece without a manifest is complete on disk, then call
     /// `Node.depositChecked`.

@@ -17,6 +17,8 @@ public enum NodeEvent: Sendable {
     case pieceFailed(model: Digest, pieceIndex: Int)
     /// A node of the circle has stored or refused a piece that was passed to `Node.handOff`.
     case pieceHandedOff(root: Digest, to: NodeID, isKept: Bool)
+    /// A node's `inventories` may list other models than before.
+    case inventoriesChanged
 
     // This node's own requests.
 

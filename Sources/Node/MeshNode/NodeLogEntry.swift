@@ -10,6 +10,8 @@ public enum NodeLogEntry: Hashable, Sendable {
     case named(NodeID, String)
     /// The node has begun to serve a model because its circle asked for it.
     case shared(model: String)
+    /// A member of the circle has had a model removed from this node's store.
+    case deleted(model: String)
     /// The node now obeys a new policy of its fleet, or the previous rules in it during a staged
     /// rollout.
     case policy(sequence: UInt64, isPreviousRules: Bool)

@@ -42,7 +42,7 @@ extension World {
         case .keepCertificate: break
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
             .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .checkDeposit,
-            .discardDeposit, .policy, .keepTaskEvidence:
+            .discardDeposit, .policy, .keepTaskEvidence, .keepInventories, .deleteModel, .setPause:
             break
         }
     }
@@ -62,7 +62,8 @@ extension World {
         case .vouchersArrived: break
         case .keepSeeds(let records): simulated.keptPeers = records
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
-            .pieceFailed, .pieceHandedOff, .receiptArrived, .hopMeasured, .statesArrived, .note:
+            .pieceFailed, .pieceHandedOff, .inventoriesChanged, .receiptArrived, .hopMeasured,
+            .statesArrived, .note:
             break
         }
     }

@@ -20,7 +20,7 @@ struct DocumentCheck {
         self.targets = targets
         var commands: Set<String> = []
         if let binary {
-            for line in output(of: binary, ["--help"]).split(separator: "\n") {
+            for line in output(of: binary, ["help", "all"]).split(separator: "\n") {
                 if let match = line.firstMatch(of: /^  ([a-z][a-z-]*)\s/) {
                     commands.insert(String(match.1))
                 }

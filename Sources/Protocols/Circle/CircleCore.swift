@@ -14,6 +14,12 @@ public enum CircleEvent: Hashable, Sendable {
     /// A member that is importing a model asks this node to store one of its pieces.
     case pieceOffered(PieceEntry, by: NodeID)
     case pieceAnswered(root: Digest, by: NodeID, isKept: Bool)
+    /// Another node has proven its membership in a new session.
+    case nodeConnected(NodeID)
+    case inventoryAsked(by: NodeID)
+    case inventoriesArrived([Inventory], from: NodeID)
+    case deletionsAsked([Deletion], by: NodeID)
+    case pauseAsked(Bool, by: NodeID)
 }
 
 /// The protocol among computers that trust each other: they exchange names, ask each other to serve
@@ -63,9 +69,11 @@ public struct CircleCore: Sendable {
 
     private var own: CircleMember? {
         guard !isClient, settings.key != nil else { return nil }
-        return CircleMember(
+        var member = CircleMember(
             id: id, name: settings.name, servesDuring: settings.servesDuring,
             takesModels: settings.takesModels)
+        member.hasInventory = settings.hasInventory
+        return member
     }
 
     // MARK: sessions
@@ -81,6 +89,13 @@ public struct CircleCore: Sendable {
         peers.update(peer) { $0.isConnected = false }
         if peers[peer]?.member == nil { peers.remove(peer) }
     }
+
+    /// Remembers a node that an earlier run knew, to say that it has left.
+    public mutating func recall(_ member: CircleMember, at now: Instant) {
+        remember(member.id, at: now) { $0.member = $0.member ?? member }
+    }
+
+    public mutating func forgetMember(_ id: NodeID) { peers.remove(id) }
 
     /// A message for a member of the circle, with this node's proof of membership.
     public func encode(_ message: CircleMessage, for peer: NodeID) -> [UInt8]? {
@@ -105,6 +120,7 @@ public struct CircleCore: Sendable {
         let isNew = peers[peer]?.isConnected != true
         remember(peer, at: now) { ($0.isConnected, $0.isClient) = (true, isClient) }
         if isNew { introduce(to: peer, isClient: isClient, into: &outgoing) }
+        if isNew, !isClient, settings.hasInventory { events.append(.nodeConnected(peer)) }
         switch message {
         case .hello: break
         case .members(let members):
@@ -121,6 +137,13 @@ public struct CircleCore: Sendable {
         case .keepPiece(let piece): events.append(.pieceOffered(piece, by: peer))
         case .pieceKept(let root, let isKept):
             events.append(.pieceAnswered(root: root, by: peer, isKept: isKept))
+        case .askInventory: events.append(.inventoryAsked(by: peer))
+        case .inventories(let all):
+            guard !isClient else { break }
+            let credible = all.filter { $0.node == peer || self.isClient }
+            events.append(.inventoriesArrived(credible, from: peer))
+        case .deleteModel(let deletions): events.append(.deletionsAsked(deletions, by: peer))
+        case .setPause(let isPaused): events.append(.pauseAsked(isPaused, by: peer))
         }
         return true
     }
@@ -180,13 +203,21 @@ public struct CircleCore: Sendable {
         events.append(.modelsChanged)
     }
 
+    /// Makes this node neither serve nor offer a model, unless the circle has pinned it.
+    public mutating func forgetModel(_ model: Digest) {
+        models.forget(model)
+        events.append(.modelsChanged)
+    }
+
     /// Asks the connected nodes to pin a model for the whole circle, or to release it. They confirm
     /// by sending the decision back, after which `models.pins` contains it.
+    ///
+    /// - Parameter isNews: Whether a release also applies where the model is configured.
     public func propose(
-        _ model: Digest, isPinned: Bool, into outgoing: inout MessageQueue
+        _ model: Digest, isPinned: Bool, isNews: Bool = true, into outgoing: inout MessageQueue
     ) -> ModelPin {
         let pin = models.decision(about: model, isPinned: isPinned)
-        for node in connectedNodes { send(.pins([pin], isNews: true), to: node, into: &outgoing) }
+        for node in connectedNodes { send(.pins([pin], isNews: isNews), to: node, into: &outgoing) }
         return pin
     }
 

@@ -9,6 +9,8 @@ public struct CircleMember: Hashable, Sendable {
     public var servesDuring: [Presence]
     /// Whether the circle may make the node download and serve models.
     public var takesModels: Bool
+    /// Whether the node answers `askInventory`, which older ones don't.
+    public var hasInventory = false
 
     public init(id: NodeID, name: String, servesDuring: [Presence] = [], takesModels: Bool = true) {
         (self.id, self.name, self.takesModels) = (id, name, takesModels)
@@ -21,14 +23,15 @@ public struct CircleMember: Hashable, Sendable {
         guard name.isPlain else { throw .invalid }
         let mask = try reader.readUInt16()
         servesDuring = (0..<16).filter { mask >> $0 & 1 == 1 }.compactMap(Presence.init(rawValue:))
-        takesModels = try reader.readUInt8() & 1 == 1
+        let flags = try reader.readUInt8()
+        (takesModels, hasInventory) = (flags & 1 != 0, flags & 2 != 0)
     }
 
     fileprivate func write(into writer: inout ByteWriter) {
         writer.write(id)
         writer.writeString(name)
         writer.write(servesDuring.reduce(UInt16(0)) { $0 | 1 << $1.rawValue })
-        writer.write(UInt8(takesModels ? 1 : 0))
+        writer.write(UInt8(takesModels ? 1 : 0) | (hasInventory ? 2 : 0))
     }
 }
 
@@ -45,13 +48,19 @@ public enum CircleMessage: Hashable, Sendable {
     /// Asks a node to download a piece of a model that the sender is still importing.
     case keepPiece(PieceEntry)
     case pieceKept(root: Digest, isKept: Bool)
+    case askInventory
+    /// The sender's inventory and, for a client, those that it remembers of other nodes.
+    case inventories([Inventory])
+    /// Asks a node to carry out the deletions that name it, and to keep the others for their nodes.
+    case deleteModel([Deletion])
+    case setPause(Bool)
 
     public func encoded(proof: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(kind.rawValue)
         writer.write(proof)
         switch self {
-        case .hello: break
+        case .hello, .askInventory: break
         case .members(let members):
             writer.writeVarint(members.count)
             for member in members { member.write(into: &writer) }
@@ -65,6 +74,13 @@ public enum CircleMessage: Hashable, Sendable {
         case .pieceKept(let root, let isKept):
             writer.write(root)
             writer.write(UInt8(isKept ? 1 : 0))
+        case .inventories(let inventories):
+            writer.writeVarint(inventories.count)
+            for inventory in inventories { inventory.write(into: &writer) }
+        case .deleteModel(let deletions):
+            writer.writeVarint(deletions.count)
+            for deletion in deletions { deletion.write(into: &writer) }
+        case .setPause(let isPaused): writer.write(UInt8(isPaused ? 1 : 0))
         }
         return writer.bytes
     }
@@ -100,6 +116,20 @@ public enum CircleMessage: Hashable, Sendable {
         case .pieceKept:
             let root = try reader.read32(Digest.self)
             self = .pieceKept(root: root, isKept: try reader.readUInt8() == 1)
+        case .askInventory: self = .askInventory
+        case .inventories:
+            var inventories: [Inventory] = []
+            for _ in 0..<(try reader.readCount(limit: Limits.inventoryNodeCount + 1)) {
+                inventories.append(try Inventory(from: &reader))
+            }
+            self = .inventories(inventories)
+        case .deleteModel:
+            var deletions: [Deletion] = []
+            for _ in 0..<(try reader.readCount(limit: Limits.inventoryNodeCount + 1)) {
+                deletions.append(try Deletion(from: &reader))
+            }
+            self = .deleteModel(deletions)
+        case .setPause: self = .setPause(try reader.readUInt8() == 1)
         default: throw .invalid
         }
     }
@@ -112,6 +142,10 @@ public enum CircleMessage: Hashable, Sendable {
         case .pins: .modelPins
         case .keepPiece: .keepPiece
         case .pieceKept: .pieceKept
+        case .askInventory: .askInventory
+        case .inventories: .inventories
+        case .deleteModel: .deleteModel
+        case .setPause: .setPause
         }
     }
 }

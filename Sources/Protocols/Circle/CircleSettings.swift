@@ -34,6 +34,10 @@ public struct CircleSettings: Sendable {
     public var servesDuring: [Presence] = []
     /// Whether the circle may make this node download and serve models.
     public var takesModels = true
+    /// Whether the driver reports what its store holds, so that the node can tell its circle.
+    public var hasInventory = false
+    /// Whether the circle is a fleet of one household, whose members may pause each other.
+    public var isHome = false
 
     public init() {}
 }

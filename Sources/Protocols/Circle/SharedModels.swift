@@ -86,9 +86,11 @@ public struct SharedModels: Hashable, Sendable {
     /// Withdraws the circle's requests to serve a model, but not a pin. The model's pieces stay on
     /// offer, because they may be the only copy.
     mutating func stopServing(_ model: Digest) {
-        recent.removeAll { $0.model == model }
+        forget(model)
         request(model, isServed: false)
     }
+
+    mutating func forget(_ model: Digest) { recent.removeAll { $0.model == model } }
 
     /// Adopts the decisions that are later than the known ones, and returns them.
     public mutating func merge(_ others: [ModelPin]) -> [ModelPin] {

@@ -50,6 +50,8 @@ public struct Invitation: Hashable, Sendable {
     /// A fleet's permission for the key in `secret`, if the code is an enrollment token or appoints
     /// an administrator.
     public var delegation: Delegation?
+    /// Whether the fleet is one household's. Its nodes serve each other at any time by default.
+    public var isHome = false
 
     /// Whether an invite code lets its recipient join a fleet, with a certificate or by enrolling.
     public var admitsToFleet: Bool { certificate != nil || delegation?.role == .enrollment }
@@ -79,6 +81,7 @@ public struct Invitation: Hashable, Sendable {
         case circleSecret = 6
         case memberName = 7
         case delegation = 8
+        case home = 9
     }
 
     // MARK: writing
@@ -90,6 +93,7 @@ public struct Invitation: Hashable, Sendable {
             (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
             (.secret, secret?.bytes), (.circleSecret, circleSecret),
             (.memberName, memberName.map { Array($0.utf8) }), (.delegation, delegation?.encoded),
+            (.home, isHome ? [] : nil),
         ]
         for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
@@ -203,6 +207,7 @@ public struct Invitation: Hashable, Sendable {
                 }
             case .certificate: certificate = try Certificate(decoding: bytes)
             case .delegation: delegation = try Delegation(decoding: bytes)
+            case .home: isHome = true
             case nil: continue
             }
         }

@@ -16,6 +16,11 @@ public struct PeerPermissions: Sendable {
     public var isMetered = false
     /// Whether the owner lets the circle make this node download and serve models.
     public var takesModels = true
+    public var isInFleet = false
+    /// Whether an operator has given the node's fleet a policy.
+    public var hasPolicy = false
+    /// Whether the node's fleet is one household's.
+    public var isHome = false
     /// Whose sandboxed programs the owner allows, besides those of the listed publishers.
     public var runsProgramsOfCircle = false
     public var runsProgramsOfAnyone = false
@@ -48,6 +53,11 @@ public struct PeerPermissions: Sendable {
             guard !peer.isSelf else { return nil }
             return isMetered ? .forbidden : isAvailable ? nil : .busy
         case .addModel: return mayAddModels ? nil : .forbidden
+        case .deleteModel(let isImported):
+            // An imported model may be the only copy. Outside a fleet, nobody can be revoked.
+            let isAllowed = isHome || !hasPolicy && (isInFleet || !isImported)
+            return mayAddModels && isAllowed ? nil : .forbidden
+        case .pause: return peer.isInCircle && isHome ? nil : .forbidden
         case .storePiece:
             guard mayAddModels else { return .forbidden }
             // A download takes little CPU time, so someone who uses the computer won't notice it.
@@ -73,6 +83,9 @@ public enum PeerAction: Hashable, Sendable {
     case forwardInputs
     /// Download and serve a model, or offer one that is in the store.
     case addModel
+    case deleteModel(isImported: Bool)
+    /// Pause or resume the node, as its owner can.
+    case pause
     /// Store a piece of a model that the peer is still importing.
     case storePiece
     /// Run the peer's WebAssembly program, in a task that `runTask` has to allow too.

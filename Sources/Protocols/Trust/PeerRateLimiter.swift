@@ -71,7 +71,8 @@ extension MessageKind {
         case .claim, .voucher: 100
         case .askVouchers: 1_000
         case .policyVersion, .askPolicy, .askStatus: 30
-        case .askWorker: 300
+        case .askWorker, .askInventory: 300
+        case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
         case .offerTask: 30 + byteCount / 500
         case .askTask: 5
         case .shareBlob: 30

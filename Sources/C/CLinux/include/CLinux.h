@@ -102,6 +102,8 @@ int bored_local_accept(int fd);
 // Sets or clears O_DIRECT (open(2)), which bypasses the page cache. Returns 0, or a negated errno
 // if the file system does not support it.
 int bored_file_bypass_cache(int fd, int bypasses);
+// Sets an extended attribute of a file (setxattr). Returns 0 or a negative errno.
+int bored_file_set_attribute(const char *path, const char *name, const void *value, size_t size);
 
 // MARK: threads
 

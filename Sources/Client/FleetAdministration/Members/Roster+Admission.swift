@@ -26,10 +26,30 @@ extension Roster {
         members.removeAll { $0.id == id }
         members.append(member)
         var invitation = Invitation(swarm: fleet.swarmName, addresses: [])
+        invitation.isHome = isHome
         invitation.memberName = member.name.isEmpty ? nil : member.name
         invitation.certificate = Certificate(
             member: id, region: region, until: until, fleet: signer)
         return invitation
+    }
+
+    /// Makes a computer that has a new key replace its earlier entries. Revoking it still revokes
+    /// the earlier keys.
+    public mutating func mergeNamesakes(into id: NodeID) {
+        let name = members.first { $0.id == id }?.name ?? ""
+        let earlier = members(named: name).filter { $0.id != id && $0.nodes.contains(id) }
+        for old in earlier.flatMap(\.ids) { link(old, to: id) }
+        members.removeAll { member in earlier.contains { $0.id == member.id } }
+    }
+
+    /// Lists a computer that has enrolled by itself under the name that it goes by.
+    mutating func name(_ id: NodeID, _ name: String) {
+        guard name.utf8.count <= Limits.clientNameByteCount else { return }
+        if let index = members.firstIndex(where: { $0.ids.contains(id) }) {
+            if members[index].name.isEmpty { members[index].name = name }
+        } else {
+            members.append(Member(id: id, name: name, region: "", until: .max))
+        }
     }
 
     /// An invite code that admits the holder of `secret` for a day, without listing it as a member.

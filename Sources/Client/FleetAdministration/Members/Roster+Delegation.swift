@@ -20,6 +20,7 @@ extension Roster {
             to: appointee.signingKey, role: role, region: region, until: until, fleet: keys)
         var code = Invitation(swarm: fleet.swarmName, addresses: [])
         (code.secret, code.delegation) = (appointee.signingSeed, delegation)
+        code.isHome = isHome
         if role != .enrollment { code.memberName = self.name }
         members.append(
             Member(id: appointee.id, name: name, region: delegation.region, until: delegation.until)

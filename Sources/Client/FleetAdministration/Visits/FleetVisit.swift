@@ -1,3 +1,4 @@
+import Circle
 public import Identity
 public import MeshNode
 public import MeshSession
@@ -37,6 +38,9 @@ public struct FleetVisit: ~Copyable {
         let ids = try seek(word) + session.loop.node.knownStates.map(\.state.id)
         let presented = presented(by: ids)
         roster.note(presented)
+        for member in session.loop.node.circleMembers where roster.isHome {
+            roster.name(member.id, member.name)
+        }
         let seen = Set(presented.flatMap { [$0, $1.member] })
         catchUp(&roster)
         if let list = try sign(&roster, seen) {

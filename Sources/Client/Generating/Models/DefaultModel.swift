@@ -6,8 +6,8 @@ import Runtime
 public import Store
 import Wire
 
-/// Chooses the model for requests that don't name one. In order of preference: the first model that
-/// the local node serves; if no node runs, the newest model that the user added; the mesh's only
+/// Chooses the model for requests that don't name one. In order of preference: the local node's default
+/// or first model; if no node runs, the newest model that the user added; the mesh's only
 /// model; the small built-in model.
 public struct DefaultModel: Sendable {
     /// The models that the local node serves, in the configured order.
@@ -23,7 +23,7 @@ public struct DefaultModel: Sendable {
     ///
     /// - Parameter node: the node running on this computer, if any.
     public init(here store: ModelStore, node: RunningNode?) {
-        served = node?.models ?? []
+        served = node?.defaultModel.map { [$0] } ?? node?.models ?? []
         if node == nil { stored = store.broughtTextModels }
     }
 

@@ -1,4 +1,5 @@
 import Chats
+import Circle
 import Mailboxes
 import MeshNode
 import MeshSession
@@ -80,11 +81,19 @@ struct ModelCache {
 
     // MARK: lookups
 
+    /// Whether some model is being looked for among peers.
+    var isAskingPeers: Bool {
+        entries.values.contains {
+            if case .searching(let search) = $0.state { search.isAsking } else { false }
+        }
+    }
+
     /// Returns a model if it is already open. Otherwise starts searching the store and the mesh for
     /// it, and the request gets the outcome later. A nil request ID only preloads the model.
     mutating func want(
         _ name: String, for id: ClientRequestID?, isInUse: (Digest) -> Bool, _ loop: inout NodeLoop
     ) -> Outcome? {
+        closeDeleted(isInUse, &loop)
         let now = SystemClock.now()
         if case .ready(let model, _) = entries[name]?.state {
             entries[name]?.usedAt = now
@@ -114,10 +123,21 @@ struct ModelCache {
         return search.notice.map(Outcome.notice)
     }
 
+    /// Closes the models that have left the store. That frees their disk space, and lets their
+    /// names mean other models.
+    mutating func closeDeleted(_ isInUse: (Digest) -> Bool, _ loop: inout NodeLoop) {
+        for model in ready
+        where !isInUse(model.digest) && !settings.session.store.contains(model.digest) {
+            entries[model.requestedName] = nil
+            loop.with { node, now, outbox in node.modelDeleted(model.digest, at: now, into: &outbox)
+            }
+        }
+    }
+
     /// Starts a search for a model, spelling its name as the known peers do.
     private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
         ModelSearch(
-            ModelName.find(name, among: node.namedModels) ?? name,
+            ModelName.find(name, among: Set(node.knownModelNames)) ?? name,
             isAlone: settings.session.isAlone,
             timeouts: settings.searchTimeouts, at: SystemClock.now())
     }
@@ -218,7 +238,9 @@ struct ModelCache {
         var outcomes: [(ClientRequestID, Outcome)] = []
         for (name, entry) in entries {
             guard case .searching(var search) = entry.state else { continue }
-            if case .manifestMissing = event, !entry.hasAwaitedNames, !loop.node.knowsItsModels {
+            if case .manifestMissing = event, !entry.hasAwaitedNames,
+                !loop.node.knowsItsModels || loop.node.awaitsInventories(at: SystemClock.now())
+            {
                 // The peers' own names are needed to correct the spelling or to list the choices,
                 // and arrive before the search's next attempt.
                 entries[name]?.hasAwaitedNames = true
@@ -311,10 +333,22 @@ struct ModelCache {
         _ failure: ModelSearch.Failure, of search: ModelSearch, _ name: String,
         _ node: borrowing Node
     ) -> RequestError {
+        if search.fetched != nil, let problem = settings.session.store.writeProblem {
+            return .download("Can't download \(search.subject) of \(name). \(problem)")
+        }
+        // The fleet remembers the models of computers that are off.
+        let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
+        if let obstacle = fleet.models(meantBy: name).first?.obstacle,
+            case .storedOffline = obstacle
+        {
+            return .download("\(name) is \(obstacle.reason). \(obstacle.remedy)")
+        }
         switch failure {
         case .unknown(let stored):
             let own = settings.computesText ? [EmbeddedModel.name] : []
-            let others = own + stored + ready.map(\.traits.name) + node.namedModels
+            let others =
+                own + stored + ready.map(\.traits.name) + node.namedModels
+                + fleet.models.filter { $0.about.kind == .chat }.map(\.about.name)
             return .unknownModel(name, available: others, isAlone: settings.session.isAlone)
         case .noPeers: return .noPeers
         case .noSource(let model):
@@ -339,8 +373,13 @@ struct ModelCache {
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
             models: loop.node.askableModels)
-        reader.require { [store = settings.session.store, computesText = settings.computesText] in
+        let fleet = FleetSnapshot(loop.node, at: SystemClock.now())
+        reader.require { [session = settings.session, computesText = settings.computesText] in
+            let store = session.store
             var view = view
+            view.fleet = FleetReport(
+                fleet, localNode: session.findNode()?.id, own: store.copies(),
+                ownMemoryByteCount: computesText ? MachineMemory.byteCount : 0)
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
                 guard computesText || stored.sequencePurpose != nil else { continue }
                 let traits = ModelTraits(stored.manifest, chatTemplate: nil)
@@ -352,6 +391,11 @@ struct ModelCache {
                 if !view.models.contains(traits) { view.models.append(traits) }
                 if computesText, stored.generatesText { view.ownModels.append(traits.name) }
             }
+            let others = view.fleet.models.filter { model in
+                model.obstacle == nil
+                    && !view.models.contains { $0.digest == model.about.model.description }
+            }
+            view.models += others.map { ModelTraits(unloaded: $0.about) }
             let builtIn = view.models.partition { $0.name == EmbeddedModel.name }
             view.models[..<builtIn].sort { $0.name < $1.name }
             completion(view)
@@ -376,5 +420,16 @@ extension Node {
             guard line.isHeld, let manifest = manifest(line.digest)?.manifest else { return nil }
             return ModelTraits(manifest, chatTemplate: nil)
         }
+    }
+}
+
+extension ModelTraits {
+    fileprivate init(unloaded copy: ModelCopy) {
+        self.init(
+            name: copy.name, digest: copy.model.description, contextLength: Int(copy.contextLength),
+            isEncoder: copy.kind == .embedding, byteCount: Int(copy.byteCount), chatTemplate: nil)
+        (isReranker, acceptsImages, needsLoading) = (
+            copy.kind == .reranker, copy.acceptsImages, true
+        )
     }
 }

@@ -98,6 +98,8 @@ public struct ModelSearch: Sendable {
         wantedAt = now
     }
 
+    var isAsking: Bool { if case .asking = state { true } else { false } }
+
     /// The model being downloaded and its progress, if a download is active.
     public var fetched: (model: ModelManifest, summary: String)? {
         guard case .fetching(let model, let progress) = state else { return nil }

@@ -12,21 +12,33 @@ extension CircleVisit {
     ///
     /// - Parameters:
     ///   - isPinned: whether the model stays loaded when others are asked for.
-    ///   - progress: receives the number of layers that have a holder, after each turn of the node.
+    ///   - progress: receives the number of layers that have a holder, and each computer's progress with its download.
     public mutating func load(
-        _ model: ModelManifest, isPinned: Bool, progress: (Int) -> Void
+        _ model: ModelManifest, isPinned: Bool, progress: (Int, String?) -> Void
     ) throws -> [StageAssignment] {
         let now = SystemClock.now()
         if let shortage = session.loop.node.circleShortage(of: model.digest, at: now) {
             throw ModelManagementError.loadFailed(
-                .modelTooLarge(shortage), model: model.name, names: names, staysPinned: false)
+                .modelTooLarge(shortage), model: model.name, names: names)
+        }
+        let listed = try report().models.first { $0.about.model == model.digest }
+        if let obstacle = listed?.obstacle, case .storedOffline = obstacle {
+            throw ModelManagementError.unavailable(model: model.name, obstacle)
         }
         if isPinned { try decide(about: model.digest, isPinned: true) }
-        return try openChain(for: model, progress: progress)
+        do {
+            return try openChain(for: model, progress: progress)
+        } catch  where isPinned && listed?.isPinned != true {
+            // A pin would keep taking other models' memory.
+            _ = session.loop.takeSignal()
+            try decide(about: model.digest, isPinned: false, isNews: false)
+            throw error
+        }
     }
 
     /// Opens a request without a prompt. Like any other, it makes nodes free memory for its model.
-    private mutating func openChain(for model: ModelManifest, progress: (Int) -> Void) throws
+    private mutating func openChain(for model: ModelManifest, progress: (Int, String?) -> Void)
+        throws
         -> [StageAssignment]
     {
         let timeout = timeout
@@ -43,18 +55,21 @@ extension CircleVisit {
                     }
                     return chain
                 case .requestFailed(request, let end):
-                    let isPinned = session.loop.node.pins.contains {
-                        $0.model == model.digest && $0.isPinned
-                    }
                     throw ModelManagementError.loadFailed(
-                        end, model: model.name, names: names, staysPinned: isPinned)
+                        end, model: model.name, names: names)
                 default: break
                 }
             }
             let line = HealthReport(session.loop.node).models.first {
                 $0.digest == model.digest
             }
-            progress(line.map { model.layerCount - $0.missing.count } ?? 0)
+            let fleet = session.loop.with { node, now, outbox in
+                node.askInventories(at: now, into: &outbox)
+                return FleetSnapshot(node, at: now)
+            }
+            progress(
+                line.map { model.layerCount - $0.missing.count } ?? 0,
+                fleet.progress(of: model.digest))
         }
     }
 

@@ -41,6 +41,19 @@ public struct CircleVisit: ~Copyable {
     /// The names of the circle's nodes, for messages.
     public var names: NodeNames { session.loop.node.names }
 
+    /// Asks the circle's nodes what they store.
+    public mutating func report() throws -> FleetReport {
+        let snapshot = try session.takeStock()
+        try checkInterruption()
+        return FleetReport(snapshot, own: store.copies())
+    }
+
+    /// Ends the visit in a process that goes on without it.
+    public consuming func finish() {
+        try? session.leave()
+        session.finish()
+    }
+
     /// Runs the event loop for a moment, and keeps the states of the nodes up to date. Throws after
     /// an interruption.
     mutating func turn() throws -> [NodeEvent] {
@@ -70,8 +83,13 @@ public struct CircleVisit: ~Copyable {
             offer(stored.signed)
             return stored.manifest
         }
-        let known = session.loop.node.namedModels
-        let query = ManifestQuery(ModelName.find(word, among: known) ?? word)
+        let listed = try report().models(meantBy: word).first
+        if let listed, let obstacle = listed.obstacle, case .storedOffline = obstacle {
+            throw ModelManagementError.unavailable(model: listed.about.name, obstacle)
+        }
+        let known = Array(Set(session.loop.node.knownModelNames))
+        let digest = listed?.about.model.description
+        let query = ManifestQuery(ModelName.find(word, among: known) ?? digest ?? word)
         session.loop.with { node, now, outbox in
             node.findModel(query, isServed: false, at: now, into: &outbox)
         }
@@ -99,11 +117,11 @@ public struct CircleVisit: ~Copyable {
     }
 
     /// Pins or releases a model for the whole circle, and waits until a node has accepted that.
-    mutating func decide(about model: Digest, isPinned: Bool) throws {
+    mutating func decide(about model: Digest, isPinned: Bool, isNews: Bool = true) throws {
         // A proposal loses against a concurrent decision, which the next one then overrides.
         for _ in 0..<5 {
             let pin = session.loop.with { node, now, outbox in
-                node.propose(model, isPinned: isPinned, at: now, into: &outbox)
+                node.propose(model, isPinned: isPinned, isNews: isNews, at: now, into: &outbox)
             }
             if try wait(atMost: .seconds(2), until: { $0.pins.contains(pin) }) { return }
         }

@@ -81,7 +81,7 @@ struct AdapterImport {
     func merge(into word: String) throws -> ImportedModel {
         let stored = try importer.destination.change { directory -> MergedModel.Base? in
             guard !ModelReference.isPath(word) else { return nil }
-            let store = ModelStore(in: directory)
+            let store = ModelStore(visibleIn: directory)
             if let model = try store.uniqueModel(matching: word) { return .stored(model, store) }
             return EmbeddedModel.isMeant(by: word)
                 ? .checkpoint(try EmbeddedModel.checkpoint()) : nil

@@ -83,6 +83,7 @@ public struct MeshCapacity {
     {
         let state = line.state
         var node = PlanNode(id: state.id.description, memoryByteCount: state.memoryMebibytes << 20)
+        node.name = line.name
         node.busyReason = state.isWorking ? nil : state.presence.word
         node.otherModelsByteCount = state.memoryUsedMebibytes << 20
         // A node that did not answer a ping in time is at least that far away.

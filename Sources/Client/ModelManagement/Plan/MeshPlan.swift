@@ -5,6 +5,8 @@ import Primitives
 public struct PlanNode: Hashable, Sendable {
     /// The node's ID in hexadecimal; nil for this computer when it runs no node.
     public var id: String?
+    /// The name by which the user's fleet knows the node.
+    public var name: String?
     /// Why a node takes no work at present, such as `user active`; nil if it is idle.
     public var busyReason: String?
     /// The memory that a node offers for weights, and how much of it other models occupy.

@@ -60,6 +60,11 @@ public final class SequenceCatalog: Sendable {
         }
     }
 
+    /// Whether a request names a model that is missing from the store, or incomplete.
+    public func lacks(_ name: String) -> Bool {
+        !name.isEmpty && store.models(meantBy: name).first?.hasAllPieces != true
+    }
+
     private func find(
         _ name: String, _ purpose: SequenceModel.Purpose, _ isAllowed: (ModelManifest) -> Bool
     ) throws(SequenceError) -> StoredModel {

@@ -34,7 +34,7 @@ public enum SequenceError: Error, Equatable, CustomStringConvertible {
         case .invalid(let problem): problem.description
         case .noModel(let name, let purpose):
             "The model '\(name)' does not exist. This computer has no \(purpose.noun). Add one "
-                + "with bored model get."
+                + "with bored pull."
         case .notAllowed: "That model is not allowed."
         case .wrongPurpose(let model, let actual, let wanted, let others):
             "\(model) is \(actual?.nounWithArticle ?? "a text generation model") and can't "

@@ -92,10 +92,9 @@ struct ChatAnswer {
         }
         guard let beginning else { return words.joined(separator: ", ") }
         let used = beginning.promptTokenCount + (end?.tokenCount ?? 0)
-        words += [
-            "context \(used) of \(beginning.model.contextLength)", "seed \(beginning.seed)",
-            beginning.model.name,
-        ]
+        let limit = beginning.model.contextLength
+        if limit > 0 { words.append("context \(used) of \(limit)") }
+        words += ["seed \(beginning.seed)", beginning.model.name]
         return words.joined(separator: ", ")
     }
 }

@@ -27,8 +27,24 @@ enum ChatCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
+        try run(settings, model: settings.operands.first)
+    }
+
+    /// - Parameter message: The only message, or nil to read them from standard input.
+    static func run(_ settings: Settings, model: String?, message: String? = nil) throws -> Int32 {
         let directory = try settings.dataDirectory()
-        let word = settings.operands.first ?? settings.string("model")
+        let word = model ?? settings.string("model")
+        func chat(_ backend: any ChatBackend, with model: String?, shownAs name: String?) throws
+            -> Int32
+        {
+            let session = try ChatSession(
+                settings, backend, model: model ?? "", signals: try SignalPipe(),
+                history: ChatHistory(in: directory))
+            return try message.map(session.respond) ?? session.run(expecting: name)
+        }
+        if let guest = try GuestBackend(settings) {
+            return try chat(guest, with: word, shownAs: word)
+        }
         // Fail at once if neither this machine nor any node could run the model.
         if !settings.flag("alone"), let word {
             _ = try settings.bootstrapPeers(directory, for: word)
@@ -38,12 +54,10 @@ enum ChatCommand: Command {
         let wanted = try ServiceOptions.answering(settings, as: identity, asking: word)
         let service = try AnswerService(wanted)
         defer { service.finish(waitsForWorkers: false) }
-        service.preload(settings.operands.first ?? "")
-        let session = try ChatSession(
-            settings, service, signals: try SignalPipe(), history: ChatHistory(in: directory))
-        let first = settings.operands.first ?? wanted.settledDefaultModel
+        service.preload(model ?? "")
+        let first = model ?? wanted.settledDefaultModel
         // A digest or a path is shown as the stored model's name.
         let stored = first.flatMap { try? wanted.session.store.model(named: $0) }
-        return try session.run(expecting: stored?.manifest.name ?? first)
+        return try chat(service, with: model, shownAs: stored?.manifest.name ?? first)
     }
 }

@@ -19,7 +19,7 @@ final class ChatSession {
     private typealias Update = (id: ClientRequestID, event: AnswerUpdate<RequestError>)
 
     private let settings: Settings
-    private let service: AnswerService
+    private let service: any ChatBackend
     private let reader: ChatReader
     private let signals: SignalPipe
     private let doorbell: Doorbell
@@ -40,7 +40,10 @@ final class ChatSession {
     /// The model that a chat last named to its user, or nil if it has named none yet.
     private var shownModel: String?
 
-    init(_ settings: Settings, _ service: AnswerService, signals: SignalPipe, history: ChatHistory)
+    init(
+        _ settings: Settings, _ service: any ChatBackend, model: String, signals: SignalPipe,
+        history: ChatHistory
+    )
         throws
     {
         self.settings = settings
@@ -49,12 +52,20 @@ final class ChatSession {
         doorbell = try Doorbell()
         events = Mailbox(capacity: Limits.answerEventCount, doorbell: doorbell)
         reader = ChatReader(signals: signals, history: history)
-        model = settings.operands.first ?? ""
+        self.model = model
         seed = try settings.seed("seed")
         if let path = settings.string("messages") { try load(path) }
         if let system = settings.string("system") { conversation.system = system }
         // Report invalid options before the user starts typing.
         _ = try request()
+    }
+
+    /// Prints the response to one message, and returns the exit code.
+    func respond(to text: String) throws -> Int32 {
+        shownModel = model
+        conversation.ask(text, about: [])
+        _ = try answer(orElse: conversation) {}
+        return last?.end == nil ? Self.interruptedCode : 0
     }
 
     /// Reads and responds to chat input until the user exits, and returns the exit code.
@@ -275,7 +286,7 @@ extension ChatSession {
         answerCount += 1
         let (id, events) = (ClientRequestID(number: answerCount), events)
         signals.claim()
-        service.ask(try request(), id: id) { events.require((id, $0)) }
+        try service.respond(to: try request(), id: id) { events.require((id, $0)) }
         while answer.end == nil {
             let signal = signals.wait(orFor: doorbell, milliseconds: answer.timeoutMilliseconds)
             for update in events.takeAll() where update.id == id {
@@ -293,7 +304,7 @@ extension ChatSession {
             return isStopped ? .proceed : .leave(Self.interruptedCode)
         }
         answer.close()
-        if settings.flag("stats") { Console.note("(\(answer.stats))") }
+        if settings.flag("stats") || settings.flag("verbose") { Console.note("(\(answer.stats))") }
         return .proceed
     }
 }

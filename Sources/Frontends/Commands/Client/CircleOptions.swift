@@ -27,17 +27,19 @@ extension Settings {
         let own = DataDirectory.circleSecret(in: directory.path)
         let saved = joined()?.circleSecret
         guard string("data") == nil, directory.runningNode() == nil else { return own ?? saved }
-        return saved ?? DataDirectory.circleSecret(in: ControlClient.service.path) ?? own
+        return saved ?? DataDirectory.circleSecret(in: Installation.path) ?? own
     }
 
     /// Gives the settings of `bored node` its circle, its name, and what it does for that circle.
     func addCircle(to loop: inout NodeLoopSettings, ofNodeIn directory: DataDirectory) throws {
         var circle = CircleSettings()
         circle.name = try nodeName()
+        circle.hasInventory = true
         circle.takesModels = !flag("no-shared-models")
         circle.servesDuring = loop.presence?.policy.reasonsForOutsidersOnly ?? []
         if Fleet(swarm: try swarmName()) != nil {
             circle.key = .fleet
+            circle.isHome = isHome
         } else {
             let joined = joined()?.circleSecret
             circle.key = .secret(directory.keepCircleSecret(joined: joined, group: try group()))
@@ -45,6 +47,9 @@ extension Settings {
         }
         loop.node.circle = circle
     }
+
+    /// Whether the swarm is a fleet that `bored invite` has created.
+    var isHome: Bool { joined().map { $0.isHome && $0.admitsToFleet } ?? false }
 
     /// The node's name: the one from `--name`, the fleet member's, or this computer's host name.
     func nodeName() throws(UsageError) -> String {

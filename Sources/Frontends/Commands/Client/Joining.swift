@@ -16,7 +16,7 @@ extension OptionSpecification {
         .peers,
         .init(
             "join", .value("CODE"),
-            "invite code from bored invite, which names a swarm and bootstrap peers"),
+            "use the mesh of this invite code"),
         .init(
             "fleet", .value("KEY"),
             "connect only to members of this fleet (default: the fleet already joined)"),
@@ -61,7 +61,7 @@ enum Joining {
         // A swarm that is named needs no saved state, unless it is a fleet.
         guard values["swarm"]?.last.map({ Fleet(swarm: $0) != nil }) ?? true else { return }
         let directory = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
-        let isService = directory == ControlClient.service.path
+        let isService = directory == Installation.path
         let isAlone = values["alone"]?.last == "true"
         // The gateway reads the node's settings itself, because it may start before the node does.
         if isService, command.name != "node", values["swarm"] == nil, !isAlone,
@@ -172,15 +172,15 @@ extension Settings {
         guard (try? ServiceFollowing.swarm(ServiceFollowing.localFile)) == fleet.swarmName else {
             throw CommandError(
                 "This computer is not a member of fleet \(fleet.key.short). Get an invite code "
-                    + "from bored fleet invite and pass it to bored fleet join.")
+                    + "from bored invite and pass it to bored join.")
         }
         let remedy =
-            ModelFiles.isThere(ServiceSwarm.memberPath)
+            ServiceSwarm.memberPaths.contains(where: ModelFiles.isThere)
             ? "Run sudo adduser \(UserAccount.current.name) bored, then log out and back in."
-            : "Share it by running sudo bored fleet join CODE --service."
+            : "Share it by running sudo bored join CODE."
         throw CommandError(
             "The installed service is in a fleet, and this user cannot read its membership. "
-                + remedy + " The web UI and --alone work without it.")
+                + remedy + " bored run, the web UI and --alone work without it.")
     }
 
     /// Gives a node the credentials that prove its membership in its circle, and in the swarm if

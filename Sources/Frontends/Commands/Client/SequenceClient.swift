@@ -1,3 +1,4 @@
+import Circle
 import MeshSession
 import Primitives
 import Runtime
@@ -30,6 +31,7 @@ final class SequenceClient {
     /// imported into the store first.
     init(_ settings: Settings, for purpose: SequenceModel.Purpose) throws {
         self.settings = settings
+        try settings.copyFromFleet(settings.operands[0]) { $0.kind != .chat }
         let local = try ServiceOptions.session(settings)
         pools = TaskPools(local)
         let name = try local.store.nameOfModel(settings.operands[0], keys: local.storeKeys)

@@ -23,14 +23,15 @@ enum ServiceFollowing {
         guard let invitation = try? Invitation(in: code) else {
             throw UsageError(
                 "BORED_JOIN in \(ServiceSwarm.nodeSettingsPath) is not a valid invite code. "
-                    + "Replace it with: sudo bored fleet join CODE --service")
+                    + "Replace it with: sudo bored join CODE")
         }
         return invitation
     }
 
     /// The name of the installed service's swarm, or nil if nothing on this machine names one.
     static func swarm(_ readFile: FileReader) throws(UsageError) -> String? {
-        try configured(readFile)?.swarm ?? lines(readFile(ServiceSwarm.namePath)).first
+        try configured(readFile)?.swarm ?? ServiceSwarm.namePaths.flatMap { lines(readFile($0)) }
+            .first
             ?? RunningNode.ofInstalledService(readFile)?.swarm
     }
 
@@ -39,10 +40,11 @@ enum ServiceFollowing {
     static func credentials(for swarm: String, _ readFile: FileReader) -> (
         invitation: Invitation, nonce: UInt64
     )? {
-        let shared = lines(readFile(ServiceSwarm.memberPath))
-        if shared.count == 2, let invitation = try? Invitation(in: shared[0]),
-            let nonce = UInt64(shared[1]), invitation.swarm == swarm
+        for shared in ServiceSwarm.memberPaths.map({ lines(readFile($0)) }) where shared.count == 2
         {
+            guard let invitation = try? Invitation(in: shared[0]), let nonce = UInt64(shared[1]),
+                invitation.swarm == swarm
+            else { continue }
             return (invitation, nonce)
         }
         // A code from `bored fleet admit` works only with the service's own key.

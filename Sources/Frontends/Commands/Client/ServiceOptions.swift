@@ -151,17 +151,15 @@ extension Settings {
     }
 
     /// Whether `bored invite` has been run for the data directory or for the installed service.
-    fileprivate func hasInvited(_ directory: DataDirectory) -> Bool {
+    func hasInvited(_ directory: DataDirectory) -> Bool {
         DataDirectory.hasInvited(in: directory.path)
-            || string("data") == nil && DataDirectory.hasInvited(in: ControlClient.service.path)
+            || string("data") == nil && DataDirectory.hasInvited(in: Installation.path)
     }
 
     /// The models available for prompts: those in the data directory and, without `--data`, any of
     /// the installed service's that this user can read.
     func askedStore() throws -> ModelStore {
-        let directory = try dataDirectory()
-        return string("data") == nil
-            ? ModelStore(in: directory, beside: ControlClient.service) : ModelStore(in: directory)
+        ModelStore(visibleIn: try dataDirectory())
     }
 
     /// The local node: the data directory's or, without `--data`, the installed service's, even if

@@ -43,9 +43,10 @@ extension Settings {
         let timeout = max(DiscoverySettings.searchTime, isSet("wait") ? try seconds("wait") : .zero)
         if let peers = announced(search.neighbors(within: timeout)) { return peers }
         throw CommandError(
-            "No node of swarm '\(search.swarm)' is running on this machine"
+            "No node of \(meshName(search.swarm)) is running on this machine"
                 + (looksAround ? " or the local network. " : ". ")
-                + "Start one with bored node, or specify one with --peer ADDR:PORT.",
+                + "Start one with \(Installation.startCommand), or specify one with "
+                + "--peer ADDR:PORT.",
             exitCode: noPeerExitCode)
     }
 
@@ -74,6 +75,11 @@ extension Settings {
         }
     }
 
+    /// The bootstrap peers that are known without searching the local network, if any.
+    func knownPeers() throws -> BootstrapPeers? {
+        try namedPeers() ?? peerSearch(try? dataDirectory()).known()
+    }
+
     func peerSearch(_ directory: DataDirectory?) throws -> PeerSearch {
         var search = PeerSearch(swarm: try swarmName(), directory: directory)
         (search.fleetAddresses, search.usesLocalNetwork) = (fleetContacts, looksAround)
@@ -97,6 +103,12 @@ extension Settings {
 }
 
 extension CommandError {
+    static var noLocalNode: CommandError {
+        CommandError(
+            "No local node is running. Start one with \(Installation.startCommand), or pass --data DIR."
+        )
+    }
+
     /// The error for when no bootstrap peer responds, with the cause and what to do.
     init(noResponseFrom peers: BootstrapPeers, exitCode: Int32 = 1) {
         self.init(peers.silenceText, exitCode: exitCode)
@@ -115,17 +127,18 @@ extension BootstrapPeers {
         switch silence() {
         case .notRunning:
             return
-                "No response from \(places): no node is running there. Start one with bored node."
+                "No response from \(places): no node is running there. Start one with "
+                + "\(Installation.startCommand)."
         case .noRoute:
             return "No route to \(places). Check that this machine's network is up and supports "
                 + "\(first.isIPv4 ? "IPv4" : "IPv6")."
         case .portInUse:
             return
-                "No node of swarm '\(swarm)' responds at \(places), although the port is in use. "
+                "No node of \(meshName(swarm)) responds at \(places), although the port is in use. "
                 + "The node may be busy or in another swarm (see --swarm)." + revocation
         case .unexplained:
             return
-                "No response from \(places). Check that a node of swarm '\(swarm)' is running "
+                "No response from \(places). Check that a node of \(meshName(swarm)) is running "
                 + "there and that its firewall allows UDP port \(first.port)." + revocation
         }
     }
@@ -157,4 +170,9 @@ extension ClientIdentity {
             return ClientIdentity()
         }
     }
+}
+
+/// What messages call a swarm. A fleet's swarm is named after its key, which tells users nothing.
+func meshName(_ swarm: String) -> String {
+    Fleet(swarm: swarm) == nil ? "swarm '\(TerminalText.shown(swarm))'" : "the fleet"
 }

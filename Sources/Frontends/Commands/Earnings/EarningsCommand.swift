@@ -49,8 +49,8 @@ enum EarningsCommand: Command {
         }
         let own = DataDirectory.defaultPath(environment: environmentValue)
         // A user's own ledger may hold nothing but the vouchers of that user's prompts.
-        if TargetDirectory.isServiceHere, ControlClient(path: own).askPresence() == nil {
-            return ControlClient.service.path
+        if Installation.isPresent, ControlClient(path: own).askPresence() == nil {
+            return Installation.path
         }
         return try settings.dataDirectory().path
     }

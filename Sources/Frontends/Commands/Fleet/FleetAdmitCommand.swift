@@ -15,7 +15,7 @@ enum FleetAdmitCommand: Command {
         notes: [
             "NODE is the ID that bored key prints on that computer. The code works only there. If "
                 + "the node joined by invitation and is offline, pass that member's --name.",
-            "example: bored node --join CODE",
+            "example: bored join CODE",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -34,8 +34,8 @@ enum FleetInviteCommand: Command {
         notes: [
             "Treat the code as a password: anyone who has it is this member. Create one code per "
                 + "computer, and use it there to join.",
-            "example: bored node --join CODE",
-            "example: sudo bored fleet join CODE --service",
+            "example: bored join CODE",
+
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -118,6 +118,8 @@ enum Admission {
     /// term if that is earlier.
     static func until(_ settings: Settings, in roster: Roster, years: UInt64 = 1) throws -> UInt64 {
         let now = WallTime.now().seconds
+        // Nobody renews the certificates of a household.
+        let years = roster.isHome ? 100 : years
         let day = settings.string("until") ?? dateText(now + years * 365 * 86_400)
         guard let until = UTCTime.seconds(ofDate: day.trimmingSpaces), until > now else {
             throw UsageError(

@@ -46,13 +46,21 @@ enum FleetTokenCommand: Command {
 }
 
 /// Creates a key that acts for a fleet's key, lists it in the roster, and prints its code.
-private enum Appointment {
-    static func run(_ role: Delegation.Role, years: UInt64, _ settings: Settings) throws -> Int32 {
-        let name = try Admission.name(settings.operands[0])
+enum Appointment {
+    /// Creates a key with a role in the fleet, and returns its code.
+    ///
+    /// - Parameter terms: Returns the key's name in the member list, and its default term.
+    static func code(
+        _ role: Delegation.Role, _ settings: Settings,
+        terms: (Roster) throws -> (name: String, years: UInt64)
+    )
+        throws -> (code: Invitation, id: NodeID)
+    {
         let keys = NodeKeys(onlySigningWith: Bytes32(SystemEntropy.bytes(32)))
-        let code = try FleetKeyDirectory(settings).use { directory in
+        return try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
+            let (name, years) = try terms(roster)
             try roster.checkAppointment(of: name, at: WallTime.now().seconds)
             let region = try Admission.region(settings) ?? ""
             let until = try Admission.until(settings, in: roster, years: years)
@@ -66,11 +74,16 @@ private enum Appointment {
             }
             try directory.add(appointment.delegation, holding: lock)
             try directory.keep(roster, holding: lock)
-            return code
+            return (code, keys.id)
         }
+    }
+
+    static func run(_ role: Delegation.Role, years: UInt64, _ settings: Settings) throws -> Int32 {
+        let name = try Admission.name(settings.operands[0])
+        let (code, id) = try code(role, settings) { _ in (name, years) }
         var line = JSONLine()
         line.add("code", code.text)
-        line.add("id", keys.id.description)
+        line.add("id", id.description)
         Console.line(settings.wantsJSON ? line.text : code.text)
         if role == .enrollment, code.addresses.isEmpty {
             Console.note(
@@ -88,7 +101,10 @@ enum FleetAcceptCommand: Command {
         notes: ["CODE is from bored fleet delegate. If it is -, it is read from standard input."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let code = try FleetJoinCommand.code(settings.operands[0])
+        try accept(try FleetJoinCommand.code(settings.operands[0]), settings)
+    }
+
+    static func accept(_ code: Invitation, _ settings: Settings) throws -> Int32 {
         var roster = try wordingFleetErrors { try Roster.accepting(code) }
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()

@@ -53,12 +53,12 @@ enum FleetJoinCommand: Command {
 
     private static func join(_ invitation: Invitation, _ settings: Settings) throws {
         if ServiceMembership.isLeftOut(by: settings) {
-            ServiceMembership.noteLeftOut("fleet join CODE")
+            ServiceMembership.noteLeftOut("bored join CODE")
         }
         let directory = try settings.dataDirectory()
         guard try checkingMembership({ try FleetMembership.join(with: invitation, in: directory) })
         else {
-            throw CommandError("This invite code is not for a fleet. Pass it to bored node --join.")
+            throw CommandError("This invite code is not for a fleet. Pass it to bored join.")
         }
         if directory.runningNode() != nil {
             Console.note("(Restart the local node to apply this.)")
@@ -95,13 +95,13 @@ enum FleetLeaveCommand: Command {
             if isServiceIn {
                 Console.note(
                     "(Your commands now use the installed services' swarm. To leave that too, "
-                        + "run: sudo bored fleet leave --service)")
+                        + "run: bored leave)")
             }
         }
         var line = JSONLine()
         line.add("left", hadJoined)
         let who = isOfService ? "This computer" : "This data directory"
-        let sentence = hadJoined ? "\(who) has left its swarm." : "\(who) had joined no swarm."
+        let sentence = hadJoined ? "\(who) has left." : "\(who) had joined nothing."
         Console.line(settings.wantsJSON ? line.text : sentence)
         return 0
     }

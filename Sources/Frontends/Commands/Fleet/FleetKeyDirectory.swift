@@ -10,7 +10,8 @@ struct FleetKeyDirectory {
     private var user = UserAccount.current
     private var path: String
 
-    init(_ settings: Settings) throws {
+    /// - Parameter isForService: Whether a new key would be for the installed service.
+    init(_ settings: Settings, isForService: Bool = false) throws {
         path = settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
         let caller = UserAccount.caller(environment: environmentValue)
         let callers = caller.home + "/.bored"
@@ -19,7 +20,7 @@ struct FleetKeyDirectory {
             path == callers || !ModelFiles.isThere(DataDirectory.rosterPath(in: path))
         else { return }
         let hasKey = try caller.act { ModelFiles.isThere(DataDirectory.rosterPath(in: callers)) }
-        if hasKey || settings.flag("service") { (user, path) = (caller, callers) }
+        if hasKey || isForService || settings.flag("service") { (user, path) = (caller, callers) }
     }
 
     /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.

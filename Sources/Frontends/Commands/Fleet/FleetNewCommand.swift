@@ -34,6 +34,7 @@ enum FleetNewCommand: Command {
             }
             let own = try Admission.admit(
                 try serviceID ?? directory.keys().id, to: &roster, settings)
+            if let serviceID { roster.mergeNamesakes(into: serviceID) }
             try directory.keep(roster, holding: lock)
             if service == nil { try directory.keep(own) }
             return (roster, own, directory.rosterPath)
@@ -44,7 +45,8 @@ enum FleetNewCommand: Command {
         let next = service == nil && !isPackaged ? "run bored node, then" : "add computers with"
         Console.note("(Back up \(path) and keep it secret. Next, \(next) bored fleet invite.)")
         if isPackaged {
-            ServiceMembership.noteLeftOut("fleet new \(TargetDirectory.quoted(name))")
+            ServiceMembership.noteLeftOut(
+                "sudo bored fleet new \(TargetDirectory.quoted(name)) --service")
         }
         return 0
     }

@@ -26,23 +26,23 @@ struct ServiceMembership {
 
     /// Whether the service is installed, and a command works on the user's default data directory.
     static func isLeftOut(by settings: Settings) -> Bool {
-        settings.string("data") == nil && TargetDirectory.isServiceHere
+        settings.string("data") == nil && Installation.isPresent
     }
 
     /// Warns that the installed services do not follow a user into a fleet.
     ///
-    /// - Parameter command: The words of the `bored` command that would move them.
+    /// - Parameter command: The command that would move them.
     static func noteLeftOut(_ command: String) {
         Console.note(
             "(This applies only to your own commands. The installed node, API server and web UI "
-                + "stay where they are. To move them, run: sudo bored \(command) --service)")
+                + "stay where they are. To move them, run: \(command))")
     }
 
     /// Whether the installed service has joined a swarm or is configured to use one.
     static var hasJoined: Bool {
         let settings = (try? FileBytes.read(ServiceSwarm.nodeSettingsPath)) ?? []
         return [
-            DataDirectory.invitationPath(in: ControlClient.service.path), ServiceSwarm.namePath,
+            DataDirectory.invitationPath(in: Installation.path), ServiceSwarm.namePath,
         ]
         .contains(where: ModelFiles.isThere) || !ServiceSwarm.overrides(in: settings).isEmpty
     }
@@ -51,17 +51,8 @@ struct ServiceMembership {
 
     func join(_ invitation: Invitation) throws {
         let keys = try keys()
-        try target.change { directory in
-            let membership = try checkingMembership {
-                try FleetMembership(invitation, in: directory)
-            }
-            guard (membership == nil) == (Fleet(swarm: invitation.swarm) == nil) else {
-                throw CommandError(
-                    "This invite code has no certificate. Get one from bored fleet invite.")
-            }
-            _ = try checkingMembership { try membership?.admission(for: keys.id) }
-            try directory.keep(invitation)
-        }
+        let invitation = try checkingMembership { try invitation.enrolling { keys.id } }
+        try target.change { try $0.changeSwarm(to: invitation) }
         try ServiceSwarm.publish(invitation, keys: keys, reader: caller, folder: target.path)
         try apply(invitation.swarm)
     }
@@ -98,9 +89,8 @@ struct ServiceMembership {
             }
             usleep(50_000)
         }
-        let place =
-            Fleet(swarm: swarm) == nil ? "swarm '\(TerminalText.shown(swarm))'" : "the fleet"
-        Console.note("(The node, the API server and users' commands now use \(place).)")
+
+        Console.note("(The node, the API server and users' commands now use \(meshName(swarm)).)")
     }
 
     /// Warns the user who ran `sudo` if their own data directory has joined another swarm, which

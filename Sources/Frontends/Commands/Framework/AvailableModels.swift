@@ -1,3 +1,4 @@
+import Circle
 import Identity
 import MeshNode
 import MeshSession
@@ -14,10 +15,13 @@ enum AvailableModels {
 
     static func names() -> [String] {
         let path = DataDirectory.defaultPath(environment: environmentValue)
-        let folders = [path, ControlClient.service.path]
+        let folders = [path, Installation.path]
         let stored = folders.flatMap { ModelStore(path: $0 + "/models").models() }
             .filter { $0.hasAllPieces && $0.isReadable }.map(\.manifest.name)
-        let names = stored + [EmbeddedModel.name] + ((try? namesInMesh(path)) ?? [])
+        let elsewhere = folders.flatMap { DataDirectory.inventories(in: $0)?.inventories ?? [] }
+        let names =
+            stored + elsewhere.flatMap(\.copies).map(\.name) + [EmbeddedModel.name]
+            + ((try? namesInMesh(path)) ?? [])
         // The names are printed to a terminal, one per line, so they must be plain text.
         return Set(names).filter(\.isPlain).sorted()
     }

@@ -187,8 +187,7 @@ extension Settings {
     var wantsJSON: Bool { flag("json") }
 
     func dataDirectory() throws -> DataDirectory {
-        let path = string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
-        return try DataDirectory(path)
+        try DataDirectory(named: string("data"), environment: environmentValue)
     }
 
     /// The SIMD target named by `--kernel`, or else the best one that this CPU supports.

@@ -53,7 +53,9 @@ public enum Completions {
 
     private static func operand(of command: CommandSpecification) -> Operand {
         if command.operands.contains("SOURCE") { return .modelOrFile }
-        let isModel = command.operands.contains("MODEL") || command.name == "model remove"
+        let isModel =
+            command.operands.contains("MODEL")
+            || ["model remove", "model load", "model unload", "stop"].contains(command.name)
         return isModel ? .model : .file
     }
 

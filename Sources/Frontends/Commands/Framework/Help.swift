@@ -15,19 +15,47 @@ public enum Help {
     public static func text(of command: CommandSpecification) -> String {
         let operands = command.operands.isEmpty ? "" : " " + command.operands
         var lines = ["usage: bored \(command.name)\(operands) [options]", "", command.summary]
-        var rows: [(String, String)] = command.options.map { option in
+        func row(_ option: OptionSpecification) -> (String, String) {
             let repeated = if case .list = option.kind { "..." } else { "" }
             let left = "--\(option.name) \(option.form)\(repeated)"
             let standard = option.standard.map { " [\($0)]" } ?? ""
             return (left, "\(option.help)\(standard) (\(option.environmentName))")
         }
-        rows.append(("--help", "show this help"))
-        lines += ["", "options:"] + table(rows)
+        let isGrouped = command.options.count > OptionGroups.plainCount
+        for title in [nil] + (isGrouped ? OptionGroups.all.map(\.key) : []) {
+            var rows = command.options.filter { !isGrouped || $0.group == title }.map(row)
+            if title == nil { rows.append(("--help", "show this help")) }
+            if !rows.isEmpty { lines += ["", (title ?? "options") + ":"] + table(rows) }
+        }
         if !command.notes.isEmpty { lines += [""] + paragraphs(command.notes) }
         return text(lines)
     }
 
-    /// The output of `bored --help`.
+    /// The output of `bored --help`, which fits a terminal of 24 lines.
+    static var front: String {
+        var lines = [Program.about, "", "usage: bored COMMAND [options]", ""]
+        lines += table(specifications(HelpTopic.everyday).map { ($0.name, $0.summary) })
+        lines += [
+            "", "For details, run bored help COMMAND. For more commands, run bored help TOPIC:",
+        ]
+        lines += table(HelpTopic.all.map { ($0.name, $0.summary) } + [("all", "every command")])
+        return text(lines)
+    }
+
+    /// The output of `bored help TOPIC`, or nil if there is no such topic.
+    static func text(ofTopic name: String) -> String? {
+        guard name != "all" else { return overview(Program.specifications, about: Program.about) }
+        return HelpTopic.all.first { $0.name == name }.map {
+            overview(specifications($0.commands), about: $0.summary)
+        }
+    }
+
+    private static func specifications(_ names: [String]) -> [CommandSpecification] {
+        let all = Program.specifications
+        return names.flatMap { name in all.filter { $0.name == name } }
+    }
+
+    /// A list of commands.
     public static func overview(_ commands: [CommandSpecification], about: String) -> String {
         var lines = ["usage: bored COMMAND [options]", "", about, "", "commands:"]
         lines += table(commands.map { ($0.name, $0.summary) })
@@ -53,12 +81,22 @@ public enum Help {
         }
     }
 
+    /// What users of other programs type, and the nearest command.
+    private static let synonyms = [
+        "create": "model import", "download": "pull", "get": "pull", "delete": "rm", "remove": "rm",
+        "models": "list", "pin": "model load", "unpin": "stop", "up": "join",
+        "share": "page --share",
+        "version": "--version",
+    ]
+
     /// Finds a command by name. The error for an unknown name suggests the closest match.
     public static func command(_ name: String, among commands: [CommandSpecification])
         throws(UsageError) -> CommandSpecification
     {
         if let command = commands.first(where: { $0.name == name }) { return command }
-        let near = nearest(to: name, among: commands.map(\.name))
+        let near =
+            synonyms[name] ?? commands.first { $0.name.hasSuffix(" " + name) }?.name
+            ?? nearest(to: name, among: commands.map(\.name))
         let hint = near.map { ". Did you mean bored \($0)?" } ?? ". See bored --help."
         throw UsageError("Unknown command '\(name)'\(hint)")
     }
@@ -118,7 +156,7 @@ enum HelpCommand: Command {
         } else if settings.flag("model-names") {
             for name in AvailableModels.names() { Console.line(name) }
         } else {
-            Console.out(Help.overview(commands, about: Program.about))
+            Console.out(Help.front)
         }
         return 0
     }

@@ -14,6 +14,9 @@ struct CommandError: Error, CustomStringConvertible {
     }
 }
 
+/// Thrown by a node or server that has shut down in order to start again in another swarm.
+struct Restart: Error {}
+
 /// A subcommand of `bored`.
 protocol Command: SendableMetatype {
     /// The CLI command's name, operands and options, from which its parser, help text, man page and
@@ -25,8 +28,12 @@ protocol Command: SendableMetatype {
 
 /// The CLI entry point, which dispatches the arguments to a command.
 public enum Program {
-    /// All subcommands of `bored`, in the order that `bored --help` lists them.
+    /// All subcommands of `bored`, in the order that `bored help all` lists them.
     static let commands: [any Command.Type] = [
+        RunCommand.self, PullCommand.self, FleetModelsCommand.self, LoadedModelsCommand.self,
+        ShowCommand.self, StopCommand.self, DeleteCommand.self, StatusCommand.self,
+        JoinCommand.self,
+        LeaveCommand.self,
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
         JobRunCommand.self, TrainCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
@@ -44,7 +51,7 @@ public enum Program {
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,
         DoctorCommand.self, DevicesCommand.self, ImportCommand.self, GetCommand.self,
         PlanCommand.self,
-        ListCommand.self,
+        ListCommand.self, MoveCommand.self,
         LoadCommand.self, UnloadCommand.self, RemoveCommand.self, InfoCommand.self,
         LogitsCommand.self, GenerateCommand.self, PerplexityCommand.self, TokenizeCommand.self,
         RenderCommand.self, EmbedCommand.self, RerankCommand.self, KeyCommand.self,
@@ -87,6 +94,10 @@ public enum Program {
                 throw CommandError("Cannot write the output: \(reason).")
             }
             return code
+        } catch is Restart {
+            Console.flush()
+            do { try ChildProcess.restartSelf() } catch { Console.fail(error) }
+            return 1
         } catch let error as UsageError {
             Console.fail(error)
             return UsageError.exitCode
@@ -101,10 +112,15 @@ public enum Program {
 
     private static func dispatch(_ arguments: [String], commit: String) throws -> Int32 {
         guard let first = arguments.first, first != "--help", first != "-h" else {
-            Console.out(Help.overview(specifications, about: about))
+            Console.out(Help.front)
             return 0
         }
-        if first == "--version" {
+        if first == "ls" { return try dispatch(["list"] + arguments.dropFirst(), commit: commit) }
+        if first == "help", arguments.count == 2, let text = Help.text(ofTopic: arguments[1]) {
+            Console.out(text)
+            return 0
+        }
+        if first == "--version" || first == "-v" {
             Console.line("bored \(version)" + (commit.isEmpty ? "" : " (\(commit))"))
             return 0
         }

@@ -217,6 +217,8 @@ public struct OptionSpecification: Hashable, Sendable {
     /// The word that replaces the option's name in its environment variable, such as an irregular
     /// plural for a repeatable option.
     public var variable: String?
+    /// The heading under which a long help text lists the option. Nil for the first, untitled part.
+    var group: String? { OptionGroups.title(of: name) }
 
     public init(
         _ name: String, _ kind: OptionKind, _ help: String, standard: String? = nil,
@@ -263,6 +265,13 @@ public struct CommandSpecification: Hashable, Sendable {
         self.options = options.flatMap { $0 == .peers ? OptionSpecification.ways : [$0] }
             .flatMap { $0 == .kernel ? OptionSpecification.computing : [$0] }
         self.notes = notes
+    }
+
+    /// The same command under another name.
+    func renamed(_ name: String, _ summary: String? = nil) -> CommandSpecification {
+        var command = self
+        (command.name, command.summary) = (name, summary ?? self.summary)
+        return command
     }
 
     func option(_ name: String) -> OptionSpecification? { options.first { $0.name == name } }
@@ -355,6 +364,9 @@ public struct ParsedArguments: Hashable, Sendable {
     private func unknownOption(_ typed: String, of command: CommandSpecification) -> UsageError {
         let known = command.options.map { "--" + $0.name } + ["--help"]
         var sentence = "bored \(command.name) has no option \(typed)"
+        if command.name == "service set", typed.hasPrefix("--key") {
+            return UsageError(sentence + ". To open the web UI to a phone, run: bored page --share")
+        }
         if let near = nearest(to: typed, among: known) { sentence += ". Did you mean \(near)?" }
         return UsageError(sentence.hasSuffix("?") ? sentence : sentence + ".")
     }

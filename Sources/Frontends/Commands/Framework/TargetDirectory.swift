@@ -8,7 +8,7 @@ import Wire
 
 extension OptionSpecification {
     static let service = OptionSpecification(
-        "service", .flag, "use the installed service's models instead of your own")
+        "service", .flag, "use only the installed service's data (changes need sudo)")
 }
 
 /// The data directory whose models and key a command reads or changes: the one from `--data`, or
@@ -23,8 +23,22 @@ struct TargetDirectory {
     private let owner: UserAccount?
     private let caller = UserAccount.caller(environment: environmentValue)
 
-    /// Whether an installed service has a data directory on this machine.
-    static var isServiceHere: Bool { UserAccount.owner(of: ControlClient.service.path) != nil }
+    /// Whether the command named no directory, so that it works on the store that the computer's
+    /// owners share with the installed service.
+    private let isDefault: Bool
+
+    /// Selects the directory whose store a command changes. Without options, root changes the
+    /// installed service's.
+    init(ofStore settings: Settings) throws {
+        let isShared = settings.string("data") == nil && Installation.isPresent
+        let store = Installation.store
+        // The model must not go to the user's own store only because a disk is missing.
+        if isShared, store.writeFailure?.code != EACCES, let problem = store.writeProblem {
+            throw CommandError(problem)
+        }
+        try self.init(
+            settings, isForChanges: true, isOfService: isShared && UserAccount.current.id == 0)
+    }
 
     /// Selects the data directory that a model command works on, from `--service` or `--data`.
     ///
@@ -38,8 +52,9 @@ struct TargetDirectory {
         isOfService = isForced || settings.flag("service")
         path =
             isOfService
-            ? ControlClient.service.path
+            ? Installation.path
             : settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
+        isDefault = !isOfService && settings.string("data") == nil
         let found = UserAccount.owner(of: path)
         guard !isOfService || found != nil else {
             throw CommandError(
@@ -54,8 +69,10 @@ struct TargetDirectory {
     /// Runs `body` on the data directory. Root switches to the directory's owner, so that new files
     /// belong to that user.
     func change<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {
-        guard let owner else { return try body(try DataDirectory(path)) }
-        return try owner.act { try body(try DataDirectory(path)) }
+        try (owner ?? .current).act {
+            try body(
+                try DataDirectory(named: isDefault ? nil : path, environment: environmentValue))
+        }
     }
 
     /// Runs `body`, which reads the invoking user's files, as that user if possible.
@@ -73,7 +90,7 @@ struct TargetDirectory {
         if isOfService, !isReadable { throw Self.needsRoot }
         if isReadable, !isWritable { return ModelStore(path: path + "/models").models() }
         return try change { directory in
-            let store = ModelStore(in: directory)
+            let store = ModelStore(visibleIn: directory)
             try EmbeddedModel.add(to: store, keys: try directory.keys())
             return store.models()
         }
@@ -98,7 +115,7 @@ struct TargetDirectory {
         }
     }
 
-    private static var needsRoot: CommandError {
+    static var needsRoot: CommandError {
         CommandError(
             "The installed service's files belong to the service user. Run the command with "
                 + "sudo:\n  \(commandForRoot(Array(CommandLine.arguments.dropFirst())))")

@@ -1,4 +1,5 @@
 import Identity
+import JSON
 import MeshSession
 import Primitives
 import Runtime
@@ -28,6 +29,15 @@ struct Finding: Hashable, Sendable {
         self.sentence = sentence
         self.remedy = remedy
     }
+
+    var json: JSONLine {
+        var object = JSONLine()
+        object.add("subject", subject)
+        object.add("outcome", outcome.rawValue)
+        object.add("sentence", sentence)
+        object.add("remedy", remedy)
+        return object
+    }
 }
 
 /// The state of the mesh as observed from this machine.
@@ -55,6 +65,8 @@ struct MeshCondition: Hashable, Sendable {
     /// responded.
     var otherCount = 0
     var reachedCount = 0
+    /// The number of the user's computers that are known to be off or out of reach.
+    var offlineCount = 0
     /// The addresses that the local node advertises.
     var addresses: [PeerAddress] = []
     var reach: Reach?
@@ -150,7 +162,8 @@ enum Diagnosis {
 
     /// Reports power, load, temperature and anything else that stops the node from serving others.
     /// The owner takes priority, so none of these is a fault.
-    static func presence(_ report: PresenceReport, isRunning: Bool) -> [Finding] {
+    static func presence(_ report: PresenceReport, isRunning: Bool, servesFleet: Bool) -> [Finding]
+    {
         let held = report.reasons.filter { $0.outcome == "held" || $0.outcome == "resting" }
         guard !held.isEmpty else {
             return [
@@ -158,6 +171,9 @@ enum Diagnosis {
                     "idleness", .good,
                     isRunning ? "The node is serving others." : "A node would serve others.")
             ]
+        }
+        guard !servesFleet else {
+            return [Finding("idleness", .good, "In use, and serving your own computers.")]
         }
         return held.map { reason in
             isRunning
@@ -173,7 +189,7 @@ enum Diagnosis {
             return [
                 Finding(
                     "node", .hint, "Not running: this computer is only a client.",
-                    "To serve others, start a node with bored node.")
+                    "To serve others, start a node with \(Installation.startCommand).")
             ]
         }
         guard mesh.answers else { return [silence(mesh)] }
@@ -201,7 +217,17 @@ enum Diagnosis {
     private static func models(_ mesh: MeshCondition) -> Finding {
         let (subject, count) = ("models in the mesh", mesh.modelCount)
         guard mesh.incompleteModelCount > 0 else {
-            return Finding(subject, .good, "\(count), all complete.")
+            return Finding(
+                subject, .good, "\(count), \(mesh.isFleet ? "none at fault" : "all complete").")
+        }
+        guard !mesh.isFleet, mesh.offlineCount == 0 else {
+            let away =
+                mesh.offlineCount > 0
+                ? ", with \(counted(mesh.offlineCount, "computer")) offline" : ""
+            return Finding(
+                subject, mesh.isHeld ? .hint : .fault,
+                "\(mesh.incompleteModelCount) of \(count) can't run\(away).",
+                "bored status names the cause for each.")
         }
         let ownCount = mesh.isHeld ? mesh.ownModelCount : 0
         let own = "\(ownCount) of \(count) answered by this computer, for your prompts only."
@@ -254,11 +280,18 @@ enum Diagnosis {
         }
     }
 
-    /// The diagnosis for an installed systemd service that exits with an error.
-    static func failure(of unit: String) -> Finding {
-        Finding(
-            "service", .fault, "\(unit) has failed.",
-            "Run sudo journalctl -u \(unit) -n 5 to see its last error.")
+    /// The diagnosis for an installed systemd service that should be running, or nil if it is.
+    static func service(_ unit: String) -> Finding? {
+        let log = "sudo journalctl -u \(unit) -n 5"
+        if Systemd.hasFailed(unit) {
+            return Finding(
+                "service", .fault, "\(unit) has failed.", "Run \(log) to see its last error.")
+        }
+        guard Systemd.control(["is-enabled", unit]), !Systemd.control(["is-active", unit]) else {
+            return nil
+        }
+        return Finding(
+            "service", .fault, "\(unit) is stopped.", "Run sudo systemctl start \(unit).")
     }
 
     /// Diagnoses whether the API server is listening on its default port.
@@ -298,7 +331,7 @@ enum Diagnosis {
         if mesh.otherCount == 0 {
             return Finding(
                 "other nodes", .hint, "None known.",
-                "To join a mesh, specify one of its nodes with --peer.")
+                "To pool computers, run bored invite here, and bored join on the others.")
         }
         let sentence = "\(mesh.reachedCount) of \(mesh.otherCount) reachable."
         guard mesh.reachedCount == 0 else { return Finding("other nodes", .good, sentence) }

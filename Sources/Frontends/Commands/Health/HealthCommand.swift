@@ -1,3 +1,4 @@
+import Circle
 import Generating
 import Identity
 import JSON
@@ -52,7 +53,9 @@ enum HealthCommand: Command {
             } else {
                 let table = report.table(
                     names: memberNames(session.loop.node, directory),
-                    answeredHere: report.modelsAnsweredHere(given))
+                    answeredHere: report.modelsAnsweredHere(given),
+                    fleet: session.loop.node.isInFleet
+                        ? given.report(on: try session.takeStock()) : nil)
                 // Clear the screen and home the cursor so that the table redraws in place.
                 let isStill = settings.flag("watch") && Console.isScreen
                 Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + table)
@@ -90,7 +93,7 @@ enum HealthCommand: Command {
         let service = settings.string("data") == nil ? RunningNode.ofInstalledService() : nil
         guard let node = directory.runningNode() ?? service else {
             throw CommandError(
-                "No local node is running. Start one with bored node, or pass --data DIR.",
+                CommandError.noLocalNode.description,
                 exitCode: 2)
         }
         var arguments = ["--data", directory.path, "--swarm", node.swarm]
@@ -112,7 +115,9 @@ extension HealthReport {
     /// Formats a mesh health report, with a column for fleet member names if any is given.
     ///
     /// - Parameter answeredHere: The incomplete models that this computer runs by itself.
-    func table(names: [NodeID: String], answeredHere: Set<Digest> = []) -> String {
+    func table(names: [NodeID: String], answeredHere: Set<Digest> = [], fleet: FleetReport? = nil)
+        -> String
+    {
         let count = max(nodeCountEstimate, nodes.count)
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
@@ -139,7 +144,7 @@ extension HealthReport {
         }
         for model in models {
             lines.append("")
-            lines += describe(model, isAnsweredHere: answeredHere.contains(model.digest))
+            lines += describe(model, isAnsweredHere: answeredHere.contains(model.digest), fleet)
                 .flatMap { TextLines.wrap($0, width: width, indent: 2) }
         }
         return lines.joined(separator: "\n") + "\n"
@@ -193,10 +198,18 @@ extension HealthReport {
         return "\(model) \(layers)"
     }
 
-    private func describe(_ model: ModelLine, isAnsweredHere: Bool) -> [String] {
+    private func describe(_ model: ModelLine, isAnsweredHere: Bool, _ fleet: FleetReport?)
+        -> [String]
+    {
         let layerCount = counted(model.holderCounts.count, "layer")
         let title = "\(TerminalText.shown(model.name)) (\(model.digest.short)), \(layerCount):"
         if model.needsNoHolders { return ["\(title) embeds or reranks, and needs no loading"] }
+        let listed = fleet?.models.first { $0.about.model == model.digest }
+        if let listed, !model.missing.isEmpty, listed.obstacle?.isFault != true {
+            return [
+                "\(title) not loaded; \(listed.obstacle?.reason ?? "the next request loads it")"
+            ]
+        }
         if isAnsweredHere {
             return [
                 "\(title) \(Terminal.styled("answered by this computer", .good)); no idle node "
@@ -213,6 +226,10 @@ extension HealthReport {
             return [
                 "\(title) complete, every layer on at least \(model.holderCounts.min() ?? 0) nodes"
             ]
+        }
+        // One copy is normal at home.
+        if fleet?.snapshot.omittedCount == 0 {
+            return ["\(title) complete; with one holder: layers \(list(model.atRisk))"]
         }
         let atRisk = Terminal.styled("at risk", .warning)
         return ["\(title) complete; \(atRisk), with only one holder: layers \(list(model.atRisk))"]

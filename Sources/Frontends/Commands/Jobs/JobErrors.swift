@@ -1,5 +1,6 @@
 import MeshSession
 import Primitives
+import Store
 import TaskRunning
 import Tasks
 
@@ -32,8 +33,8 @@ extension CommandError {
 extension JobPeers {
     fileprivate func reason(for refusal: TaskRefusal?) -> String {
         let allow =
-            "A node's owner can allow your jobs with bored node --jobs \(publisher), or with "
-            + "--jobs fleet or --jobs any."
+            "A node's owner can allow your jobs with "
+            + "\(Installation.command(setting: "--jobs \(publisher)")), or with --jobs fleet or --jobs any."
         return switch refusal {
         case .forbidden: "No node allows this job. " + allow
         case .unsupported, .missingModel:

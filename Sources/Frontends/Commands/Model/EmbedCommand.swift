@@ -1,4 +1,5 @@
 import Checkpoints
+import Circle
 import JSON
 import Platform
 import Primitives
@@ -36,6 +37,7 @@ enum EmbedCommand: Command {
             try embedFile(settings, output: output)
             return 0
         }
+        try settings.copyFromFleet(settings.operands[0]) { $0.kind == .embedding }
         let source = try ModelSource.open(settings.operands[0], settings)
         let kernels = try settings.kernels()
         let encoder = try source.encoder(kernels)

@@ -63,7 +63,7 @@ extension TargetDirectory: ImportDestination {
 
     /// The options with which a command reaches the mesh of a data directory's node.
     private static func meshArguments(_ directory: DataDirectory) -> [String] {
-        ["--data", directory.path, "--no-local-discovery"]
+        (directory.isDefault ? [] : ["--data", directory.path]) + ["--no-local-discovery"]
             + (directory.runningNode().map { ["--swarm", $0.swarm] } ?? [])
     }
 }

@@ -17,8 +17,7 @@ enum LoadCommand: ModelManagingCommand {
         options: [.init("no-pin", .flag, "let other models replace it, as after a prompt")]
             + OptionSpecification.circleVisit,
         notes: [
-            "NAME is a model on this computer or another in your circle: your fleet, or the "
-                + "computers linked by bored invite. Their nodes download their layers, "
+            "NAME is a model in bored list. Your computers download their layers, "
                 + "within --memory and --disk. Only another pinned model can take its memory.",
             "exit codes: 0 every layer is loaded, 1 the model can't be found or does not fit.",
         ])
@@ -34,7 +33,9 @@ enum LoadCommand: ModelManagingCommand {
             return 0
         }
         var progress = LoadProgress(model, settings)
-        let chain = try visit.load(model, isPinned: !settings.flag("no-pin")) { progress.show($0) }
+        let chain = try visit.load(model, isPinned: !settings.flag("no-pin")) {
+            progress.show($0, downloads: $1)
+        }
         let names = visit.names
         try visit.leave()
         let stages = chain.map { "\(names.label(of: $0.node)) layers \($0.layers.inclusiveText)" }
@@ -49,14 +50,18 @@ private struct LoadProgress {
     private let isJSON: Bool
     private var bar = ProgressBar()
     private var shownCount: Int?
+    private var shownAt = Instant.origin
 
     init(_ model: ModelManifest, _ settings: Settings) {
         (self.model, isJSON) = (model, settings.wantsJSON)
     }
 
-    mutating func show(_ count: Int) {
-        guard exchange(&shownCount, with: count) != count else { return }
-        let words = "\(count) of \(model.layerCount) layers loaded"
+    /// - Parameter downloads: How far each computer is with downloading its layers.
+    mutating func show(_ count: Int, downloads: String?) {
+        let isDue = downloads != nil && !isJSON && SystemClock.now().since(shownAt) >= .seconds(2)
+        guard exchange(&shownCount, with: count) != count || isDue else { return }
+        shownAt = SystemClock.now()
+        let words = downloads ?? "\(count) of \(model.layerCount) layers loaded"
         if isJSON {
             Console.line(json(count, isLoaded: false))
         } else if ProgressBar.isPossible {
@@ -103,11 +108,19 @@ enum UnloadCommand: ModelManagingCommand {
         Console.line(settings.wantsJSON ? line.text : "unloaded \(model.name)")
         if !others.isEmpty, !settings.wantsJSON {
             Console.note(
-                "(Still served by \(others.joined(separator: ", ")). Only the nodes of your circle "
+                "(Still served by \(others.joined(separator: ", ")). Only your own computers "
                     + "follow this command, unless they run with --no-shared-models.)")
         }
         return 0
     }
+}
+
+/// `bored stop`: Ollama's name for `bored model unload`.
+enum StopCommand: Command {
+    static let specification = UnloadCommand.specification.renamed(
+        "stop", "unpin a model, and free its memory on your computers")
+
+    static func run(_ settings: Settings) throws -> Int32 { try UnloadCommand.run(settings) }
 }
 
 extension OptionSpecification {

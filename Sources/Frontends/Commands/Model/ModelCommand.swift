@@ -20,18 +20,19 @@ enum ImportCommand: ModelManagingCommand {
             .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
-            "example: sudo bored model import my-model.gguf --service",
+            "example: bored model import my-model.gguf",
             "A model that can see is imported with its vision encoder, if that is supported.",
             "With --adapter, PATH may also be a stored model, and --name is required.",
-            "With --service, which requires sudo, the installed service starts serving the model.",
+
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
-        let target = try TargetDirectory(settings, isForChanges: true)
+        let target = try TargetDirectory(ofStore: settings)
         let importer = try settings.importer(into: target, isDownload: false)
         try requireUsableName(settings)
+        if settings.string("adapter") != nil { try settings.copyFromFleet(settings.operands[0]) }
         let model = try importer.importModel(settings.operands[0])
-        try report(model, in: target, settings, command: "import")
+        try report(model, in: target, settings)
         return 0
     }
 
@@ -45,22 +46,20 @@ enum ImportCommand: ModelManagingCommand {
 
     /// Prints the summary of a finished model import, and makes the installed service serve the
     /// model if it was imported with `--service`.
-    ///
-    /// - Parameter command: the `bored model` subcommand that would add the model to the service.
     static func report(
-        _ model: ImportedModel, in target: TargetDirectory, _ settings: Settings, command: String
+        _ model: ImportedModel, in target: TargetDirectory, _ settings: Settings
     ) throws {
         switch model.origin {
         case .files(let checkpoint):
             report(model.manifest, from: checkpoint, since: model.start, settings)
-            try offer(model.manifest, in: target, settings, command: command)
+            try offer(model.manifest, in: target, settings)
         case .merge(let merged, let adapter, let hasTokenizer, let baseFiles):
             for note in MergeReport.notes(on: merged, of: adapter, hasTokenizer: hasTokenizer) {
                 Console.note("(\(TerminalText.shown(note)))")
             }
             MergeReport.print(model.manifest, of: merged, since: model.start, settings)
             try offer(
-                model.manifest, in: target, settings, command: baseFiles == nil ? nil : command)
+                model.manifest, in: target, settings)
             baseFiles?.warnAboutTokenizer()
         }
     }
@@ -99,13 +98,9 @@ enum ImportCommand: ModelManagingCommand {
     }
 
     /// Makes the installed service serve a model that was imported with `--service`, and otherwise
-    /// says how to do that.
-    ///
-    /// - Parameter command: the `bored model` subcommand that would add the model to the service,
-    ///   or nil if the service's store lacks what that command needs.
+    /// says who can use it.
     private static func offer(
-        _ manifest: ModelManifest, in target: TargetDirectory, _ settings: Settings,
-        command: String?
+        _ manifest: ModelManifest, in target: TargetDirectory, _ settings: Settings
     ) throws {
         let variants = try target.change { ModelStore(in: $0).variants(of: manifest) }
         for variant in variants {
@@ -114,19 +109,17 @@ enum ImportCommand: ModelManagingCommand {
                     + "layers and stays available by that digest. Restart bored node and bored "
                     + "serve to switch.)")
         }
-        if target.isOfService {
-            try target.serve(manifest, replacing: variants)
-        } else if let command, !settings.wantsJSON, settings.string("data") == nil,
-            TargetDirectory.isServiceHere
-        {
-            let values = ["name", "mmproj", "adapter"].flatMap { option in
-                settings.string(option).map { ["--" + option, $0] } ?? []
-            }
-            let flags = ["compatible", "text-only"].filter(settings.flag).map { "--" + $0 }
-            let words = ["model", command, settings.operands[0]] + values + flags + ["--service"]
-            Console.note(
-                "Only your own commands, such as bored chat, can use this model. To add it to the "
-                    + "web UI, run: \(TargetDirectory.commandForRoot(words))")
+        if settings.flag("service") { return try target.serve(manifest, replacing: variants) }
+        guard !settings.wantsJSON, ServiceMembership.isLeftOut(by: settings) else { return }
+        guard target.isOfService || Installation.sharesStore else {
+            return Console.note(
+                "Only your own commands can use this model, because you are not in the group bored."
+            )
+        }
+        // The node takes stock when it is next woken, and the next command should find the model.
+        _ = try? settings.fleetListing()
+        if manifest.generatesText {
+            Console.note("Try: bored run \(TargetDirectory.quoted(manifest.name))")
         }
     }
 
@@ -166,7 +159,8 @@ extension JSONLine {
 /// `bored model list`: lists the models in the store.
 enum ListCommand: Command {
     static let specification = CommandSpecification(
-        "model list", "list the models in the store", options: [.data, .service, .config, .json])
+        "model list", "list the models in this computer's store",
+        options: [.data, .service, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let models = try TargetDirectory(settings).models()
@@ -209,56 +203,15 @@ enum ListCommand: Command {
                 "(The name \(model.manifest.name) means \(other.short). "
                     + "\(model.manifest.digest.short) shares its layers.)")
         }
-        if settings.string("data") == nil, !settings.flag("service"), TargetDirectory.isServiceHere
-        {
-            Console.note("(For the installed service's models, run: bored model list --service)")
+        let path =
+            ServiceMembership.isLeftOut(by: settings)
+            ? Installation.path : try TargetDirectory(settings).path
+        let others = (DataDirectory.inventories(in: path)?.inventories ?? []).flatMap(\.copies)
+            .filter { copy in !models.contains { $0.manifest.digest == copy.model } }
+        if !others.isEmpty {
+            let names = Set(others.map(\.name)).sorted().joined(separator: ", ")
+            Console.note("(Your other computers also have \(names). See bored list.)")
         }
         return 0
-    }
-}
-
-/// `bored model remove`: removes a model, and the data that only that model uses, from the store.
-enum RemoveCommand: Command {
-    static let specification = CommandSpecification(
-        "model remove", "remove a model from the store", operands: "NAME", operandCount: 1...1,
-        options: [.data, .service, .config, .json])
-
-    static func run(_ settings: Settings) throws -> Int32 {
-        let target = try TargetDirectory(settings, isForChanges: true)
-        let name = settings.operands[0]
-        let model = try target.change { directory in
-            guard let model = try ModelStore(in: directory).model(named: name) else {
-                let list = "bored model list" + (target.isOfService ? " --service" : "")
-                throw CommandError("Model '\(name)' is not in the store. See \(list).")
-            }
-            return model
-        }
-        // A name stands for all imports of a model, with and without a vision encoder.
-        let digits = ModelName.folded(name)
-        let isDigest = digits.count >= 8 && model.manifest.digest.description.hasPrefix(digits)
-        let variants = try target.change { ModelStore(in: $0).variants(of: model.manifest) }
-        let digests = [model.manifest.digest] + (isDigest ? [] : variants)
-        for digest in digests { try remove(digest, from: target) }
-        if settings.wantsJSON {
-            var line = JSONLine()
-            line.add("removed", model.manifest.digest.description)
-            if digests.count > 1 { line.add("alsoRemoved", variants.map(\.description)) }
-            Console.line(line.text)
-        } else {
-            for digest in digests { Console.line("removed \(model.manifest.name) \(digest)") }
-        }
-        return 0
-    }
-
-    private static func remove(_ digest: Digest, from target: TargetDirectory) throws {
-        try target.stopServing(digest)
-        try target.change { try ModelStore(in: $0).remove(digest) }
-        let shared = try target.change { $0.sharedModels().entries }
-        if shared.contains(where: { $0.model == digest && $0.isServed }) {
-            Console.note(
-                "(The node serves this model for your circle, and may download it again. To stop "
-                    + "that, run: bored model unload \(digest))"
-            )
-        }
     }
 }

@@ -1,8 +1,10 @@
 import Downloads
 import Generating
+import MeshSession
 import ModelManagement
 import Primitives
 import Runtime
+import Store
 
 /// A command that calls `ModelManagement`, and has its errors worded for the user.
 protocol ModelManagingCommand: Command {
@@ -57,16 +59,19 @@ extension CommandError {
             "Cannot merge the adapter into \(base). \(cause)"
         case .noResponse(let peers): CommandError(noResponseFrom: peers).description
         case .noCircle:
-            "No node of your circle responds, and other nodes don't load models for you. "
+            "None of your computers responds, and other nodes don't load models for you. "
                 + (ControlClient.service.refusal
-                    ?? "Start one with bored node, or join with a code from bored invite.")
+                    ?? "Start this one's with \(Installation.startCommand), or see bored status.")
         case .unknownModel(let word, let available):
             "\(RequestError.unknownModel(word, available: available, isAlone: false))"
-        case .unconfirmed: "No node of your circle confirmed the change. Try again."
-        case .loadFailed(let end, let model, let names, let staysPinned):
+        case .unconfirmed: "None of your computers confirmed the change. Try again."
+        case .loadFailed(let end, let model, let names):
             FailureText.sentence(for: end, model: model, names: names)
-                + (staysPinned ? " It stays pinned until bored model unload." : "")
-        case .noOtherComputer: "--spread needs another computer of your circle that runs a node."
+        case .unavailable(let model, let obstacle):
+            "\(model) is \(obstacle.reason). \(obstacle.remedy)"
+        case .copyStalled(let model):
+            "The copy of \(model) from your other computers has stalled. See bored status, and try again."
+        case .noOtherComputer: "--spread needs another computer of your fleet that runs a node."
         case .layerRefused(let layer, let nodes):
             "No computer takes layer \(layer) (asked: \(nodes.joined(separator: ", "))). Free up "
                 + "disk space, raise --disk or resume paused nodes, then run the command again."
@@ -88,7 +93,7 @@ extension CommandError {
                 + "--preserve-env=HF_ENDPOINT,https_proxy bored ..." : ""
         let meshHint =
             source.contains("/")
-            ? "" : "\nFor a model that another computer has, run: bored model load \(source)"
+            ? "" : "\nFor the models that your computers have, run: bored list"
         return "\(error)\(sudoHint)\(meshHint)"
     }
 }

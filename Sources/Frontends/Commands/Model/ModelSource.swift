@@ -15,7 +15,7 @@ import Wire
 /// The model that a command's SOURCE argument names: either a stored model or files at a path.
 ///
 /// An argument that contains a slash or ends in `.gguf`, `.json` or `.model` is a path. Any other
-/// is looked up in the user's store, the current directory and the service's store, in that order.
+/// is looked up in the store, and then in the current directory.
 enum ModelSource {
     case stored(StoredModel, ModelStore)
     /// A model read directly from files rather than the store: a GGUF file (possibly
@@ -24,25 +24,14 @@ enum ModelSource {
 
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
         let isPath = ModelReference.isPath(word)
-        if !isPath {
+        if !isPath || !ModelFiles.isThere(word) {
             let given = settings.string("data")
-            let own = ModelStore(
-                path: (given ?? DataDirectory.defaultPath(environment: environmentValue))
-                    + "/models")
-            let service =
-                given == nil ? ModelStore(path: ControlClient.service.path + "/models") : nil
-            if let model = try own.model(named: word) {
-                // A prompt may have left a few pieces here of a model that the service has whole.
-                guard !model.hasAllPieces, let service,
-                    let whole = service.model(model.manifest.digest), whole.hasAllPieces
-                else { return .stored(model, own) }
-                return .stored(whole, service)
-            }
+            let store = ModelStore(
+                visibleIn: given ?? DataDirectory.defaultPath(environment: environmentValue),
+                isDefault: given == nil)
+            if let model = try store.model(named: word) { return .stored(model, store) }
             if EmbeddedModel.isMeant(by: word) {
                 return .checkpoint(try EmbeddedModel.checkpoint(), name: EmbeddedModel.name)
-            }
-            if !ModelFiles.isThere(word), let service, let model = try service.model(named: word) {
-                return .stored(model, service)
             }
         }
         guard ModelFiles.isThere(word) else {
@@ -50,7 +39,7 @@ enum ModelSource {
                 isPath
                     ? "No such file or directory: \(word)"
                     : "Model '\(word)' is not in the store or the current directory. See bored "
-                        + "model list, or add it with bored model import PATH.")
+                        + "list, and get it with bored pull.")
         }
         return .checkpoint(try ModelFiles.open(word), name: word)
     }

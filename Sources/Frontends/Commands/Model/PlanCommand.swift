@@ -28,7 +28,7 @@ enum PlanCommand: ModelManagingCommand {
             [.threads, .kernel, .config, .json]),
         notes: [
             "example: bored model plan Qwen/Qwen3-4B-GGUF",
-            "SOURCE is a name for bored model get, a GGUF file, a safetensors directory or a",
+            "SOURCE is a name for bored pull, a GGUF file, a safetensors directory or a",
             "stored model. Only headers are read. For a repository with several quantizations,",
             "all are compared and one is recommended. Speeds are estimates.",
             "exit codes: 0 the model fits, 1 it does not fit or cannot run, 2 the model or the",
@@ -96,7 +96,7 @@ enum PlanCommand: ModelManagingCommand {
         let source = TerminalText.shown(best.model.source)
         let advice =
             best.placement.fits
-            ? "Recommended: bored model get \(source)" : "None fits. The closest is \(source)."
+            ? "Recommended: bored pull \(source)" : "None fits. The closest is \(source)."
         let table = columns([ModelPlan.comparisonHeader] + all.map(\.comparisonRow))
         return table + refused + ["", advice, ""] + plan
     }

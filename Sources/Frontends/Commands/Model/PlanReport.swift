@@ -31,7 +31,8 @@ extension ModelPlan {
         guard !placement.fits else { return "The model fits \(place). \(offer)" }
         return
             "The model does not fit \(place): \(sizeText(placement.missingByteCount)) of memory is "
-            + "missing. \(offer) Add a computer, raise --memory for bored node, or choose a "
+            + "missing. \(offer) Add a computer, offer more with "
+            + "\(Installation.command(setting: "--memory SIZE")), or choose a "
             + "smaller model."
     }
 
@@ -85,7 +86,7 @@ extension ModelPlan {
             if node.bytesPerSecond == nil, speed != nil { notes.append("speed assumed") }
             rows.append(
                 [
-                    String(node.id?.prefix(8) ?? ""), Self.text(stage.layers),
+                    node.name ?? String(node.id?.prefix(8) ?? ""), Self.text(stage.layers),
                     "\(sizeText(byteCount)) of \(sizeText(node.memoryByteCount))",
                     notes.isEmpty ? "-" : notes.joined(separator: ", "),
                 ])
@@ -168,6 +169,7 @@ extension ModelPlan {
     private func object(_ stage: MeshPlan.Stage) -> JSONLine {
         var object = JSONLine()
         if let id = stage.node.id { object.add("node", id) }
+        if let name = stage.node.name { object.add("name", name) }
         object.add("layers", [stage.layers.lowerBound, stage.layers.upperBound])
         object.add("bytes", byteCount(of: stage.layers))
         object.add("offeredBytes", stage.node.memoryByteCount)

@@ -25,7 +25,7 @@ enum CountersCommand: Command {
             let refusal = settings.string("data") == nil ? ControlClient.service.refusal : nil
             throw CommandError(
                 refusal
-                    ?? "No local node is running. Start one with bored node, or pass --data DIR."
+                    ?? CommandError.noLocalNode.description
             )
         }
         let energy = EnergyCounters(in: modules, watts: try settings.watts())

@@ -9,33 +9,53 @@ import Runtime
 import Store
 import Wire
 
-/// `bored invite`: prints an invite code for the local node's swarm.
+/// `bored invite`: prints an invite code, and first creates a fleet if the node has chosen no mesh.
 enum InviteCommand: Command {
     static let specification = CommandSpecification(
-        "invite", "print an invite code for joining this computer's mesh",
+        "invite", "print a code that adds other computers to your fleet",
         options: [
             .swarm, .data,
-            .init("guest", .flag, "invite a computer into the mesh, but not into your circle"),
+            .init(
+                "guest", .flag,
+                "create no fleet; print a code for the open swarm, which anyone may see"),
             .init(
                 "wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
             .config, .json,
         ],
         notes: [
-            "The code contains the local node's addresses. Use it on another computer to join. "
-                + "That computer becomes part of your circle: you see each other's names, and can "
-                + "make each other download models. For a code that anyone may see, use --guest.",
-            "example: bored node --join CODE",
+            "A fleet is a private mesh of computers that share their models and serve each other at "
+                + "any time. The first invitation creates it. Treat the code as a password: it works "
+                + "for any number of computers. A node that already shares an open swarm with others "
+                + "stays there, and prints a code for that.",
+            "example: bored join CODE",
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let node = try runningNode(settings, directory)
-        guard Fleet(swarm: node.swarm) == nil else {
-            throw CommandError(
-                "This node is in a fleet. The holder of the fleet key can invite members with "
-                    + "bored fleet invite.")
+        let running = settings.askedNode(directory)
+        let isUnattached = running?.hasChosenMesh == false && !settings.hasInvited(directory)
+        if Fleet(swarm: node.swarm) != nil {
+            guard !settings.flag("guest") else {
+                throw CommandError("A fleet has no guests. Omit --guest.")
+            }
+            show(try HomeFleet.invitation(to: node.swarm, settings), settings)
+        } else if let running, isUnattached, !running.address.isLoopback, !settings.flag("guest") {
+            let swarm = try HomeFleet.create(for: running.id, settings)
+            show(try HomeFleet.invitation(to: swarm, settings), settings)
+        } else {
+            show(try swarmInvitation(to: node, settings, directory), settings)
         }
+        return 0
+    }
+
+    /// A code for the open swarm of the local node and, unless it is a guest's, for its circle.
+    private static func swarmInvitation(
+        to node: Place, _ settings: Settings, _ directory: DataDirectory
+    )
+        throws -> Invitation
+    {
         let known = try addresses(
             of: node, as: try Settings.visiting(node.swarm, from: settings.string("data")),
             timeout: try settings.seconds("wait"))
@@ -43,7 +63,7 @@ enum InviteCommand: Command {
         guard !addresses.isEmpty else {
             throw CommandError(
                 "Other computers cannot reach the local node: it has no network or listens only on "
-                    + "loopback. Start it with --listen [::]:7777.")
+                    + "loopback. Use \(Installation.command(setting: "--listen [::]:7777")).")
         }
         var invitation = Invitation(swarm: node.swarm, addresses: addresses)
         if !settings.flag("guest") {
@@ -51,30 +71,41 @@ enum InviteCommand: Command {
             if invitation.circleSecret == nil {
                 Console.note(
                     "(This code is for a guest, who shares no names or models, because you can't "
-                        + "read the secret of the node's circle. Try sudo bored invite.)")
+                        + "read the node's secret. Try sudo bored invite.)")
             }
         }
         try noteInvitation(settings, directory)
+        return invitation
+    }
+
+    private static func show(_ invitation: Invitation, _ settings: Settings) {
+        let addresses = invitation.addresses
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("invitation", invitation.text)
             line.add("swarm", invitation.swarm)
             line.add("addresses", addresses.map(\.description))
-            Console.line(line.text)
-            return 0
+            return Console.line(line.text)
         }
-        Console.line(invitation.text)
-        if Console.isScreen, let code = QRCode(invitation.text),
+        // A script reads the bare code.
+        if Console.isScreen { Console.out("On each of your other computers, run:\n\nbored join ") }
+        Console.line(invitation.text + (Console.isScreen ? "\n" : ""))
+        if invitation.admitsToFleet {
+            Console.note("(Keep the code secret: anyone who has it can join, and read prompts.)")
+        } else if !settings.flag("guest") {
+            Console.note(
+                "(This node is in the open \(meshName(invitation.swarm)). For a private fleet, run "
+                    + "bored leave, and invite again.)")
+        }
+        if Console.isScreen, !invitation.admitsToFleet, let code = QRCode(invitation.text),
             code.columnCount <= Terminal.columnCount() ?? 0
         {
             for line in code.lines { Console.line(line) }
         }
         if addresses.allSatisfy(\.isPrivate) {
             Console.note(
-                "(The code points to \(BootstrapPeers.list(addresses)), which other networks "
-                    + "cannot reach.)")
+                "(The code works on the local network, which other networks cannot reach.)")
         }
-        return 0
     }
 
     /// Records the invitation, after which prompts may run on other computers. The installed
@@ -125,8 +156,7 @@ enum InviteCommand: Command {
         if let address = PeerSearch(swarm: swarm, directory: nil).localNode {
             return Place(address: address, swarm: swarm)
         }
-        throw CommandError(
-            "No local node is running. Start one with bored node, or pass --data DIR.")
+        throw CommandError.noLocalNode
     }
 
     /// The addresses for an invite code: those in the local node's signed record, preceded by its

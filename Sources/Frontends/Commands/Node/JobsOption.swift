@@ -4,7 +4,7 @@ import Workloads
 extension OptionSpecification {
     static let jobs = OptionSpecification(
         "jobs", .list("WHO"),
-        "run sandboxed programs for: fleet (or circle), a publisher's signing key, or any "
+        "run sandboxed programs for: fleet, a publisher's signing key, or any "
             + "(default: none)", variable: "jobs")
 }
 
@@ -22,7 +22,7 @@ extension Settings {
                 permission.publishers.append(PublicKey(key))
             } else {
                 throw UsageError(
-                    "--jobs takes fleet, circle, any, none, or the signing key that bored key "
+                    "--jobs takes fleet, any, none, or the signing key that bored key "
                         + "shows on the publisher's computer, not '\(word)'.")
             }
         }

@@ -47,7 +47,7 @@ enum KeyCommand: Command {
         if UserAccount.current.id == 0 {
             return try of(TargetDirectory(settings, isOfService: true))
         }
-        guard let keys = PublicKeys(savedIn: ControlClient.service.path) else {
+        guard let keys = PublicKeys(savedIn: Installation.path) else {
             Console.note("(This is your own key. For the installed service's, run sudo bored key.)")
             return nil
         }

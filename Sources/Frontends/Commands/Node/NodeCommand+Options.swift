@@ -28,11 +28,11 @@ extension NodeCommand {
             .peers, .swarm, .data,
             .init(
                 "name", .value("NAME"),
-                "name that this node's circle sees (default: the fleet member's, or the host name)",
+                "name that your other computers see (default: the fleet member's, or the host name)",
                 variable: "node-name"),
             .init(
                 "no-shared-models", .flag,
-                "serve only --model, whatever the circle or the fleet's policy asks for"),
+                "serve only --model, whatever the fleet or its policy asks for"),
             .init(
                 "model", .list("NAME"),
                 "model to serve, by name or digest (default: the built-in model)"),

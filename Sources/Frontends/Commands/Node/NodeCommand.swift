@@ -12,6 +12,7 @@ import Pieces
 import Platform
 import Primitives
 import Runtime
+import Sensors
 import Store
 import Wire
 import Workloads
@@ -29,11 +30,8 @@ enum NodeCommand: Command {
         }
         defer { metrics?.finish() }
         let keys = try directory.keys()
-        // Without the file, `bored key` tells users to run it with sudo.
-        if directory.path == ControlClient.service.path {
-            try? PublicKeys(keys).save(in: directory)
-        }
-        let store = ModelStore(in: directory)
+        if directory.path == Installation.path { try serveUsers(settings, directory, keys) }
+        let store = ModelStore(visibleIn: directory)
         try? store.removeUnused(olderThan: Limits.depositLifetime)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
         let (startedAt, first) = (
@@ -47,31 +45,37 @@ enum NodeCommand: Command {
         given.warn = { log.write("model", $0) }
         given.openLedger = LedgerWriter.open
         given.logLedger = { log.write("ledger", $0) }
+        let swarmSwitch = SwarmSwitch(settings, in: directory)
+        given.presence?.changeSwarm = { try swarmSwitch.request($0) }
         var loop = try start(keys: keys, given, store: store)
+        swarmSwitch.wake(with: loop.doorbell)
         try loop.watchSignals()
         let swarm = try settings.swarmName()
         var running = RunningNode(
             address: loop.address, processID: Int(getpid()), swarm: swarm, id: keys.id)
         running.hasChosenMesh = settings.hasChosenMesh
         try directory.announce(running, holding: lock)
-        log.write("listening", "node \(keys.id.short) on \(loop.address), swarm \(swarm)")
-        if loop.address.isIPv4, try settings.address("listen")?.isIPv4 == false {
-            log.write("listening", "on IPv4 only: this machine has no IPv6")
-        }
+        try announce(loop, settings, in: log)
         if let metrics { announce(metrics, in: log) }
         announce(given.jobs, in: log)
+        running.warnings = try settings.unmetLimits(store: store)
+        for warning in running.warnings {
+            log.write("warning", warning.sentence + " " + warning.remedy)
+        }
         running.models = try addModels(
             settings, keys: keys, store: store, log: log, loop: &loop)
-        try directory.announce(running, holding: lock)
+        loop.restoreCircle(directory.sharedModels(inSwarm: swarm, key: given.node.circle.key))
+        var notice = NodeNotice(running, settings, in: directory)
+        notice.update(loop.node, holding: lock)
         loop.with { node, now, outbox in
-            node.restore(
-                directory.sharedModels(inSwarm: swarm, key: given.node.circle.key),
-                stored: { store.model($0)?.signed }, at: now,
-                into: &outbox)
             node.meet(directory.keptPeers(), at: now, into: &outbox)
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
-        try serve(&contacts, local, directory: directory, log: log, metrics: metrics, loop: &loop) {
+        try serve(&contacts, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop) {
+            event, node in
+            if case .inventoriesChanged = event { notice.update(node, holding: lock) }
+            guard case .keepSeeds(let records) = event else { return }
+            try? directory.keep(peers: records)
             try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
         }
         log.write("leaving", "node \(keys.id.short)")
@@ -83,8 +87,30 @@ enum NodeCommand: Command {
         let last = first + SystemClock.now().since(startedAt).milliseconds
         try? directory.noteSequence(last, isLast: true)
         directory.withdraw(holding: lock)
+        let isStopped = loop.isSignalled
         loop.finish()
+        guard isStopped else { throw Restart() }
         return 0
+    }
+
+    /// Gives this computer's users what their commands need of the installed service. On a full
+    /// disk the node runs without that.
+    private static func serveUsers(
+        _ settings: Settings, _ directory: DataDirectory, _ keys: NodeKeys
+    ) throws {
+        if let group = try settings.group() { Installation.share(with: group) }
+        try? PublicKeys(keys).save(in: directory)
+        try? ServiceSwarm.announce(settings.joined()?.enrolling { keys.id }, keys: keys)
+    }
+
+    private static func announce(_ loop: borrowing NodeLoop, _ settings: Settings, in log: NodeLog)
+        throws
+    {
+        let swarm = try settings.swarmName()
+        log.write("listening", "node \(loop.node.id.short) on \(loop.address), swarm \(swarm)")
+        if loop.address.isIPv4, try settings.address("listen")?.isIPv4 == false {
+            log.write("listening", "on IPv4 only: this machine has no IPv6")
+        }
     }
 
     private static func announce(_ metrics: MetricsServer, in log: NodeLog) {
@@ -114,8 +140,8 @@ enum NodeCommand: Command {
             }
             throw CommandError(
                 "The installed service bored-node already runs a node on port \(port). Change its "
-                    + "options with sudo bored service set, or move it to another swarm "
-                    + "with sudo bored fleet join CODE --service. For a second node, pass \(other)."
+                    + "options with sudo bored service set, or move it to a fleet "
+                    + "with bored join CODE. For a second node, pass \(other)."
             )
         }
     }
@@ -126,9 +152,14 @@ enum NodeCommand: Command {
         _ settings: Settings, keys: NodeKeys, store: ModelStore, log: NodeLog,
         loop: inout NodeLoop
     ) throws -> [String] {
-        var names = settings.list("model")
+        // Only root can edit the service's list, which may therefore name models that were deleted.
+        let listed = store.path == Installation.store.path ? ServedModels().digests : []
+        let deleted = listed.filter { !store.contains($0) }.map(\.description)
+        var names = settings.list("model").filter { !deleted.contains($0) }
         if names.isEmpty { names = [EmbeddedModel.name] }
-        if names.contains(where: EmbeddedModel.isMeant) {
+        if let problem = store.writeProblem {
+            log.write("warning", problem)
+        } else if names.contains(where: EmbeddedModel.isMeant) {
             try EmbeddedModel.add(to: store, keys: keys)
         }
         let others = names.dropFirst(Limits.modelsPerNode)
@@ -189,12 +220,12 @@ enum NodeCommand: Command {
 
     private static func serve(
         _ contacts: inout ContactSearch, _ local: LocalNetwork?,
-        directory: DataDirectory,
-        log: NodeLog, metrics: MetricsServer?, loop: inout NodeLoop, noteSequence: () -> Void
+        log: NodeLog, metrics: MetricsServer?, until swarmSwitch: SwarmSwitch, loop: inout NodeLoop,
+        take: (NodeEvent, borrowing Node) -> Void
     ) throws {
         var surroundings = NetworkChangeLog(loop.node)
         var membership = MembershipLog()
-        while !loop.isSignalled {
+        while !loop.isSignalled, !swarmSwitch.isDue {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())
             local?.note(isAlone: loop.node.peerCount == 0)
@@ -207,10 +238,7 @@ enum NodeCommand: Command {
             for event in try loop.turn(until: nextLook) {
                 switch event {
                 case .note(let note): log.write(note, names: loop.node.names)
-                case .keepSeeds(let records):
-                    try? directory.keep(peers: records)
-                    noteSequence()
-                default: break
+                default: take(event, loop.node)
                 }
             }
         }

@@ -45,6 +45,7 @@ struct NodeLog {
         case .lost(let id):
             write("lost", names()[id].map { "\(id.short): \($0) has left" } ?? id.short)
         case .shared(let model): write("circle", "serving \(model), which a member asked for")
+        case .deleted(let model): write("model", "deleting \(model), as a member asked")
         case .policy(let sequence, let isPreviousRules):
             let rules = isPreviousRules ? ", with its previous rules during the rollout" : ""
             write("policy", "following the fleet's policy \(sequence)\(rules)")

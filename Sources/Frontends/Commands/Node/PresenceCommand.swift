@@ -84,7 +84,7 @@ extension SignalReading {
 /// `bored pause`: records a pause in the data directory and notifies the running node.
 enum PauseCommand: Command {
     static let specification = CommandSpecification(
-        "pause", "stop the local node from serving others",
+        "pause", "stop this computer from serving others",
         options: [
             .init(
                 "for", .value("TIME"),
@@ -127,7 +127,7 @@ enum PauseCommand: Command {
 /// `bored resume`: ends a pause, so that the local node serves others again.
 enum ResumeCommand: Command {
     static let specification = CommandSpecification(
-        "resume", "let the local node serve others again", options: [.data, .config, .json])
+        "resume", "let this computer serve others again", options: [.data, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let isTold: Bool
@@ -192,9 +192,8 @@ extension OptionSpecification {
     static let policy: [OptionSpecification] = [
         .init(
             "run", .value("MODE"),
-            "when to serve others: auto (while idle), always, never, or circle (always for your "
-                + "own computers, and while idle for others)",
-            standard: "auto"),
+            "when to serve others: auto (while idle), always, never, or fleet (always for your own "
+                + "computers) (default: fleet after bored invite or bored join, otherwise auto)"),
         .init(
             "foreign-load", .value("PERCENT"),
             "maximum CPU load from other programs, across all cores; off for no limit",
@@ -239,9 +238,9 @@ extension Settings {
 
     func presence() throws -> PresenceSettings {
         var policy = PresencePolicy()
-        let mode = string("run") ?? "auto"
-        guard let known = PresencePolicy.Mode(rawValue: mode) else {
-            throw UsageError("--run takes auto, always, circle or never, not '\(mode)'.")
+        let mode = string("run") ?? (isHome ? "fleet" : "auto")
+        guard let known = PresencePolicy.Mode(rawValue: mode == "fleet" ? "circle" : mode) else {
+            throw UsageError("--run takes auto, always, fleet or never, not '\(mode)'.")
         }
         policy.mode = known
         policy.foreignLoadPercentMaximum = try orOff("foreign-load") {
@@ -265,6 +264,8 @@ extension Settings {
             return hours
         }
         policy.explicitLimits = Set(Self.limitOptions.filter { isSet($0.key) }.values)
+        // Joining a fleet is no consent to spend a data allowance.
+        if isHome, !isSet("run") { policy.explicitLimits.insert(.meteredLine) }
         return PresenceSettings(
             policy: policy, meteredInterfaces: list("metered"), signalFile: string("signals"))
     }

@@ -4,6 +4,7 @@ import JSON
 import MeshNode
 import Pipelines
 import Primitives
+import Store
 import TextGeneration
 import Tokenizers
 import Transformers
@@ -92,7 +93,7 @@ final class AnswerPrinter {
         guard answer.isCutShort else { return }
         Console.note(
             "(response truncated after \(answer.ids.count) tokens: no node has memory for more; "
-                + "raise --cache for bored node)")
+                + "offer more with \(Installation.command(setting: "--cache SIZE")))")
     }
 
     private func show(_ answer: Answer) {

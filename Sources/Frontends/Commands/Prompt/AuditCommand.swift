@@ -128,7 +128,7 @@ enum AuditCommand: Command {
         else {
             throw CommandError(
                 "This audit needs layers \(testimony.layers.inclusiveText) of model "
-                    + "\(testimony.model). Download it with bored model get.")
+                    + "\(testimony.model). Download it with bored pull.")
         }
         let stage = try LocalStage(
             testimony.layers, of: model.manifest, in: store,

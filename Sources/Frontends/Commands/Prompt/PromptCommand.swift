@@ -49,6 +49,9 @@ enum PromptCommand: Command {
     }
 
     private static func respond(_ settings: Settings) throws -> Int32 {
+        if let operand = settings.operands.first, try GuestBackend(settings) != nil {
+            return try ChatCommand.run(settings, model: nil, message: try PromptText.read(operand))
+        }
         let text = try PromptText(settings)
         let sampling = try samplingSettings(settings)
         _ = try settings.activations()

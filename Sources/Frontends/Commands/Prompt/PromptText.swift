@@ -44,7 +44,7 @@ enum PromptText {
         self = .chat(chat, tools: file.tools, documents: file.documents)
     }
 
-    private static func read(_ operand: String) throws -> String {
+    static func read(_ operand: String) throws -> String {
         operand == "-" ? try TextFile.read(operand) : operand
     }
 

@@ -1,6 +1,7 @@
 import APIServer
 import Glibc
 import HTTP
+import JSON
 import Platform
 import Primitives
 import Runtime
@@ -9,11 +10,14 @@ import Store
 /// `bored page`: opens the web UI in a browser.
 enum PageCommand: Command {
     static let specification = CommandSpecification(
-        "page", "open the web UI in a browser",
+        "page", "open the web UI in a browser, or with --share on a phone",
         options: [
             .init(
                 "listen", .list("ADDR:PORT"),
                 "address of bored serve (default: 127.0.0.1:7777)", variable: "listen"),
+            .init(
+                "share", .flag, "let devices on your network in with a key, and print its QR code"),
+            .init("unshare", .flag, "withdraw that key, and close the web UI to the network"),
             .init("no-browser", .flag, "only print the URL"), .data, .config,
         ],
         notes: [
@@ -25,10 +29,11 @@ enum PageCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let address = try address(settings)
+        let start = Installation.isPresent ? "sudo systemctl start bored-serve" : "bored serve"
         let answer = HTTPProbe.get("/health", at: address, patience: .seconds(5))
         guard let answer else {
             throw CommandError(
-                "No server responds at \(address). Start one with bored serve, or pass its address "
+                "No server responds at \(address). Start one with \(start), or pass its address "
                     + "with --listen.")
         }
         guard answer.contains("\"status\":\"ok\"") else {
@@ -36,8 +41,19 @@ enum PageCommand: Command {
                 "The server at \(address) is not bored serve. Pass the right address with --listen."
             )
         }
-        let page =
-            "http://\(address)/" + (token(for: address, settings).map { "#owner=" + $0 } ?? "")
+        let token = token(for: address, settings)
+        let owners =
+            Installation.isPresent ? "members of the group bored" : "the user who runs the server"
+        if settings.flag("share") || settings.flag("unshare") {
+            guard let token else { throw CommandError("Only \(owners) can share the web UI.") }
+            var server = LocalServer(address: address)
+            server.headers["X-Owner-Token"] = token
+            return try share(server, settings)
+        }
+        if token == nil {
+            Console.note("(The controls for models and computers are only for \(owners).)")
+        }
+        let page = "http://\(address)/" + (token.map { "#owner=" + $0 } ?? "")
         // A browser must not run as root for a user who only needs sudo to read the token.
         let isSudo = UserAccount.caller(environment: environmentValue) != .current
         if !settings.flag("no-browser"), !isSudo, let browser, open(page, with: browser) {
@@ -48,11 +64,34 @@ enum PageCommand: Command {
         return 0
     }
 
+    private static func share(_ server: LocalServer, _ settings: Settings) throws -> Int32 {
+        guard !settings.flag("unshare") else {
+            guard !settings.flag("share") else {
+                throw UsageError("--share and --unshare cannot be combined.")
+            }
+            _ = try server.call("/mesh/unshare", body: "{}")
+            Console.line("The web UI is no longer shared, and its key no longer works.")
+            return 0
+        }
+        let reply = try server.call("/mesh/share", body: "{}")
+        let addresses = (reply["addresses"]?.array ?? []).compactMap(\.string)
+        let page = "http://\(addresses.first ?? "")/#key=\(reply["key"]?.string ?? "")"
+        if Console.isScreen { for line in QRCode(page)?.lines ?? [] { Console.line(line) } }
+        Console.line("On a device in the same network, open: \(page)")
+        let others =
+            addresses.count > 1
+            ? " The server is also at \(addresses[1...].joined(separator: ", "))." : ""
+        Console.note(
+            "(Anyone with this address can chat, and the traffic is not encrypted. A firewall must allow TCP "
+                + "port \(server.address.port).\(others) To undo this, run: bored page --unshare)")
+        return 0
+    }
+
     /// The owner token of the API server at `address`, from the data directory or, without
     /// `--data`, from the installed service's. Nil if this user cannot read it.
     private static func token(for address: PeerAddress, _ settings: Settings) -> String? {
         let usual = [
-            DataDirectory.defaultPath(environment: environmentValue), ControlClient.service.path,
+            DataDirectory.defaultPath(environment: environmentValue), Installation.path,
         ]
         return OwnerToken.find(for: address, in: settings.string("data").map { [$0] } ?? usual)
     }

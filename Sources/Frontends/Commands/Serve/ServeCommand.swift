@@ -1,6 +1,8 @@
 import APIServer
+import Circle
 import Discovery
 import Gateway
+import Glibc
 import HTTP
 import JSON
 import MeshSession
@@ -53,12 +55,14 @@ enum ServeCommand: Command {
             customers: customers, data: data)
         gateway.access = AccessRules(
             hosts: settings.list("host"), origins: settings.list("origin"), key: key)
-        gateway.isInstalled = data.path == ControlClient.service.path
+        gateway.isInstalled = data.path == Installation.path
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
         gateway.watts = watts
         gateway.commandOptions = commandOptions(settings, data: data.path)
-        let token = OwnerToken()
+        gateway.isOutdated = { isOutdated(settings, data) }
+        gateway.copyModel = { try settings.copyFromFleet($0) { $0.kind != .chat } }
+        let token = OwnerToken(continuing: environmentValue(tokenVariable))
         gateway.access.ownerToken = token.text
         let server = try open(gateway, isChosen: !settings.list("listen").isEmpty)
         let bound = server.addresses
@@ -77,8 +81,28 @@ enum ServeCommand: Command {
                 Console.note("listening on http://\(address)/v1")
             }
         }
-        server.run()
-        return 0
+        guard server.run() else { return 0 }
+        // The C strings outlive the call, and the server's threads have ended.
+        unsafe setenv(tokenVariable, token.text, 1)
+        throw Restart()
+    }
+
+    /// Carries the owner token across a change of swarm, so that open pages keep their controls.
+    private static let tokenVariable = "BORED_CONTINUED_TOKEN"
+
+    /// Whether the local node has moved to a swarm that the server would use if it started now.
+    private static func isOutdated(_ settings: Settings, _ data: DataDirectory) -> Bool {
+        let node =
+            data.runningNode()
+            ?? (data.isDefault ? RunningNode.ofInstalledService() : nil)
+        guard let node, !settings.flag("alone"), node.swarm != settings.string("swarm") else {
+            return false
+        }
+        let fresh = try? Settings(
+            specification, arguments: Array(CommandLine.arguments.dropFirst(2)),
+            environment: environmentValue,
+            readFile: ServiceFollowing.localFile)
+        return fresh?.string("swarm") == node.swarm
     }
 
     /// The server's data directory and swarm options, as environment variables for the `bored

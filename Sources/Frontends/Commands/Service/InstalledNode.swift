@@ -18,7 +18,7 @@ struct InstalledNode {
 
     /// Throws unless the service is installed and this process runs as root.
     init(_ settings: Settings) throws {
-        guard TargetDirectory.isServiceHere else { throw Self.notInstalled }
+        guard Installation.isPresent else { throw Self.notInstalled }
         target = try TargetDirectory(settings, isForChanges: true, isOfService: true)
     }
 
@@ -53,7 +53,10 @@ struct InstalledNode {
 
     /// Restarts the installed node and waits until it runs; nil if it fails or takes too long.
     private func restart() -> RunningNode? {
-        guard Systemd.restart(Self.unit) else { return nil }
+        Systemd.restart(Self.unit) ? awaitStart() : nil
+    }
+
+    func awaitStart() -> RunningNode? {
         let end = SystemClock.now() + Self.startTime
         while SystemClock.now() < end, !Systemd.hasFailed(Self.unit) {
             // A node lists its models once the last step of its start that can fail is done.

@@ -13,7 +13,8 @@ enum InstalledNodeOptions {
     /// The options of `bored node` that choose a swarm or a data directory. `bored service set`
     /// refuses them, because the gateway and users' commands have to agree with the node on both.
     static let reserved = NodeCommand.specification.options.filter(isReserved).map { option in
-        OptionSpecification(option.name, option.kind, "refused; see bored fleet join --service")
+        OptionSpecification(
+            option.name, option.kind, "refused; see bored join and bored model move")
     }
 
     private static func isReserved(_ option: OptionSpecification) -> Bool {
@@ -25,10 +26,10 @@ enum InstalledNodeOptions {
         if let option = settable.first(where: { $0.name == name }) { return option }
         guard !reserved.contains(where: { $0.name == name }) else {
             throw UsageError(
-                "--\(name) cannot be changed for the node alone: the API server and users' "
-                    + "commands share its swarm and data directory. To move them to another swarm, "
-                    + "run: sudo bored fleet join CODE --service"
-            )
+                "--\(name) cannot be changed for the node alone. "
+                    + (name == "data"
+                        ? "To move the models to another disk, run: sudo bored model move DIR"
+                        : "To move this computer to another fleet, run: bored join CODE"))
         }
         let hint = nearest(to: name, among: settable.map(\.name)).map { "Did you mean \($0)?" }
         throw UsageError(
@@ -70,5 +71,8 @@ enum InstalledNodeOptions {
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())
         _ = try (settings.threadCount(), settings.kernelLevel(), settings.presence())
         _ = try (settings.group(), settings.watts(), settings.price(), settings.nodeName())
+        for warning in try settings.unmetLimits(store: Installation.store) {
+            Console.note("Warning: \(warning.sentence) \(warning.remedy)")
+        }
     }
 }

@@ -29,6 +29,10 @@ enum ServiceSetCommand: Command {
             let option = try InstalledNodeOptions.option(named: name)
             return (option, try InstalledNodeOptions.text(of: option, in: settings))
         }
+        if settings.typedNames.contains("listen") {
+            Console.note(
+                "(--listen is the node's UDP port. For the web UI, see bored page --share.)")
+        }
         try InstalledNode(settings).change { file in
             for (option, text) in changes { file[option.environmentName] = text }
         }
@@ -63,7 +67,7 @@ enum ServiceShowCommand: Command {
         notes: ["Options that are not listed have the defaults in bored node --help."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard TargetDirectory.isServiceHere else { throw InstalledNode.notInstalled }
+        guard Installation.isPresent else { throw InstalledNode.notInstalled }
         let file = try NodeSettingsFile.read()
         let values = InstalledNodeOptions.settable.compactMap { option in
             file[option.environmentName].flatMap { $0.isEmpty ? nil : (option, $0) }

@@ -2,6 +2,7 @@ import Downloads
 import Glibc
 import JSON
 import Platform
+import Primitives
 import TextInput
 
 /// The CLI's output: results go to standard output and everything else to standard error. Writes

@@ -40,7 +40,7 @@ extension CommandError {
             return "A task did not finish: \(reason). Shorter examples (--max-length) and a lower "
                 + "--rank need less memory, and a node lends more with --memory."
         case .noWorker(.missingModel):
-            cause = "No node has the whole model. Add it to one, with bored model get"
+            cause = "No node has the whole model. Add it to one, with bored pull"
         case .noWorker(.unsupported):
             cause = "No node can train this model. Update one, or raise its --memory"
         case .noWorker(.busy), .noWorker(.forbidden):

@@ -1,4 +1,5 @@
 import Adapters
+import Circle
 import Datasets
 import Glibc
 import Identity
@@ -20,6 +21,7 @@ extension TrainingJob {
         throws
     {
         let word = settings.operands[0]
+        try settings.copyFromFleet(word) { $0.kind == .chat }
         if EmbeddedModel.isMeant(by: word), try local.store.model(named: word) == nil {
             try EmbeddedModel.add(to: local.store, keys: local.storeKeys)
         }

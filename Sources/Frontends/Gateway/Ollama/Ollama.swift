@@ -93,7 +93,7 @@ enum Ollama {
                 throw GatewayError(
                     .notFound,
                     "The model '\(name)' is not available, and this API can't download it. Run "
-                        + "`bored model get OWNER/REPOSITORY`.")
+                        + "`bored pull OWNER/REPOSITORY`.")
             }
             return GatewayReply(contentType: "application/x-ndjson", body: #"{"status":"success"}"#)
         }

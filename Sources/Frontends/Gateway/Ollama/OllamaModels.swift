@@ -25,7 +25,7 @@ extension Ollama {
     static func running(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let time = UTCTime(unixSeconds: call.secondsSince1970 + 86_400).timestamp
         return .models { models throws(GatewayError) in
-            list(models) { line in
+            list(models.filter { !$0.needsLoading }) { line in
                 line.add("expires_at", time)
                 line.add("size_vram", 0)
             }

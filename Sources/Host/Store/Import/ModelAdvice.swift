@@ -1,3 +1,4 @@
+import Glibc
 public import JSON
 import Platform
 public import Primitives
@@ -13,7 +14,7 @@ extension ModelStore {
     public func advisedSampling(of digest: Digest) -> SamplingDefaults {
         guard let bytes = try? Files.read(advicePath(digest), limit: 1_024),
             let json = try? JSONValue(parsing: bytes)
-        else { return SamplingDefaults() }
+        else { return lender?.advisedSampling(of: digest) ?? SamplingDefaults() }
         func number(_ name: String) -> Float? { json[name]?.number.map { Float($0) } }
         return SamplingDefaults(
             temperature: number("temperature"), topK: json["top_k"]?.integer,
@@ -26,7 +27,8 @@ extension ModelStore {
         try attempt { () throws(SystemError) in
             guard !advice.isEmpty else { return try Files.remove(advicePath(digest)) }
             let line = JSONLine(advice)
-            try Files.write(Array(line.text.utf8), to: advicePath(digest), isDurable: false)
+            try Files.write(
+                Array(line.text.utf8), to: advicePath(digest), mode: .inherited, isDurable: false)
         }
     }
 }

@@ -60,7 +60,9 @@ public final class PieceImport {
         try namesakes.requireOne()
         if isNameUnique, resumeKey == nil { try store.removeUnused() }
         try store.attempt { () throws(SystemError) in
-            for path in [store.files.path, files.path] { try Files.makeDirectory(path) }
+            for path in [store.files.path, files.path] {
+                try Files.makeDirectory(path, mode: .inherited)
+            }
         }
         (self.store, self.builder) = (store, builder)
         (self.planned, self.files, self.namesakes) = (planned, files, namesakes)
@@ -180,7 +182,8 @@ public final class PieceImport {
         throws(DataError) -> PieceEntry
     {
         var file: NewFile
-        do { file = try NewFile(at: files.imported, isDurable: isDurable) } catch {
+        do { file = try NewFile(at: files.imported, mode: .inherited, isDurable: isDurable) } catch
+        {
             throw DataError(error)
         }
         var digests: [Digest] = []

@@ -55,7 +55,7 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
             let shown = Set(others).sorted().prefix(Limits.namedModelCount).joined(separator: ", ")
             return "'\(name)' does not accept images. "
                 + (others.isEmpty
-                    ? "Download a vision model with bored model get." : "Models that do: \(shown).")
+                    ? "Download a vision model with bored pull." : "Models that do: \(shown).")
         case .tooManyImages(let count):
             return "The chat has \(count) images, but a request can have at most "
                 + "\(Limits.imageCount). Remove some, or start a new chat."

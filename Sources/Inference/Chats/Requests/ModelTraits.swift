@@ -17,6 +17,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var isReranker = false
     /// Whether the model has a vision encoder, so that its prompts may contain images.
     public var acceptsImages = false
+    /// Whether the model is only on the disks of other computers, so that a request has to load it.
+    public var needsLoading = false
     public var byteCount: Int
     /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?

@@ -166,6 +166,12 @@ package struct ModelCatalog: Sendable {
             .map(CatalogEvent.withdrawPiece) + [.changed]
     }
 
+    /// Forgets a model that is not served, and whose pieces are leaving the disk.
+    mutating func delete(_ model: Digest) -> [CatalogEvent] {
+        defer { discarded[model] = nil }
+        return discard(model)
+    }
+
     mutating func remove(_ model: Digest) -> [CatalogEvent] {
         models[model] = nil
         return [.changed]

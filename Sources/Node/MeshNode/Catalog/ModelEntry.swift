@@ -75,6 +75,18 @@ struct ModelEntry: Sendable {
         return pieces.indices.reduce(0) { $0 + (takesSpace(piece: $1) ? piece($1).byteCount : 0) }
     }
 
+    /// The size of the layers that are being downloaded, and how much of that is on disk.
+    func downloadProgress(missingChunkCount: (PieceEntry) -> Int?) -> (done: UInt64, all: UInt64) {
+        guard case .fetching(let layers) = work else { return (0, 0) }
+        return layers.pieceIndices.reduce((0, 0)) { sum, index in
+            let piece = piece(index)
+            // A piece without a running download is about to be completed.
+            let missing = pieces[index] == .complete ? 0 : missingChunkCount(piece) ?? 0
+            let rest = min(piece.byteCount, UInt64(missing * Limits.chunkByteCount))
+            return (sum.0 + piece.byteCount - rest, sum.1 + piece.byteCount)
+        }
+    }
+
     /// Whether a model piece is at least partly on disk, or is being downloaded.
     func takesSpace(piece index: Int) -> Bool {
         pieces[index] != .absent || isFetching(piece: index)

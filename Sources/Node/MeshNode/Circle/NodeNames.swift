@@ -33,6 +33,8 @@ public struct NodeNames: Hashable, Sendable {
         .filter { $0.presence != .idle }.sorted { $0.name < $1.name }
     }
 
+    public var isEmpty: Bool { members.isEmpty }
+
     public subscript(id: NodeID) -> String? { members.first { $0.id == id }?.name }
 
     /// What to call a node: its name, with its short ID if others have the same name, or only the

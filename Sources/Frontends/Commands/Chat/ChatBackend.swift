@@ -4,7 +4,21 @@ import Mailboxes
 import Primitives
 import Store
 
-extension AnswerService {
+/// What generates a chat's responses.
+protocol ChatBackend {
+    func respond(
+        to request: AnswerRequest, id: ClientRequestID,
+        onUpdate: @escaping @Sendable (AnswerUpdate<RequestError>) -> Void) throws
+    func cancel(_ id: ClientRequestID)
+    func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String
+}
+
+extension AnswerService: ChatBackend {
+    func respond(
+        to request: AnswerRequest, id: ClientRequestID,
+        onUpdate: @escaping @Sendable (AnswerUpdate<RequestError>) -> Void
+    ) { ask(request, id: id, onUpdate: onUpdate) }
+
     /// Resolves a model name that the user typed in a chat to the exact name. The error for an
     /// unknown model lists the available ones.
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {

@@ -1,0 +1,133 @@
+public import Circle
+import Presence
+import Primitives
+import Store
+import Wire
+
+/// A model that the user can name, and whether it can run now.
+public struct FleetModel: Sendable {
+    /// How soon a request for a model would be answered, if at all.
+    public enum State: String, Sendable {
+        case pinned, loaded, loading
+        /// The next request loads it.
+        case notLoaded = "not loaded"
+        /// An embedding model or reranker, which needs no loading.
+        case ready
+        case unavailable
+    }
+
+    /// Why a model can't run.
+    public enum Obstacle: Hashable, Sendable {
+        /// Some pieces are only on these computers, which are offline.
+        case storedOffline([String])
+        case incomplete
+        /// The available computers lack this many bytes. The clauses say which others are away.
+        case memory(missing: UInt64, absences: [String])
+        /// These pinned models take the memory.
+        case pins([String])
+    }
+
+    /// The model's description, from any computer that has it.
+    public let about: ModelCopy
+    public let isPinned: Bool
+    /// The computers that store some of it.
+    public let computers: [String]
+    public private(set) var state = State.notLoaded
+    public private(set) var obstacle: Obstacle?
+
+    /// - Parameter own: The copy in the client's store, which runs there if it is whole and fits.
+    init(_ about: ModelCopy, in fleet: FleetSnapshot, own: ModelCopy?, ownMemoryByteCount: UInt64) {
+        let model = about.model
+        (self.about, isPinned) = (about, fleet.pinned.contains(model))
+        computers = fleet.members.filter {
+            $0.inventory.copy(of: model)?.hasPiece.contains(true) == true
+        }
+        .map(\.inventory.name)
+        let isHeld = fleet.held.contains { $0.model == model }
+        let runsHere = own?.isWhole == true && about.layersByteCount <= ownMemoryByteCount
+        obstacle = missingPieces(in: fleet, own: own)
+        // Strangers may hold what the user's computers lack.
+        if isHeld, obstacle == .incomplete { obstacle = nil }
+        if about.kind == .chat, !isHeld, !runsHere {
+            obstacle = obstacle ?? missingMemory(in: fleet)
+        }
+        let isLoading = fleet.members.contains { member in
+            member.state?.pending.contains { $0.model == model && !$0.layers.isEmpty } == true
+        }
+        state =
+            if obstacle != nil { .unavailable } else if about.kind != .chat {
+                .ready
+            } else if isHeld { isPinned ? .pinned : .loaded } else {
+                isLoading ? .loading : .notLoaded
+            }
+    }
+
+    private func missingPieces(in fleet: FleetSnapshot, own: ModelCopy?) -> Obstacle? {
+        func indices(_ copy: ModelCopy?) -> [Int] {
+            copy?.hasPiece.enumerated().filter(\.element).map(\.offset) ?? []
+        }
+        func indices(on member: FleetSnapshot.Member) -> [Int] {
+            indices(member.inventory.copy(of: about.model))
+        }
+        let missing = Set(about.hasPiece.indices).subtracting(indices(own))
+            .subtracting(fleet.members.filter { $0.state != nil }.flatMap(indices(on:)))
+        guard !missing.isEmpty, fleet.omittedCount == 0 else { return nil }
+        let holders = fleet.members.filter { !missing.isDisjoint(with: indices(on: $0)) }
+        return missing.isSubset(of: holders.flatMap(indices(on:)))
+            ? .storedOffline(holders.map(\.inventory.name)) : .incomplete
+    }
+
+    private func missingMemory(in fleet: FleetSnapshot) -> Obstacle? {
+        guard fleet.omittedCount == 0 else { return nil }
+        let layer = max(1, about.layersByteCount / UInt64(about.layerCount))
+        let offers = fleet.members.compactMap(\.state).filter(\.isWorking).map {
+            UInt64(min($0.memoryMebibytes, 1 << 30)) << 20
+        }
+        // A node holds only whole layers.
+        let room = offers.reduce(0) { $0 + $1 / layer }
+        guard room >= about.layerCount else {
+            let absences = fleet.members.filter { $0.state?.isWorking != true }
+                .map { "\($0.inventory.name) is \($0.condition)" }
+            return .memory(missing: (UInt64(about.layerCount) - room) * layer, absences: absences)
+        }
+        let pins = fleet.held.filter { fleet.pinned.contains($0.model) }
+        let needed = pins.reduce(about.layersByteCount) { $0 + $1.layersByteCount }
+        return !isPinned && !pins.isEmpty && needed > offers.reduce(0, +)
+            ? .pins(pins.map(\.name)) : nil
+    }
+}
+
+extension FleetModel.Obstacle {
+    /// A clause that follows the model's name or state.
+    public var reason: String {
+        switch self {
+        case .storedOffline(let names):
+            "stored on \(names.joined(separator: " and ")), which \(names.count == 1 ? "is" : "are") offline"
+        case .incomplete: "parts of it are on none of your computers"
+        case .memory(let missing, let absences):
+            (absences.prefix(3) + ["needs \(sizeText(Int(missing))) more memory"]).joined(
+                separator: "; ")
+        case .pins(let names): "the memory is pinned for \(names.joined(separator: " and "))"
+        }
+    }
+
+    /// False if the model only waits for a choice of the user's, or is a leftover.
+    public var isFault: Bool {
+        switch self {
+        case .storedOffline, .memory: true
+        case .incomplete, .pins: false
+        }
+    }
+
+    public var remedy: String {
+        switch self {
+        case .storedOffline(let names): "Turn on \(names.joined(separator: " and "))."
+        case .incomplete: "Download it again with bored pull, or delete it with bored rm."
+        case .memory(_, let absences) where !absences.isEmpty:
+            "Turn on or resume \(absences.count == 1 ? "that computer" : "those computers")."
+        case .memory:
+            "Add a computer with bored invite, or offer more with \(Installation.command(setting: "--memory SIZE"))."
+        case .pins(let names): "Free it with bored stop \(names[0])."
+        }
+    }
+}

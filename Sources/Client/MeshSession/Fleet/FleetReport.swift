@@ -1,0 +1,173 @@
+public import Circle
+public import JSON
+import Presence
+public import Primitives
+import Store
+import Wire
+
+/// The user's computers and all their models, as `bored status` and the web UI show them.
+public struct FleetReport: Sendable {
+    public let snapshot: FleetSnapshot
+    /// The models by name, with the built-in one last.
+    public let models: [FleetModel]
+    private let localNode: NodeID?
+
+    /// - Parameters:
+    ///   - own: The models in the client's store.
+    ///   - ownMemoryByteCount: The memory in which the client runs a model if no node does.
+    public init(
+        _ snapshot: FleetSnapshot = FleetSnapshot(), localNode: NodeID? = nil,
+        own: [ModelCopy] = [],
+        ownMemoryByteCount: UInt64 = 0
+    ) {
+        (self.snapshot, self.localNode) = (snapshot, localNode)
+        // A request that failed may have left a manifest, and nothing else.
+        let stored = (own + snapshot.members.flatMap(\.inventory.copies)).filter {
+            $0.hasPiece.contains(true)
+        }
+        var seen = Set(stored.filter(\.isSuperseded).map(\.model))
+        models = (stored + snapshot.held).filter { seen.insert($0.model).inserted }
+            .sorted {
+                ($0.isBuiltIn ? 1 : 0, $0.name, $0.model) < (
+                    $1.isBuiltIn ? 1 : 0, $1.name, $1.model
+                )
+            }
+            .map { about in
+                FleetModel(
+                    about, in: snapshot, own: own.first { $0.model == about.model },
+                    ownMemoryByteCount: ownMemoryByteCount)
+            }
+    }
+
+    /// The models that a name or the beginning of a digest stands for.
+    public func models(meantBy word: String) -> [FleetModel] {
+        let (named, digits) = (
+            ModelName.find(word, among: models) { $0.about.name }, ModelName.folded(word)
+        )
+        guard named.isEmpty, digits.count >= 8 else { return named }
+        return models.filter { $0.about.model.description.hasPrefix(digits) }
+    }
+
+    /// The report as docs/reference/http-api.md describes it.
+    public var json: JSONLine {
+        var line = JSONLine()
+        line.add("isPrivate", snapshot.isPrivate)
+        line.add("omittedCount", snapshot.omittedCount)
+        line.add("computers", snapshot.members.map(json))
+        line.add("models", models.map(json))
+        return line
+    }
+
+    private func json(_ model: FleetModel) -> JSONLine {
+        var line = JSONLine()
+        line.add("name", model.about.name)
+        line.add("digest", model.about.model.description)
+        line.add("bytes", Int(model.about.byteCount))
+        line.add("kind", "\(model.about.kind)")
+        line.add("layers", model.about.layerCount)
+        line.add("contextLength", Int(model.about.contextLength))
+        line.add("acceptsImages", model.about.acceptsImages)
+        line.add("state", model.state.rawValue)
+        line.add("isPinned", model.isPinned)
+        if let obstacle = model.obstacle {
+            line.add("reason", obstacle.reason)
+            line.add("remedy", obstacle.remedy)
+            line.add("isFault", obstacle.isFault)
+        }
+        line.add("isBuiltIn", model.about.isBuiltIn)
+        line.add("computers", model.computers)
+        return line
+    }
+
+    private func json(_ member: FleetSnapshot.Member) -> JSONLine {
+        let (inventory, state) = (member.inventory, member.state)
+        var line = JSONLine()
+        line.add("id", inventory.node.description)
+        line.add("name", inventory.name)
+        line.add("isLocal", inventory.node == localNode)
+        line.add("state", member.condition)
+        if let reason = state?.presence.reason { line.add("reason", reason) }
+        if state == nil, inventory.seenAt > 0 { line.add("lastSeen", Int(inventory.seenAt)) }
+        if let version = member.version { line.add("version", version) }
+        line.add("memoryBytes", min(state?.memoryMebibytes ?? 0, 1 << 30) << 20)
+        line.add("memoryUsedBytes", min(state?.memoryUsedMebibytes ?? 0, 1 << 30) << 20)
+        if inventory.takenAt > 0 {
+            line.add("diskFreeBytes", Int(inventory.freeByteCount))
+            line.add("storeBytes", inventory.copies.reduce(0) { $0 + Int($1.storedByteCount) })
+        }
+        if let problem = member.problem { line.add("problem", problem) }
+        line.add("canPause", state != nil && (inventory.isPausable || inventory.node == localNode))
+        addModels(of: member, to: &line)
+        return line
+    }
+
+    private func addModels(of member: FleetSnapshot.Member, to line: inout JSONLine) {
+        let loaded = (member.state?.holdings ?? []).filter { !$0.layers.isEmpty }.compactMap {
+            holding in
+            member.inventory.copy(of: holding.model).map { (copy: $0, layers: holding.layers) }
+        }.sorted { $0.copy.byteCount > $1.copy.byteCount }
+        if let (copy, layers) = loaded.first, !copy.isBuiltIn, copy.layerMicroseconds > 0 {
+            line.add("tokensPerSecond", 1e6 / Double(copy.layerMicroseconds) / Double(layers.count))
+        }
+        line.add(
+            "models",
+            loaded.map { copy, layers in
+                var object = JSONLine()
+                object.add("name", copy.name)
+                object.add("layers", [layers.lower, layers.upper])
+                object.add("layerCount", copy.layerCount)
+                return object
+            })
+        line.add(
+            "downloads",
+            member.inventory.copies.filter { $0.wantedByteCount > 0 && member.state != nil }.map {
+                copy in
+                var object = JSONLine()
+                object.add("model", copy.name)
+                object.add("bytes", Int(copy.fetchedByteCount))
+                object.add("totalBytes", Int(copy.wantedByteCount))
+                return object
+            })
+    }
+}
+
+extension FleetSnapshot.Member {
+    /// One word for whether the computer serves its fleet now.
+    var condition: String {
+        guard let state else { return "offline" }
+        guard state.isWorking else { return state.presence == .paused ? "paused" : "busy" }
+        return state.activeRequestCount > 0 ? "working" : "ready"
+    }
+
+    fileprivate var problem: String? {
+        guard state != nil else { return nil }
+        return !inventory.isWritable
+            ? "Its model store can't be written." : isDiskFull ? "Its disk is full." : nil
+    }
+
+    public var isDiskFull: Bool {
+        inventory.takenAt > 0 && inventory.freeByteCount < Limits.fullDiskByteCount
+    }
+}
+
+extension Limits {
+    /// The free space below which a disk has no room for a layer of most models.
+    fileprivate static let fullDiskByteCount: UInt64 = 64 << 20
+}
+
+extension Presence {
+    /// Why a computer is busy, in words that also suit another computer than the reader's.
+    fileprivate var reason: String? {
+        switch self {
+        case .idle, .paused, .leaving: nil
+        case .userActive, .foreignLoad: "in use"
+        case .batteryLow: "battery low"
+        case .notCharging: "on battery"
+        case .tooWarm: "too warm"
+        case .meteredLine: "on a metered connection"
+        case .dataBudgetSpent: "daily data limit reached"
+        case .outsideHours: "outside its hours"
+        case .vehicleMoving: "moving"
+        }
+    }
+}

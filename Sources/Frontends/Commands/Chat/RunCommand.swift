@@ -1,0 +1,48 @@
+import Glibc
+import ModelManagement
+import Primitives
+import Store
+import Wire
+
+/// `bored run`: chats or answers one prompt, with the operands and habits of `ollama run`.
+enum RunCommand: ModelManagingCommand {
+    static let specification: CommandSpecification = {
+        var command = CommandSpecification(
+            "run", "chat with a model, or give it one prompt", operands: "[MODEL [PROMPT...]]",
+            operandCount: 0...Int.max,
+            notes: [
+                "example: bored run qwen 'Summarize this:' < notes.txt",
+                "MODEL is a name from bored list, a file, or a Hugging Face repository, which is downloaded "
+                    + "first. Piped input is added to the prompt. Without either, a chat begins.",
+                "exit codes: 0 success, 1 no response, 64 usage error, 130 interrupted.",
+            ])
+        command.options =
+            ChatCommand.specification.options + [.init("verbose", .flag, "the same as --stats")]
+        return command
+    }()
+
+    static func manage(_ settings: Settings) throws -> Int32 {
+        let isPiped = isatty(STDIN_FILENO) == 0
+        let parts = [
+            settings.operands.dropFirst().joined(separator: " "),
+            isPiped ? try TextFile.read("-") : "",
+        ]
+        .filter { !$0.trimmingSpaces.isEmpty }
+        guard !isPiped || !parts.isEmpty else {
+            throw UsageError("Without a terminal, bored run needs a prompt: bored run MODEL PROMPT")
+        }
+        return try ChatCommand.run(
+            settings, model: try settings.operands.first.map { try name(of: $0, settings) },
+            message: parts.isEmpty ? nil : parts.joined(separator: "\n\n"))
+    }
+
+    /// The name of a model in the fleet, after importing a file or downloading a repository.
+    private static func name(of word: String, _ settings: Settings) throws -> String {
+        let store = try settings.askedStore()
+        guard word.contains("/"), !ModelReference.isFile(word), !ModelFiles.isThere(word),
+            try store.model(named: word) == nil
+        else { return try store.nameOfModel(word, keys: try settings.dataDirectory().keys()) }
+        return try GetCommand.download(word, into: try TargetDirectory(ofStore: settings), settings)
+            .manifest.name
+    }
+}

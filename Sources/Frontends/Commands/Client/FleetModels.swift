@@ -1,0 +1,95 @@
+import Circle
+import JSON
+import MeshSession
+import ModelManagement
+import Platform
+import Primitives
+import Runtime
+import Store
+import Wire
+
+/// Lets a command see and use the models on the user's other computers.
+extension Settings {
+    /// The options of a client in the local node's swarm, unless the command names its own mesh.
+    func followingLocalNode() throws -> Settings {
+        let running = (try? dataDirectory())?.runningNode()
+        let hasOptions = command.option("swarm") != nil
+        if hasOptions, ["peer", "swarm", "join", "fleet"].contains(where: isSet) || running == nil {
+            return self
+        }
+        let arguments =
+            (string("data").map { ["--data", $0] } ?? [])
+            + (running.map { ["--swarm", $0.swarm] } ?? [])
+            + (string("wait").map { ["--wait", $0] } ?? [])
+        return try Settings(
+            LoadCommand.specification, arguments: arguments + ["MODEL"],
+            environment: environmentValue,
+            readFile: ServiceFollowing.localFile)
+    }
+
+    /// Connects to the user's computers without searching for them. Nil if none is known.
+    ///
+    /// - Parameter store: The store into which pieces are downloaded.
+    func visitFleet(with store: ModelStore) throws -> CircleVisit? {
+        let client = try followingLocalNode()
+        guard !flag("alone"), !client.isGuest, try client.circleKey() != nil,
+            try client.knownPeers() != nil
+        else { return nil }
+        return try client.visitCircle(importingInto: store)
+    }
+
+    /// The user's computers and models, as `FleetReport` words them in JSON.
+    func fleetListing() throws -> FleetListing {
+        if isGuest, let listing = LocalServer().fleetListing() { return listing }
+        let client = try followingLocalNode()
+        var snapshot = FleetSnapshot()
+        if let peers = try client.knownPeers() {
+            var session = try client.joinMesh(
+                through: peers.addresses, isObserver: true, watchesSignals: false)
+            guard try session.health(within: try client.seconds("wait")) != nil else {
+                throw CommandError(noResponseFrom: peers)
+            }
+            snapshot = try session.takeStock()
+            try session.leave()
+            session.finish()
+        }
+        return FleetListing(report(on: snapshot))
+    }
+
+    func report(on snapshot: FleetSnapshot) -> FleetReport {
+        FleetReport(
+            snapshot, localNode: (try? dataDirectory()).flatMap(askedNode)?.id,
+            own: (try? askedStore())?.copies() ?? [], ownMemoryByteCount: MachineMemory.byteCount)
+    }
+
+    /// Copies a model that has to be whole on this computer from the user's others, if they have
+    /// it. Returns the model if it did.
+    @discardableResult
+    func copyFromFleet(_ word: String, if isSuitable: (ModelCopy) -> Bool = { _ in true }) throws
+        -> ModelManifest?
+    {
+        guard !ModelReference.isPath(word), !ModelFiles.isThere(word),
+            !EmbeddedModel.isMeant(by: word),
+            let store = try? askedStore(), try store.model(named: word)?.hasAllPieces != true,
+            var visit = try? visitFleet(with: store)
+        else { return nil }
+        var progress = CopyProgress(of: word)
+        let result = Result { () -> ModelManifest? in
+            guard let listed = try visit.report().models(meantBy: word).first,
+                isSuitable(listed.about),
+                !listed.computers.isEmpty, listed.obstacle != .incomplete
+            else { return nil }
+            if let obstacle = listed.obstacle, case .storedOffline = obstacle {
+                throw ModelManagementError.unavailable(model: word, obstacle)
+            }
+            let model = try visit.findModel(word)
+            try visit.copy(model) { progress.show($0, of: $1) }
+            return model
+        }
+        progress.finish()
+        visit.finish()
+        do { return try result.get() } catch let error as ModelManagementError {
+            throw CommandError(error)
+        }
+    }
+}

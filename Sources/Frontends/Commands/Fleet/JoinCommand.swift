@@ -1,0 +1,80 @@
+import Discovery
+import Glibc
+import Identity
+import JSON
+import Platform
+import Primitives
+import Store
+
+/// `bored join`: moves this computer into the fleet or swarm of any kind of code.
+enum JoinCommand: Command {
+    static let specification = CommandSpecification(
+        "join", "add this computer to a fleet, with a code from bored invite", operands: "CODE",
+        // A code that a messenger has broken into lines arrives as several words.
+        operandCount: 1...100,
+        options: [
+            .init(
+                "wait", .value("SECONDS"), "how long to wait for another computer", standard: "15"),
+            .data, .config, .json,
+        ],
+        notes: [
+            "It also takes the codes of bored fleet invite, admit, token and delegate. If CODE is -, it "
+                + "is read from standard input, which hides it from other users.",
+            "exit codes: 0 joined, 1 refused, 2 joined, but no other computer of the fleet responded.",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let code = try FleetJoinCommand.code(settings.operands.joined(separator: " "))
+        guard code.delegation?.role != .administrator else {
+            return try FleetAcceptCommand.accept(code, settings)
+        }
+        let computer = try LocalComputer(settings)
+        if let swarm = try? settings.followingLocalNode().swarmName(), Fleet(swarm: swarm) != nil,
+            swarm != code.swarm
+        {
+            throw CommandError("This computer is in another fleet. Run bored leave first.")
+        }
+        try computer.move(to: code)
+        let isChecked = code.admitsToFleet && computer.isRunning
+        let others = isChecked ? try awaitOthers(settings) : []
+        var line = JSONLine()
+        line.add("swarm", code.swarm)
+        line.add("computers", others)
+        let company = others.isEmpty ? "" : ", with " + others.joined(separator: ", ")
+        Console.line(
+            settings.wantsJSON
+                ? line.text : "This computer is now in \(meshName(code.swarm))\(company).")
+        if !computer.isRunning {
+            Console.note("(To lend it to the others, run: \(Installation.startCommand))")
+        }
+        guard isChecked, others.isEmpty else { return 0 }
+        throw CommandError(
+            "No other computer of the fleet has responded yet. Check that one is on and in reach, and that "
+                + "the code has not been revoked. See bored status.", exitCode: 2)
+    }
+
+    /// The names of the fleet's other running computers, as soon as there is one.
+    private static func awaitOthers(_ settings: Settings) throws -> [String] {
+        let end = SystemClock.now() + (try settings.seconds("wait"))
+        while true {
+            let others =
+                (try? settings.fleetListing())?.computers.filter { !$0.isLocal && !$0.isOffline }
+                ?? []
+            guard others.isEmpty, SystemClock.now() < end else { return others.map(\.name) }
+            usleep(300_000)
+        }
+    }
+}
+
+/// `bored leave`: takes this computer out of its fleet or swarm.
+enum LeaveCommand: Command {
+    static let specification = CommandSpecification(
+        "leave", "take this computer out of its fleet", options: [.data, .config, .json],
+        notes: ["Its models stay. To shut out a computer for good, use bored fleet revoke."])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        try LocalComputer(settings).move(to: nil)
+        Console.line(settings.wantsJSON ? #"{"left":true}"# : "This computer is now in no fleet.")
+        return 0
+    }
+}

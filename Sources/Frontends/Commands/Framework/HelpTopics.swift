@@ -1,0 +1,70 @@
+/// A part of `bored help`: the everyday commands, or those for one purpose. A command that another
+/// has replaced is in no topic, and only `bored help all` lists it.
+struct HelpTopic {
+    let name: String
+    let summary: String
+    let commands: [String]
+
+    static let everyday = [
+        "run", "pull", "list", "rm", "status", "invite", "join", "page", "pause", "resume",
+    ]
+
+    static let all = [
+        HelpTopic(
+            name: "models", summary: "plan, import, pin, inspect and move models",
+            commands: [
+                "pull", "list", "ps", "show", "stop", "rm", "model plan", "model import",
+                "model load",
+                "model list", "model remove", "model move",
+            ]),
+        HelpTopic(
+            name: "tasks", summary: "prompts, embeddings, fine-tuning, jobs and the API server",
+            commands: ["chat", "prompt", "batch", "embed", "rerank", "train", "job run", "serve"]),
+        HelpTopic(
+            name: "computer", summary: "this computer's limits, and finding faults",
+            commands: [
+                "service set", "service unset", "service show", "node", "leave", "doctor", "health",
+                "presence", "counters", "devices", "key",
+            ]),
+        HelpTopic(
+            name: "operators", summary: "members, policies and billing of a large fleet",
+            commands: [
+                "new", "invite", "admit", "token", "list", "renew", "revoke", "delegate", "apply",
+                "rollback", "status", "collect", "export", "import", "statement", "verify",
+            ].map { "fleet " + $0 } + ["api-key add", "api-key list", "api-key revoke", "earnings"]),
+        HelpTopic(
+            name: "tools", summary: "the demo, the simulator, benchmarks and model internals",
+            commands: [
+                "demo", "simulate", "bench", "audit", "model info", "model tokenize",
+                "model render",
+                "model logits", "model generate", "model perplexity", "help",
+            ]),
+    ]
+}
+
+/// The headings under which commands with many options list them.
+enum OptionGroups {
+    /// The most options that are listed without headings.
+    static let plainCount = 16
+
+    static let all: KeyValuePairs<String, [String]> = [
+        "sampling": [
+            "temperature", "top-p", "top-k", "min-p", "repetition-penalty", "frequency-penalty",
+            "presence-penalty", "logit-bias", "logprobs",
+        ],
+        "privacy and verification": ["alone", "private", "private-layers", "check", "trust"],
+        "when to serve others": OptionSpecification.policy.map(\.name),
+        "speed": [
+            "threads", "kernel", "device", "device-memory", "cache", "keep", "draft", "activations",
+            "as",
+        ],
+        "network": [
+            "peer", "join", "fleet", "swarm", "region", "advertise", "no-local-discovery",
+            "no-port-mapping", "no-relay", "wait",
+        ],
+        "monitoring": OptionSpecification.watching.map(\.name),
+        "general": ["data", "config", "json"],
+    ]
+
+    static func title(of option: String) -> String? { all.first { $0.value.contains(option) }?.key }
+}

@@ -1,0 +1,56 @@
+import Discovery
+import Identity
+import Mailboxes
+import MeshSession
+import Platform
+import Store
+import Synchronization
+
+/// Takes the requests with which `bored invite`, `join` and `leave` move a running node to another
+/// swarm. It saves the change, and the node then starts again.
+final class SwarmSwitch: Sendable {
+    private let directory: DataDirectory
+    private let refusal: String?
+    private let state = Mutex<(isDue: Bool, doorbell: Doorbell?)>((false, nil))
+
+    init(_ settings: Settings, in directory: DataDirectory) {
+        self.directory = directory
+        let isService = directory.path == Installation.path
+        // Only the installed service's group are the computer's owners.
+        let option = (["swarm", "join", "fleet"] + (isService ? [] : ["group"])).first(
+            where: settings.isSet)
+        refusal =
+            isService && ServiceSwarm.isChosenByRoot
+            ? "Only root can change this computer's fleet. Run the command with sudo."
+            : option.map {
+                "The local node was started with --\($0). Start it without that, and try again."
+            }
+    }
+
+    var isDue: Bool { state.withLock { $0.isDue } }
+
+    func wake(with doorbell: Doorbell) { state.withLock { $0.doorbell = doorbell } }
+
+    /// - Parameter code: An invite code, or nil to leave.
+    func request(_ code: String?) throws {
+        if let refusal { throw CommandError(refusal) }
+        try directory.changeSwarm(to: code.map(Joining.read))
+        state.withLock { state in
+            state.isDue = true
+            state.doorbell?.ring()
+        }
+    }
+}
+
+extension DataDirectory {
+    /// Saves an invite code if it admits this directory's node, or forgets the saved one.
+    func changeSwarm(to invitation: Invitation?) throws {
+        guard let invitation else { return try forgetInvitation() }
+        guard try !checkingMembership({ try FleetMembership.join(with: invitation, in: self) })
+        else { return }
+        guard Fleet(swarm: invitation.swarm) == nil else {
+            throw CommandError("This invite code has no certificate. Get one from bored invite.")
+        }
+        try keep(invitation)
+    }
+}

@@ -1,0 +1,102 @@
+import JSON
+import Primitives
+import Store
+import Wire
+
+extension OptionSpecification {
+    /// The options of a command that reports on the user's computers.
+    static let reporting: [OptionSpecification] = [
+        .peers, .swarm, .data,
+        .init("wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
+        .config, .json,
+    ]
+}
+
+/// `bored list`: lists the models on all of the user's computers.
+enum FleetModelsCommand: Command {
+    static let specification = CommandSpecification(
+        "list", "list the models on all of your computers", options: OptionSpecification.reporting,
+        notes: ["A model that is not loaded is loaded by the next request for it."])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let listing = try settings.fleetListing()
+        show(listing.models, settings)
+        guard !settings.wantsJSON else { return 0 }
+        if listing.computers.isEmpty {
+            Console.note("(None of your computers runs a node. See bored status.)")
+        }
+        if let store = try? settings.askedStore(), store.path == Installation.store.path {
+            for model in store.lender?.models() ?? []
+            where model.isKept
+                && Installation.store.model(model.manifest.digest)?.hasAllPieces != true
+            {
+                let name = TargetDirectory.quoted(model.manifest.name)
+                Console.note(
+                    "(\(name) is in your home directory. To share it, run: bored pull \(name))")
+            }
+        }
+        return 0
+    }
+
+    static func show(_ models: [FleetListing.Row], _ settings: Settings) {
+        let lines =
+            settings.wantsJSON
+            ? models.map { JSONText.of($0.json) } : FleetListing.table(of: models)
+        for line in lines { Console.line(line) }
+    }
+}
+
+/// `bored ps`: lists the models that are in memory.
+enum LoadedModelsCommand: Command {
+    static let specification = CommandSpecification(
+        "ps", "list the models that are loaded", options: OptionSpecification.reporting)
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let models = try settings.fleetListing().models
+        FleetModelsCommand.show(
+            models.filter { ["pinned", "loaded", "loading"].contains($0.state) }, settings)
+        return 0
+    }
+}
+
+/// `bored show`: describes a model on any of the user's computers.
+enum ShowCommand: Command {
+    static let specification = CommandSpecification(
+        "show", "describe a model, and say which computers have it", operands: "MODEL",
+        operandCount: 1...1,
+        options: OptionSpecification.reporting,
+        notes: ["For its architecture, see bored model info."])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let (listing, word) = (try settings.fleetListing(), settings.operands[0])
+        let digits =
+            try settings.askedStore().model(named: word)?.manifest.digest.description
+            ?? word.lowercased()
+        let found =
+            listing.models.filter { digits.count >= 8 && $0.text("digest").hasPrefix(digits) }
+            + ModelName.find(word, among: listing.models) { $0.name }
+        guard let model = found.first else { return try InfoCommand.run(settings) }
+        let holders = listing.computers.flatMap { computer in
+            computer.rows("models").filter { $0.name == model.name }.map { held in
+                let bounds = (held.json["layers"]?.array ?? []).compactMap(\.integer)
+                return "\(computer.name) (layers \(bounds.first ?? 0)-\((bounds.last ?? 0) - 1))"
+            }
+        }
+        let rows = [
+            ["name", model.name], ["digest", model.text("digest")],
+            [
+                "kind",
+                model.text("kind")
+                    + (model.json["acceptsImages"] == .bool(true) ? ", with images" : ""),
+            ],
+            ["size", "\(model.size("bytes")), \(counted(model.number("layers"), "layer"))"],
+            ["context", counted(model.number("contextLength"), "token")],
+            ["state", model.explainedState],
+            ["stored on", model.places],
+            ["loaded on", holders.isEmpty ? "-" : holders.joined(separator: ", ")],
+        ]
+        Console.line(
+            settings.wantsJSON ? JSONText.of(model.json) : columns(rows).joined(separator: "\n"))
+        return 0
+    }
+}

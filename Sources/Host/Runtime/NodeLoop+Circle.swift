@@ -1,0 +1,34 @@
+public import Circle
+import Mailboxes
+import MeshNode
+import Platform
+import Primitives
+import Store
+
+/// Keeps what a node knows of its circle across restarts, and does what the circle's members ask.
+extension NodeLoop {
+    /// Resumes the models of an earlier run. Call this after adding the configured ones.
+    public mutating func restoreCircle(_ models: SharedModels) {
+        let (store, now) = (store, SystemClock.now())
+        let saved = directory.flatMap { DataDirectory.inventories(in: $0.path) }
+        node.restore(models, stored: { store?.model($0)?.signed }, at: now, into: &outbox)
+        node.restore(
+            saved.flatMap { $0.circle == models.circle ? $0 : nil }
+                ?? InventoryTable(circle: models.circle), at: now)
+        if let storeWatch { give(.disk(.inventory(storeWatch.inventory(of: node.id)))) }
+    }
+
+    func delete(_ model: Digest) {
+        disk.submit { [store, storeWatch, answers, warn, id = node.id] in
+            do { try store?.delete(model) } catch { warn("cannot delete \(model.short): \(error)") }
+            if let storeWatch { answers.post(.disk(.inventory(storeWatch.inventory(of: id)))) }
+        }
+    }
+
+    func setPause(_ isPaused: Bool) {
+        do {
+            if isPaused { try directory?.pause(until: nil) } else { try directory?.resume() }
+        } catch { warn("\(error)") }
+        watch?.wake()
+    }
+}

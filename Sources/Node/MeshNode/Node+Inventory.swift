@@ -1,0 +1,207 @@
+public import Circle
+import Gossip
+import Identity
+import Pieces
+public import Primitives
+import Sessions
+import Trust
+import Wire
+
+/// Lets every computer of a circle list the models of all, and delete one everywhere.
+extension Node {
+    // MARK: driver interface, as a node
+
+    /// Restores what an earlier run knew of the circle's other nodes.
+    public mutating func restore(_ saved: InventoryTable, at now: Instant) {
+        stock.table = saved
+        for inventory in saved.inventories {
+            circle.recall(CircleMember(id: inventory.node, name: inventory.name), at: now)
+        }
+    }
+
+    /// Tells the node what its store holds. Other processes add and remove models there too.
+    public mutating func setInventory(
+        _ inventory: Inventory, at now: Instant, into outbox: inout Outbox
+    ) {
+        let before = exchange(&stock.own, with: inventory)
+        guard before?.copies != inventory.copies || before?.isWritable != inventory.isWritable
+        else { return }
+        for old in before?.copies ?? [] {
+            let (new, entry) = (inventory.copy(of: old.model), catalog[old.model])
+            if new == nil, inventory.isWritable, entry?.isShared != false || old.isImported {
+                forget(deleted: old.model, at: now)
+            } else if let entry, new?.isWhole == true, !old.isWhole, !entry.hasAllPieces {
+                emit(.storeManifest(entry.manifest))
+            }
+        }
+        for node in circle.connectedNodes { shareInventory(with: node) }
+        emit(event: .inventoriesChanged)
+        settle(at: now, into: &outbox)
+    }
+
+    // MARK: driver interface, as a client
+
+    /// The known inventories of the circle's nodes, including those that have left.
+    public var inventories: [Inventory] {
+        (ownInventory.map { [$0] } ?? []) + stock.table.inventories
+    }
+
+    /// The nodes that are known to be in the circle, whether or not they are running.
+    public var circleMembers: [CircleMember] { circle.members }
+
+    public var isInFleet: Bool { circle.settings.key == .fleet }
+
+    /// Asks the circle's running nodes for their inventories, unless it just did.
+    public mutating func askInventories(at now: Instant, into outbox: inout Outbox) {
+        for node in stock.ask(stocktakers, at: now) {
+            circle.send(.askInventory, to: node, into: &outgoing)
+        }
+        settle(at: now, into: &outbox)
+    }
+
+    /// Whether some running node is yet to answer `askInventories`.
+    public func awaitsInventories(at now: Instant) -> Bool {
+        stocktakers.contains { stock.isAwaited($0, at: now) }
+    }
+
+    /// Whether a node that gossip still lists has failed to answer `askInventories`.
+    public func isSilent(_ node: NodeID, at now: Instant) -> Bool {
+        circle.member(node)?.hasInventory == true && stock.isSilent(node, at: now)
+    }
+
+    /// Asks the circle to delete a model: the running nodes now, and the others when they return.
+    public mutating func askToDelete(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
+        let running = stocktakers.filter { !isSilent($0, at: now) }
+        let later = inventories.filter { !running.contains($0.node) }.compactMap { inventory in
+            inventory.copy(of: model).map {
+                Deletion(of: model, on: inventory.node, stamp: $0.stamp)
+            }
+        }
+        for node in running {
+            let deletions = [Deletion(of: model, on: node)] + later
+            circle.send(.deleteModel(deletions), to: node, into: &outgoing)
+        }
+        settle(at: now, into: &outbox)
+    }
+
+    public mutating func ask(
+        _ node: NodeID, toPause isPaused: Bool, at now: Instant, into outbox: inout Outbox
+    ) {
+        circle.send(.setPause(isPaused), to: node, into: &outgoing)
+        settle(at: now, into: &outbox)
+    }
+
+    /// The running nodes that may have an inventory. A large circle is not worth dialing.
+    private var stocktakers: [NodeID] {
+        var nodes = gossip.known.keys.filter { node in
+            let mayHaveCircle = isInFleet && gossip.known[node]?.signed.record.software != nil
+            return isRunning(node) && circle.member(node)?.hasInventory ?? mayHaveCircle
+        }
+        if nodes.count > Limits.inventoryNodeCount {
+            nodes.removeAll { !sessions.isEstablished($0) }
+        }
+        return Array(nodes.prefix(Limits.inventoryNodeCount))
+    }
+
+    private func isRunning(_ node: NodeID) -> Bool {
+        gossip.known[node].map { $0.signed.state.presence != .leaving } ?? false
+    }
+
+    // MARK: messages
+
+    /// The store's contents, with what only the node knows: permissions, downloads and speeds.
+    private var ownInventory: Inventory? {
+        guard var inventory = stock.own else { return nil }
+        inventory.name = circle.settings.name
+        (inventory.takenAt, inventory.seenAt) = (stock.unixSeconds, stock.unixSeconds)
+        inventory.isPausable = permits(.pause, by: id)
+        inventory.copies = inventory.copies.map { stored in
+            var copy = stored
+            copy.isDeletable = permits(.deleteModel(isImported: copy.isImported), by: id)
+            guard let entry = catalog[copy.model] else { return copy }
+            if entry.loaded != nil { copy.layerMicroseconds = UInt64(entry.layerMicroseconds) }
+            (copy.fetchedByteCount, copy.wantedByteCount) = entry.downloadProgress {
+                pieceCore.missingChunkCount(of: $0.root)
+            }
+            return copy
+        }
+        return inventory
+    }
+
+    mutating func shareInventory(with node: NodeID) {
+        guard circle.members.count < Limits.inventoryNodeCount, let ownInventory else { return }
+        circle.send(.inventories([ownInventory]), to: node, into: &outgoing)
+    }
+
+    mutating func sendInventories(to client: NodeID) {
+        // A node that has just crashed still counts as running, so the first reply lists all.
+        let isFirst = stock.isNewAsker(client)
+        let listed = inventories.filter {
+            isFirst || $0.node == id || !isRunning($0.node)
+                || stock.table.awaitsDeletion(on: $0.node)
+        }
+        circle.send(.inventories(listed), to: client, into: &outgoing)
+    }
+
+    mutating func receive(_ inventories: [Inventory], from peer: NodeID, at now: Instant) {
+        stock.answered(by: peer)
+        let before = stock.table.inventories
+        for var inventory in inventories {
+            let isFirstHand = inventory.node == peer
+            let speaksForItself = isRunning(inventory.node) && !isSilent(inventory.node, at: now)
+            guard
+                isFirstHand || !speaksForItself
+                    || !before.contains(where: { $0.node == inventory.node })
+            else { continue }
+            if isFirstHand { inventory.seenAt = stock.unixSeconds }
+            let due = stock.table.update(inventory, isFirstHand: isFirstHand)
+            for deletion in due { circle.send(.deleteModel([deletion]), to: peer, into: &outgoing) }
+        }
+        let old = before.first { $0.node == peer }
+        if old?.copies != inventories.first?.copies || old?.name != inventories.first?.name {
+            saveInventories()
+        }
+    }
+
+    mutating func receive(_ deletions: [Deletion], from peer: NodeID, at now: Instant) {
+        guard !isTransient, !isCrowded else { return }
+        for deletion in deletions where deletion.node != id { stock.table.keep(deletion) }
+        saveInventories()
+        guard let deletion = deletions.first(where: { $0.node == id }) else { return }
+        let copy = stock.own?.copy(of: deletion.model)
+        guard deletion.stamp == 0 || deletion.stamp == copy?.stamp,
+            permits(.deleteModel(isImported: copy?.isImported ?? true), by: peer)
+        else { return }
+        if let copy { note(ofPeer: .deleted(model: copy.name), at: now) }
+        forget(deleted: deletion.model, at: now)
+        emit(.deleteModel(deletion.model))
+    }
+
+    /// Drops everything that the node has in memory of a model that is no longer stored.
+    mutating func forget(deleted model: Digest, at now: Instant) {
+        if !isTransient { circle.forgetModel(model) }
+        stopServing(model, at: now)
+        apply(catalog.delete(model), at: now)
+        pieceCore.withdraw(manifest: model)
+    }
+
+    /// Notes which nodes of the circle are running, and forgets those that will not return.
+    mutating func reviewInventories(at now: Instant) {
+        guard stock.own != nil else { return }
+        var table = stock.table
+        let gone = table.review(
+            atUnixSeconds: stock.unixSeconds, isRunning: { isRunning($0) },
+            isRevoked: { revocations.members.contains($0) })
+        stock.table = table
+        for node in gone { circle.forgetMember(node) }
+        if !gone.isEmpty || !circle.members.isEmpty && stock.takeSaveTurn(at: now) {
+            saveInventories()
+        }
+    }
+
+    private mutating func saveInventories() {
+        guard !isTransient, !isCrowded else { return }
+        emit(.keepInventories(stock.table))
+        emit(event: .inventoriesChanged)
+    }
+}

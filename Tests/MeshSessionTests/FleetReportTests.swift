@@ -1,0 +1,64 @@
+import Circle
+import MeshSession
+import Primitives
+import Testing
+import Wire
+
+/// Two computers with 3 MiB each, and models of six 1 MiB layers that the desk stores.
+@Suite struct FleetReportTests {
+    var fleet = FleetSnapshot()
+    let (big, other) = (Self.copy(1, "big"), Self.copy(2, "other"))
+
+    static func copy(_ number: UInt8, _ name: String) -> ModelCopy {
+        let digest = Digest(Bytes32(Array(repeating: number, count: 32)))
+        var copy = ModelCopy(of: digest, name: name, hasPiece: Array(repeating: true, count: 7))
+        copy.layersByteCount = 6 << 20
+        return copy
+    }
+
+    init() {
+        for (number, name) in ["desk", "laptop"].enumerated() {
+            var inventory = Inventory(
+                of: NodeID(Bytes32(Array(repeating: UInt8(number), count: 32))))
+            (inventory.name, inventory.copies) = (name, number == 0 ? [big, other] : [])
+            var state = NodeState(id: inventory.node, sequence: 1)
+            (state.presence, state.memoryMebibytes) = (.idle, 3)
+            fleet.members.append(.init(inventory, state: state))
+        }
+    }
+
+    var states: [String] {
+        FleetReport(fleet).models.map { $0.obstacle?.reason ?? $0.state.rawValue }
+    }
+
+    @Test mutating func `a model that another has replaced can run, unless that one is pinned`() {
+        fleet.held = [big]
+        #expect(states == ["loaded", "not loaded"])
+        fleet.pinned = [big.model]
+        #expect(states == ["pinned", "the memory is pinned for big"])
+    }
+
+    @Test mutating func `the reason names the computer that is away`() {
+        fleet.members[1].state?.presence = .paused
+        #expect(states[0] == "laptop is paused; needs 3.0 MiB more memory")
+        fleet.members[0].state = nil
+        #expect(states[0] == "stored on desk, which is offline")
+        #expect(
+            FleetReport(fleet, own: [big], ownMemoryByteCount: 6 << 20).models[0].state
+                == .notLoaded)
+    }
+
+    @Test
+    mutating func `the pieces of several computers add up, and a bare manifest is not listed`() {
+        fleet.members[0].inventory.copies[0].hasPiece[3] = false
+        fleet.members[0].inventory.copies[1].hasPiece = Array(repeating: false, count: 7)
+        #expect(states == ["parts of it are on none of your computers"])
+        var part = big
+        (part.hasPiece, part.fetchedByteCount, part.wantedByteCount) = (
+            (0...6).map { $0 == 3 }, 1 << 20, 4 << 20
+        )
+        fleet.members[1].inventory.copies = [part]
+        #expect(states == ["not loaded"])
+        #expect(fleet.progress(of: big.model) == "laptop 25% of 4.0 MiB")
+    }
+}
