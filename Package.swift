@@ -317,7 +317,7 @@ let package = Package(
         // Only the executable imports this, so a new commit rebuilds nothing else.
         cModule("CCommit", settings: [.define("BORED_COMMIT", to: "\"\(commit)\"")]),
         cModule("CLinux", settings: [.define("_GNU_SOURCE")]),
-        cModule("CMulticast", ["CLinux"], settings: [.define("_GNU_SOURCE")]),
+        cModule("CMulticast", settings: [.define("_GNU_SOURCE")]),
         // Port mapping with NAT-PMP and UPnP.
         cModule("CRouter", links: ["natpmp", "miniupnpc"]),
         // Loads libcurl on demand: linking it would double the startup time.

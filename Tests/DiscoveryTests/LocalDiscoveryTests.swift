@@ -3,6 +3,11 @@ import Identity
 import Primitives
 import Testing
 
+/// A machine's addresses on one link, where each IPv4 subnet is a /24.
+func link(_ addresses: PeerAddress...) -> [LinkAddress] {
+    addresses.map { LinkAddress($0, hostBitCount: 8) }
+}
+
 /// Nodes that discover each other over simulated mDNS.
 struct LocalDiscoveryTests {
     private let swarm = LocalSwarm(SwarmKey(name: "home"))
@@ -12,7 +17,7 @@ struct LocalDiscoveryTests {
     {
         var node = LocalDiscovery(
             label: "bored-\(number)", port: port, swarm: swarm ?? self.swarm, seed: UInt64(number))
-        node.change(to: [[place(number)]], at: .origin)
+        node.change(to: [link(place(number))], at: .origin)
         return node
     }
 
@@ -132,7 +137,7 @@ struct LocalDiscoveryTests {
         node.change(isAlone: false, at: .origin)
         while node.nextDeadline != .never { _ = node.fire(at: node.nextDeadline) }
         let now = Instant.origin + .hours(1)
-        node.change(to: [[PeerAddress(10, 0, 0, 7, port: 0)]], at: now)
+        node.change(to: [link(PeerAddress(10, 0, 0, 7, port: 0))], at: now)
         let said = try node.fire(at: now + .milliseconds(120)).map { datagram in
             try DNSMessage(decoding: datagram.bytes)
         }

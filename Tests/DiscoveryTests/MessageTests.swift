@@ -31,9 +31,8 @@ struct MessageTests {
     @Test func `a node announces itself in the bytes that another implementation writes`() throws {
         var node = LocalDiscovery(
             label: "bored-0123456789abcdef", port: 7_777, swarm: swarm, seed: 1)
-        let addresses = [
-            PeerAddress(192, 168, 1, 20, port: 0), PeerAddress(high: 0xFD << 56, low: 20, port: 0),
-        ]
+        let addresses = link(
+            PeerAddress(192, 168, 1, 20, port: 0), PeerAddress(high: 0xFD << 56, low: 20, port: 0))
         node.change(to: [addresses], at: .origin)
         let said = node.fire(at: .origin + .milliseconds(120)).map(\.bytes)
         #expect(said.contains(try recorded("dnspython", "announcement")))
@@ -45,7 +44,7 @@ struct MessageTests {
         throws
     {
         let message = try DNSMessage(decoding: recorded("dnspython", "announcement"))
-        func addresses(_ swarm: LocalSwarm, from source: PeerAddress, own: [PeerAddress] = [])
+        func addresses(_ swarm: LocalSwarm, from source: PeerAddress, own: [LinkAddress] = [])
             -> [PeerAddress]
         { swarm.nodes(in: message, from: source, own: own).map(\.address) }
         let named = PeerAddress(192, 168, 1, 20, port: 7_777)
@@ -76,7 +75,7 @@ struct MessageTests {
                     bytes[random.below(bytes.count)] = UInt8(truncatingIfNeeded: random.next())
                 }
                 var node = LocalDiscovery(label: "a", port: 1, swarm: swarm, seed: 1)
-                node.change(to: [[other]], at: .origin)
+                node.change(to: [link(other)], at: .origin)
                 node.receive(bytes, from: other, on: 0, at: .origin)
                 _ = node.fire(at: .origin + .seconds(1))
             }

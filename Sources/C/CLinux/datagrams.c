@@ -299,17 +299,23 @@ static int has_default_route(const char *interface) {
     return found;
 }
 
-// Docker, libvirt and others create bridges that reach only local containers and VMs.
-static int is_bridge(const char *interface) {
+static int has_sysfs_entry(const char *interface, const char *name) {
     char path[64 + IF_NAMESIZE];
-    snprintf(path, sizeof path, "/sys/class/net/%s/bridge", interface);
+    snprintf(path, sizeof path, "/sys/class/net/%s/%s", interface, name);
     return access(path, F_OK) == 0;
 }
 
-static int kind_of(const struct ifaddrs *entry) {
+static int kind_of(const struct ifaddrs *entry, int is_link_local) {
     if (entry->ifa_flags & IFF_LOOPBACK) return bored_interface_loopback;
-    if (has_default_route(entry->ifa_name)) return bored_interface_outward;
-    return is_bridge(entry->ifa_name) ? bored_interface_bridge : bored_interface_other;
+    if (!is_link_local && has_default_route(entry->ifa_name)) return bored_interface_outward;
+    // Docker, libvirt and others create bridges that reach only local containers and VMs.
+    if (has_sysfs_entry(entry->ifa_name, "bridge")) return bored_interface_bridge;
+    return is_link_local ? bored_interface_link_local : bored_interface_other;
+}
+
+static int is_shared(unsigned flags) {
+    if (flags & (IFF_LOOPBACK | IFF_POINTOPOINT)) return 0;
+    return (flags & IFF_MULTICAST) || !(flags & IFF_NOARP);
 }
 
 // The source address of packets to the internet, or zeros. Connecting a UDP socket sends nothing,
@@ -333,7 +339,7 @@ int bored_has_uplink(int ipv4) {
     return !is_unspecified(&source);
 }
 
-int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, int capacity) {
+int bored_interfaces(bored_interface *interfaces, int capacity) {
     struct ifaddrs *list;
     if (getifaddrs(&list) < 0) return -errno;
     const bored_address sources[] = {preferred_source(0), preferred_source(1)};
@@ -342,14 +348,23 @@ int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, in
         if (!entry->ifa_addr || !(entry->ifa_flags & IFF_UP)) continue;
         // Skip interfaces without carrier: an unplugged cable or disconnected Wi-Fi.
         if (!(entry->ifa_flags & IFF_RUNNING)) continue;
-        if (!from_socket(entry->ifa_addr, &addresses[count])) continue;
-        // Skip link-local addresses, which are unusable without a scope ID.
-        if (addresses[count].high >> 54 == 0xFE80 >> 6) continue;
-        const bored_address *source = &sources[is_ipv4(&addresses[count])];
-        int is_preferred = !(entry->ifa_flags & IFF_LOOPBACK)
-            && source->high == addresses[count].high && source->low == addresses[count].low;
-        kinds[count] = (uint8_t)(is_preferred ? bored_interface_preferred : kind_of(entry));
-        addresses[count++].port = port;
+        bored_interface found = {
+            .is_shared = (uint8_t)is_shared(entry->ifa_flags),
+            .has_multicast = (entry->ifa_flags & IFF_MULTICAST) != 0,
+        };
+        if (!from_socket(entry->ifa_addr, &found.address)) continue;
+        if (entry->ifa_netmask) from_socket(entry->ifa_netmask, &found.mask);
+        int is_link_local = found.address.high >> 54 == 0xFE80 >> 6;
+        // A port of a bridge or a bond has a link-local address, but its master gets the packets.
+        if (is_link_local && (!found.is_shared || has_sysfs_entry(entry->ifa_name, "master")))
+            continue;
+        const bored_address *source = &sources[is_ipv4(&found.address)];
+        int is_preferred = !(entry->ifa_flags & IFF_LOOPBACK) && !is_link_local
+            && source->high == found.address.high && source->low == found.address.low;
+        found.kind =
+            (uint8_t)(is_preferred ? bored_interface_preferred : kind_of(entry, is_link_local));
+        found.index = if_nametoindex(entry->ifa_name);
+        interfaces[count++] = found;
     }
     freeifaddrs(list);
     return count;

@@ -2,57 +2,11 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <ifaddrs.h>
-#include <net/if.h>
 #include <netinet/in.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 enum { multicast_dns_port = 5353 };
-
-static uint64_t big_endian(const uint8_t *bytes) {
-    uint64_t value = 0;
-    for (int i = 0; i < 8; i++) value = value << 8 | bytes[i];
-    return value;
-}
-
-// Converts a socket address, and returns whether other hosts on the network can use it.
-static int read_address(const struct sockaddr *name, bored_address *address) {
-    memset(address, 0, sizeof *address);
-    if (name->sa_family == AF_INET) {
-        const struct sockaddr_in *four = (const struct sockaddr_in *)name;
-        address->low = 0xFFFF00000000 | ntohl(four->sin_addr.s_addr);
-        return 1;
-    }
-    if (name->sa_family != AF_INET6) return 0;
-    const struct in6_addr *six = &((const struct sockaddr_in6 *)name)->sin6_addr;
-    address->high = big_endian(six->s6_addr);
-    address->low = big_endian(six->s6_addr + 8);
-    return !IN6_IS_ADDR_LINKLOCAL(six);
-}
-
-int bored_links(bored_link *links, int capacity) {
-    const unsigned wanted = IFF_UP | IFF_RUNNING | IFF_MULTICAST;
-    // Tunnels have no on-link neighbors.
-    const unsigned others = IFF_LOOPBACK | IFF_POINTOPOINT;
-    struct ifaddrs *list;
-    if (getifaddrs(&list) < 0) return -errno;
-    int count = 0;
-    for (struct ifaddrs *entry = list; entry; entry = entry->ifa_next) {
-        bored_address address;
-        if (!entry->ifa_addr || (entry->ifa_flags & (wanted | others)) != wanted) continue;
-        if (!read_address(entry->ifa_addr, &address)) continue;
-        int index = (int)if_nametoindex(entry->ifa_name), i = 0;
-        while (i < count && links[i].index != index) i++;
-        if (index == 0 || i == capacity) continue;
-        if (i == count) links[count++] = (bored_link){.index = index};
-        if (links[i].count < bored_link_address_count)
-            links[i].addresses[links[i].count++] = address;
-    }
-    freeifaddrs(list);
-    return count;
-}
 
 static int close_with_error(int fd) {
     int code = errno;

@@ -1,19 +1,29 @@
 import CLinux
+import Discovery
 public import Platform
 public import Primitives
 
-/// This machine's interface addresses with `port`, in this order: the source addresses for internet
-/// traffic, interfaces with a default route, other interfaces, bridges to local containers and VMs,
-/// and loopback.
+extension bored_interface {
+    /// This machine's interface addresses, in this order: the source addresses for internet
+    /// traffic, interfaces with a default route, other interfaces, IPv6 link-local addresses,
+    /// bridges to local containers and VMs, and loopback.
+    static func all() throws(SystemError) -> [Self] {
+        var list = [Self](repeating: Self(), count: Limits.interfaceAddressCount)
+        // The array's capacity is passed with it.
+        let count = try checked(unsafe bored_interfaces(&list, CInt(list.count)), "getifaddrs")
+        return list.prefix(Int(count)).sorted { $0.kind < $1.kind }
+    }
+
+    var host: PeerAddress { PeerAddress(address) }
+}
+
+/// This machine's interface addresses with `port`, starting with the source addresses for internet
+/// traffic. IPv6 link-local ones are included only if no interface but a bridge has a better one.
 public func interfaceAddresses(port: UInt16) throws(SystemError) -> [PeerAddress] {
-    var list = [bored_address](repeating: bored_address(), count: Limits.interfaceAddressCount)
-    var kinds = [UInt8](repeating: 0, count: list.count)
-    // The arrays' capacity is passed with them.
-    let count = try checked(
-        unsafe bored_interfaces(port, &list, &kinds, CInt(list.count)), "getifaddrs")
-    return zip(kinds, list.map(PeerAddress.init)).prefix(Int(count)).enumerated()
-        .sorted { ($0.element.0, $0.offset) < ($1.element.0, $1.offset) }
-        .map(\.element.1)
+    let all = try bored_interface.all()
+    let needsLinkLocal = !all.contains { $0.kind < bored_interface_link_local }
+    return all.filter { needsLinkLocal || !$0.host.isIPv6LinkLocal }
+        .map { PeerAddress(high: $0.host.high, low: $0.host.low, port: port) }
 }
 
 /// Whether this machine has a route to the IPv6 internet, and none to the IPv4 internet.

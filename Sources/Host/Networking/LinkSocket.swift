@@ -6,21 +6,35 @@ import Primitives
 
 /// A network interface on a shared link, such as a LAN, with this machine's addresses on it.
 struct Link: Hashable {
-    let index: Int32
-    let addresses: [PeerAddress]
+    let index: UInt32
+    /// The best `bored_interface` kind among the addresses. Lower is more likely to be the LAN.
+    let rank: UInt8
+    let hasMulticast: Bool
+    let addresses: [LinkAddress]
 
-    /// This machine's interfaces on shared links, such as LANs, that have an address accepted by
-    /// `isUsable`.
+    /// This machine's interfaces on shared links that have an address accepted by `isUsable`, in
+    /// order of rank.
     static func all(where isUsable: (PeerAddress) -> Bool = { _ in true }) -> [Link] {
-        var links = [bored_link](repeating: bored_link(), count: Limits.localLinkCount)
-        // The array's capacity is passed with it.
-        let count = unsafe bored_links(&links, CInt(links.count))
-        return links.prefix(Int(max(0, count))).compactMap { link in
-            let places = link.addresses
-            let addresses = [places.0, places.1, places.2, places.3].prefix(Int(link.count))
-                .map(PeerAddress.init).filter(isUsable)
-            return addresses.isEmpty ? nil : Link(index: link.index, addresses: addresses)
+        let entries = ((try? bored_interface.all()) ?? []).filter {
+            $0.is_shared != 0 && $0.index != 0 && isUsable($0.host)
         }
+        var seen: Set<UInt32> = []
+        return entries.filter { seen.insert($0.index).inserted }.map { best in
+            let own = entries.filter { $0.index == best.index }
+            let (ipv4, ipv6) = (own.filter(\.host.isIPv4), own.filter { !$0.host.isIPv4 })
+            let routable = ipv4 + ipv6.filter { !$0.host.isIPv6LinkLocal }
+            let linkLocal = ipv6.filter(\.host.isIPv6LinkLocal)
+            return Link(
+                index: best.index, rank: best.kind, hasMulticast: best.has_multicast != 0,
+                addresses: (routable.prefix(Limits.linkAddressCount) + linkLocal.prefix(1)).map {
+                    LinkAddress($0.host, hostBitCount: $0.mask.low.trailingZeroBitCount)
+                })
+        }
+    }
+
+    /// Those of `links` on which nodes are looked for.
+    static func searched(among links: [Link] = all()) -> [Link] {
+        Array(links.filter(\.hasMulticast).prefix(Limits.localLinkCount))
     }
 }
 
@@ -32,7 +46,7 @@ final class LinkSocket {
 
     private init(_ link: Link, isIPv4: Bool, isMember: Bool) throws(SystemError) {
         descriptor = try Descriptor(
-            bored_link_open(link.index, isIPv4 ? 1 : 0, isMember ? 1 : 0), "open a link")
+            bored_link_open(CInt(link.index), isIPv4 ? 1 : 0, isMember ? 1 : 0), "open a link")
         self.link = link
         self.isIPv4 = isIPv4
     }
@@ -42,7 +56,7 @@ final class LinkSocket {
     ///
     /// - Parameter isMember: joins the multicast group; otherwise only unicast replies arrive.
     static func open(_ link: Link, isMember: Bool) -> [LinkSocket] {
-        [true, false].filter { isIPv4 in link.addresses.contains { $0.isIPv4 == isIPv4 } }
+        [true, false].filter { isIPv4 in link.addresses.contains { $0.address.isIPv4 == isIPv4 } }
             .compactMap { try? LinkSocket(link, isIPv4: $0, isMember: isMember) }
     }
 

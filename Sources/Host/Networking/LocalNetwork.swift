@@ -126,7 +126,7 @@ public final class LocalNetwork: Sendable {
             links = found
             // Close the old sockets first.
             sockets = []
-            sockets = links.flatMap { LinkSocket.open($0, isMember: true) }
+            sockets = Link.searched(among: links).flatMap { LinkSocket.open($0, isMember: true) }
             for (index, socket) in sockets.enumerated() {
                 let token = Self.firstSocketToken + UInt32(index)
                 try? shared.listen(to: socket.descriptor.number, token)
@@ -152,7 +152,7 @@ public final class LocalNetwork: Sendable {
                 case Self.bellToken: shared.bell.clear()
                 case Self.watchToken:
                     guard bored_interfaces_changed(shared.watch.number) != 0 else { continue }
-                    nextLook = now + Self.settleTime
+                    nextLook = min(nextLook, now + Self.settleTime)
                 default:
                     let index = Int(token - Self.firstSocketToken)
                     sockets[index].receive { bytes, source in
@@ -173,7 +173,7 @@ extension LocalNetwork {
     public static func look(for swarm: SwarmKey, patience: Interval) -> [PeerAddress] {
         // A firewall may admit only multicast responses, but neighbors multicast at most once a
         // second, so query for both multicast and unicast responses.
-        let sockets = Link.all().flatMap { link in
+        let sockets = Link.searched().flatMap { link in
             LinkSocket.open(link, isMember: true) + LinkSocket.open(link, isMember: false)
         }
         guard !sockets.isEmpty, let poll = try? Descriptor(bored_poll_open(), "epoll_create")

@@ -17,7 +17,7 @@ public struct LocalDiscovery: Sendable {
 
     /// The mDNS state for one local network.
     private struct Link: Sendable {
-        var addresses: [PeerAddress]
+        var addresses: [LinkAddress]
         var announcementsLeft = DiscoverySettings.announcementCount
         /// When this node next multicasts its mDNS records on a network; `never` if no response is
         /// pending.
@@ -70,7 +70,7 @@ public struct LocalDiscovery: Sendable {
 
     /// Sets the local networks on which mDNS runs, each given by the machine's addresses in it, and
     /// starts a new search for peers.
-    public mutating func change(to networks: [[PeerAddress]], at now: Instant) {
+    public mutating func change(to networks: [[LinkAddress]], at now: Instant) {
         let resolver = ServiceResolver(swarm: swarm, ownInstance: instance)
         links = networks.map { Link(addresses: $0, nextAnswer: now + delay(), resolver: resolver) }
         replies = []
@@ -239,7 +239,7 @@ public struct LocalDiscovery: Sendable {
     private func records(on link: Int) -> [DNSMessage.Record] {
         let service = LocalSwarm.service
         let (short, long) = (DiscoverySettings.hostSeconds, DiscoverySettings.serviceSeconds)
-        let addresses = links[link].addresses.map { address in
+        let addresses = links[link].addresses.map(\.address).map { address in
             let place = PeerAddress(high: address.high, low: address.low, port: 0)
             return DNSMessage.Record(host, isUnique: true, seconds: short, .address(place))
         }

@@ -36,7 +36,7 @@ public struct LocalSwarm: Hashable, Sendable {
     ///   - source: The message's sender.
     ///   - own: This machine's addresses in the network that the message came from.
     public func nodes(
-        in message: DNSMessage, from source: PeerAddress, own: [PeerAddress]
+        in message: DNSMessage, from source: PeerAddress, own: [LinkAddress]
     ) -> [Node] {
         guard Self.isResponse(message, from: source) else { return [] }
         let records = message.answers + message.additions
@@ -74,7 +74,7 @@ public struct LocalSwarm: Hashable, Sendable {
     /// announced address on a local network. IPv6 link-local addresses are skipped, since they need
     /// an interface.
     private static func near(
-        _ named: [PeerAddress], source: PeerAddress, own: [PeerAddress]
+        _ named: [PeerAddress], source: PeerAddress, own: [LinkAddress]
     ) -> PeerAddress? {
         func isLinkLocal(_ address: PeerAddress) -> Bool { address.high >> 54 == 0xFE80 >> 6 }
         let isSource = { (address: PeerAddress) in
@@ -82,7 +82,7 @@ public struct LocalSwarm: Hashable, Sendable {
         }
         if !isLinkLocal(source), named.isEmpty || named.contains(where: isSource) { return source }
         return named.first { address in
-            let isNeighbour = !address.isIPv4 && own.contains { $0.high == address.high }
+            let isNeighbour = !address.isIPv4 && own.contains { $0.reaches(address) }
             return !isLinkLocal(address) && !address.isLoopback
                 && (address.isPrivate || isNeighbour)
         }

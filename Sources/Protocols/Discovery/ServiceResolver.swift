@@ -35,7 +35,7 @@ struct ServiceResolver: Sendable {
 
     /// The nodes of this swarm whose DNS-SD records are all in the mDNS cache, so that they can be
     /// dialed.
-    func nodes(from source: PeerAddress, own: [PeerAddress]) -> [LocalSwarm.Node] {
+    func nodes(from source: PeerAddress, own: [LinkAddress]) -> [LocalSwarm.Node] {
         var merged = DNSMessage(isAnswer: true)
         // Without an address record, a node would be dialed at the sender, which may be a
         // reflector.

@@ -59,13 +59,26 @@ enum {
     // An interface with a default route.
     bored_interface_outward = 1,
     bored_interface_other = 2,
+    // An IPv6 link-local address, unless it is a bridge's.
+    bored_interface_link_local = 3,
     // A bridge to local containers or VMs.
-    bored_interface_bridge = 3,
-    bored_interface_loopback = 4,
+    bored_interface_bridge = 4,
+    bored_interface_loopback = 5,
 };
 
-// Lists the addresses of all interfaces that are up, each with the kind of its interface.
-int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, int capacity);
+// One address of a network interface.
+typedef struct {
+    bored_address address;
+    bored_address mask;
+    uint32_t index;
+    uint8_t kind;
+    // Whether the interface has on-link neighbors, unlike loopback and tunnels.
+    uint8_t is_shared;
+    uint8_t has_multicast;
+} bored_interface;
+
+// Lists the addresses of all interfaces that are up.
+int bored_interfaces(bored_interface *interfaces, int capacity);
 // Returns whether there is a route to the internet over IPv4 (if `ipv4` is set) or IPv6.
 int bored_has_uplink(int ipv4);
 // Opens a netlink socket that becomes readable when interfaces, addresses or routes change.
