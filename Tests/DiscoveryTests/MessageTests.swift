@@ -51,10 +51,34 @@ struct MessageTests {
         #expect(addresses(swarm, from: PeerAddress(192, 168, 1, 20, port: 5_353)) == [named])
         // One machine may announce another.
         #expect(addresses(swarm, from: other) == [named])
-        // A link-local IPv6 source is useless without its interface.
         let linkLocal = PeerAddress(high: 0xFE80 << 48, low: 1, port: 5_353)
         #expect(addresses(swarm, from: linkLocal) == [named])
         #expect(addresses(LocalSwarm(SwarmKey(name: "home")), from: other).isEmpty)
+    }
+
+    @Test(arguments: [
+        // The source, the node's addresses, this machine's addresses, and those to dial.
+        ("[fe80::2]", "[fe80::2]", "[fe80::1]", "[fe80::2]"),
+        ("[fe80::2]", "10.0.0.2 [fe80::2]", "10.0.0.1 [fe80::1]", "10.0.0.2"),
+        ("10.0.1.2", "10.0.1.2 10.0.0.2", "10.0.0.1", "10.0.0.2"),
+        ("10.0.1.2", "10.0.1.2 [fd00::2]", "10.0.0.1 [fd00::1]", "[fd00::2]"),
+        ("10.0.1.2", "10.0.1.2 [fe80::2]", "10.0.0.1 [fe80::1]", "[fe80::2] 10.0.1.2"),
+        ("10.0.1.2", "10.0.1.2 [fe80::2]", "10.0.0.1", "10.0.1.2"),
+        ("[fe80::9]", "10.0.1.2 [fe80::2]", "10.0.0.1 [fe80::1]", "10.0.1.2"),
+        ("10.0.0.9", "127.0.0.1 203.0.113.2", "10.0.0.1", ""),
+    ])
+    func `a node is dialed in a common subnet, or else at its link-local and routed addresses`(
+        source: String, named: String, own: String, dialed: String
+    ) throws {
+        func parse(_ hosts: String) -> [PeerAddress] {
+            hosts.split(separator: " ").compactMap { PeerAddress("\($0):5353") }
+        }
+        var node = LocalDiscovery(label: "a", port: 5_353, swarm: swarm, seed: 1)
+        node.change(to: [parse(named).flatMap { link($0) }], at: .origin)
+        let message = try DNSMessage(decoding: node.fire(at: .origin + .seconds(1))[0].bytes)
+        let found = swarm.nodes(
+            in: message, from: parse(source)[0], own: parse(own).flatMap { link($0) })
+        #expect(found.map(\.address.host).joined(separator: " ") == dialed)
     }
 
     @Test func `no cut or changed message does harm`() throws {

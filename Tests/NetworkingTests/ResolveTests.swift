@@ -41,4 +41,12 @@ struct ResolveTests {
         #expect(SystemEntropy.bytes(32) != SystemEntropy.bytes(32))
         #expect(SystemEntropy.bytes(0).isEmpty)
     }
+
+    @Test func `only a link-local address may have a zone`() throws {
+        let address = PeerAddress(high: 0xFE80 << 48, low: 1, port: 7)
+        #expect(try PeerName("[fe80::1%eth0]:7").addresses() == [address])
+        for text in ["[fd00::1%eth0]:7", "[fe80::1]%eth0:7", "[fe80::1%eth0]"] {
+            #expect(throws: ResolveError.malformed(text)) { try PeerName(text) }
+        }
+    }
 }

@@ -50,6 +50,7 @@ static socklen_t to_socket(const bored_address *from, int as_ipv4, struct sockad
     struct sockaddr_in6 *ipv6 = (struct sockaddr_in6 *)to;
     ipv6->sin6_family = AF_INET6;
     ipv6->sin6_port = htons(from->port);
+    ipv6->sin6_scope_id = from->scope;
     store_big_endian(from->high, ipv6->sin6_addr.s6_addr);
     store_big_endian(from->low, ipv6->sin6_addr.s6_addr + 8);
     return sizeof *ipv6;
@@ -61,6 +62,7 @@ static int from_socket(const struct sockaddr *from, bored_address *to) {
         to->high = 0;
         to->low = UINT64_C(0xFFFF) << 32 | ntohl(ipv4->sin_addr.s_addr);
         to->port = ntohs(ipv4->sin_port);
+        to->scope = 0;
         return 1;
     }
     if (from->sa_family == AF_INET6) {
@@ -68,6 +70,7 @@ static int from_socket(const struct sockaddr *from, bored_address *to) {
         to->high = load_big_endian(ipv6->sin6_addr.s6_addr);
         to->low = load_big_endian(ipv6->sin6_addr.s6_addr + 8);
         to->port = ntohs(ipv6->sin6_port);
+        to->scope = ipv6->sin6_scope_id;
         return 1;
     }
     return 0;
@@ -177,7 +180,8 @@ static int group_length(const int32_t *sizes, const bored_address *targets, int 
         const bored_address *one = &targets[first], *other = &targets[first + length];
         int size = sizes[first + length];
         if (one->high != other->high || one->low != other->low || one->port != other->port
-            || size > sizes[first] || size == 0 || bytes + size > group_bytes)
+            || one->scope != other->scope || size > sizes[first] || size == 0
+            || bytes + size > group_bytes)
             break;
         bytes += size;
         length++;
@@ -322,8 +326,8 @@ static int is_shared(unsigned flags) {
 // but applies metrics, policy rules and a VPN's split default route.
 static bored_address preferred_source(int ipv4) {
     // Documentation addresses (RFC 5737, RFC 3849), which no host has a specific route to.
-    bored_address target = ipv4 ? (bored_address){0, UINT64_C(0xFFFFC0000201), 9}
-                                : (bored_address){UINT64_C(0x20010DB8FFFF0000), 1, 9};
+    bored_address target = ipv4 ? (bored_address){0, UINT64_C(0xFFFFC0000201), 9, 0}
+                                : (bored_address){UINT64_C(0x20010DB8FFFF0000), 1, 9, 0};
     bored_address source = {0};
     struct sockaddr_storage name;
     socklen_t length = to_socket(&target, ipv4, &name);

@@ -56,8 +56,10 @@ public struct DatagramSocket: ~Copyable {
     private var received: Arrivals
     private var sending: DatagramBatch
     /// The local address that each peer sent its datagrams to, used as the source address of
-    /// replies. Empty unless the socket is bound to a wildcard.
-    private var answers = ReplySourceAddresses()
+    /// replies, which the peer or its firewall would otherwise not recognize. Empty unless the
+    /// socket is bound to a wildcard.
+    private var answers = RecentPeers<PeerAddress>()
+    private var linkLocal = LinkLocalScopes()
     /// Finds the NAT64 prefix through which IPv4 peers are reached on an IPv6-only network; nil for
     /// a socket that cannot send to the IPv6 internet.
     private let nat64: NAT64Discovery?
@@ -134,7 +136,8 @@ public struct DatagramSocket: ~Copyable {
             counters.receivedByteCount += UInt64(datagram.range.count)
             headerByteCount += datagram.source.headerByteCount
             if isSilent(to: datagram.source) { continue }
-            if let own = datagram.own { answers.note(own, askedBy: datagram.source) }
+            if let own = datagram.own { answers.note(own, for: datagram.source) }
+            if datagram.scope != 0 { linkLocal.heard.note(datagram.scope, for: datagram.source) }
             let source = prefix?.extract(datagram.source) ?? datagram.source
             let isOpen = body(received.slab.span.extracting(datagram.range), source)
             guard isOpen else { break }
@@ -166,9 +169,8 @@ public struct DatagramSocket: ~Copyable {
         let prefix = nat64?.prefix
         outbox.drain { bytes, target in
             let address = prefix?.synthesize(target) ?? target
-            if sending.count == Limits.datagramBatchCount { flush() }
             if isSilent(to: address) { return }
-            sending.append(bytes, to: address, from: answers[address])
+            enqueue(bytes, to: address)
         }
         flush()
     }
@@ -176,7 +178,8 @@ public struct DatagramSocket: ~Copyable {
     /// Resets the UDP socket's reply source addresses and NAT64 prefix after this machine's
     /// addresses or routes change. The kernel chooses source addresses until peers send again.
     public mutating func networkChanged() {
-        answers = ReplySourceAddresses()
+        answers = RecentPeers()
+        linkLocal = LinkLocalScopes()
         nat64?.refresh()
     }
 
@@ -184,8 +187,18 @@ public struct DatagramSocket: ~Copyable {
     public mutating func send(_ bytes: [UInt8], to target: PeerAddress) {
         precondition(bytes.count <= Limits.datagramByteCount)
         let address = nat64?.prefix?.synthesize(target) ?? target
-        sending.append(bytes.span, to: address, from: answers[address])
+        enqueue(bytes.span, to: address)
         flush()
+    }
+
+    private mutating func enqueue(_ bytes: Span<UInt8>, to address: PeerAddress) {
+        guard address.isIPv6LinkLocal else { return enqueue(bytes, to: address, scope: 0) }
+        for scope in linkLocal.scopes(of: address) { enqueue(bytes, to: address, scope: scope) }
+    }
+
+    private mutating func enqueue(_ bytes: Span<UInt8>, to address: PeerAddress, scope: UInt32) {
+        if sending.count == Limits.datagramBatchCount { flush() }
+        sending.append(bytes, to: address, scope: scope, from: answers[address])
     }
 
     private mutating func flush() {
@@ -217,7 +230,10 @@ public struct DatagramSocket: ~Copyable {
             case EAGAIN, ENOBUFS, ENOMEM: counters.blocked += 1
             case EBADF, EFAULT, ENOTSOCK:
                 fatalError("sendmmsg: internal error (errno \(-status))")
-            default: counters.unreachable += 1
+            default:
+                counters.unreachable += 1
+                // The peer's interface may be gone, or back under another index.
+                linkLocal.heard.forget(PeerAddress(sending.addresses[start]))
             }
             start += 1
         }
@@ -239,13 +255,14 @@ private struct DatagramBatch: ~Copyable {
     var count = 0
 
     mutating func append(
-        _ bytes: Span<UInt8>, to address: PeerAddress, from source: PeerAddress?
+        _ bytes: Span<UInt8>, to address: PeerAddress, scope: UInt32, from source: PeerAddress?
     ) {
         let start = count * Self.stride
         precondition(count < Limits.datagramBatchCount && bytes.count <= Self.stride)
         slab.overwrite(from: start, with: bytes)
         sizes[count] = Int32(bytes.count)
         addresses[count] = address.system
+        addresses[count].scope = scope
         sources[count] = source?.system ?? bored_address()
         count += 1
     }
@@ -312,39 +329,40 @@ private struct Arrivals: ~Copyable {
     }
 
     mutating func next() -> (
-        range: Range<Int>, source: PeerAddress, own: PeerAddress?, isCut: Bool, isGrouped: Bool
+        range: Range<Int>, source: PeerAddress, scope: UInt32, own: PeerAddress?, isCut: Bool,
+        isGrouped: Bool
     )? {
         guard isHolding else { return nil }
         let (size, length) = (Int(sizes[slot]), Int(each[slot]))
         let start = slot * Self.stride + offset
         let range = start..<start + max(0, min(length, size - offset))
-        let source = PeerAddress(addresses[slot])
+        let (source, scope) = (PeerAddress(addresses[slot]), addresses[slot].scope)
         // Report the local address only once per group.
         let target = offset == 0 ? PeerAddress(targets[slot]) : PeerAddress(bored_address())
         offset += range.count
         if offset >= size || range.isEmpty { (slot, offset) = (slot + 1, 0) }
-        return (range, source, target.isWildcard ? nil : target, size < 0, length < size)
+        return (range, source, scope, target.isWildcard ? nil : target, size < 0, length < size)
     }
 }
 
-/// Remembers which local address each peer last contacted. Replies must come from that address, or
-/// the peer or its firewall would not recognize them as replies.
-struct ReplySourceAddresses {
-    /// The local address that each peer last contacted, in two generations to bound memory. When
-    /// the newer table fills up, the older one is dropped.
-    private var recent: [PeerAddress: PeerAddress] = [:]
-    private var earlier: [PeerAddress: PeerAddress] = [:]
+/// A value for each peer that was heard recently.
+struct RecentPeers<Value: Equatable> {
+    /// Two generations bound the memory. When the newer table fills up, the older one is dropped.
+    private var recent: [PeerAddress: Value] = [:]
+    private var earlier: [PeerAddress: Value] = [:]
 
-    mutating func note(_ own: PeerAddress, askedBy peer: PeerAddress) {
-        guard recent[peer] != own else { return }
+    mutating func note(_ value: Value, for peer: PeerAddress) {
+        guard recent[peer] != value else { return }
         if recent.count >= Limits.answerAddressCount {
             earlier = recent
             recent = [:]
         }
-        recent[peer] = own
+        recent[peer] = value
     }
 
-    subscript(peer: PeerAddress) -> PeerAddress? { recent[peer] ?? earlier[peer] }
+    mutating func forget(_ peer: PeerAddress) { (recent[peer], earlier[peer]) = (nil, nil) }
+
+    subscript(peer: PeerAddress) -> Value? { recent[peer] ?? earlier[peer] }
 }
 
 extension PeerAddress {

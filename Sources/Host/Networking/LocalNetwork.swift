@@ -214,8 +214,12 @@ extension LocalNetwork {
                 }
             }
         }
-        // A node is met once, at the first of its addresses.
-        var instances: Set<DNSName> = []
-        return found.filter { instances.insert($0.instance).inserted }.map(\.address)
+        // A node is met at the first of its routable addresses, and of its link-local ones.
+        return [false, true].flatMap { isLinkLocal in
+            var instances: Set<DNSName> = []
+            return found.filter {
+                $0.address.isIPv6LinkLocal == isLinkLocal && instances.insert($0.instance).inserted
+            }.map(\.address)
+        }
     }
 }

@@ -1,4 +1,5 @@
 import CLinux
+import Discovery
 import Glibc
 public import Primitives
 
@@ -7,7 +8,7 @@ extension PeerAddress {
         self.init(high: address.high, low: address.low, port: address.port)
     }
 
-    var system: bored_address { bored_address(high: high, low: low, port: port) }
+    var system: bored_address { bored_address(high: high, low: low, port: port, scope: 0) }
 }
 
 /// The reason a peer's host name could not be resolved.
@@ -36,7 +37,7 @@ public struct PeerName: Hashable, Sendable {
 
     /// Parses a peer's `host:port` without a DNS lookup. Throws if the text is malformed.
     public init(_ text: String) throws(ResolveError) {
-        address = PeerAddress(text)
+        address = PeerAddress(text) ?? Self.withoutZone(text)
         if let address {
             (host, port) = ("", address.port)
             return
@@ -47,6 +48,14 @@ public struct PeerName: Hashable, Sendable {
         else { throw .malformed(text) }
         host = String(text[..<colon])
         self.port = port
+    }
+
+    /// Parses `[fe80::1%eth0]:7777`. The zone is dropped, since the socket finds the interface.
+    private static func withoutZone(_ text: String) -> PeerAddress? {
+        guard let start = text.firstIndex(of: "%"), let end = text[start...].firstIndex(of: "]"),
+            let address = PeerAddress(String(text[..<start]) + text[end...])
+        else { return nil }
+        return address.isIPv6LinkLocal ? address : nil
     }
 
     /// Resolves a peer's host name to its distinct IP addresses. Blocks for seconds if no DNS
@@ -90,6 +99,8 @@ public enum PortState: Hashable, Sendable {
         switch unsafe -bored_udp_knock(&name, 300) {
         case 0: self = .silent
         case ECONNREFUSED: self = .closed
+        // Without an interface, the probe cannot be sent.
+        case EINVAL where address.isIPv6LinkLocal: self = .silent
         default: self = .noRoute
         }
     }

@@ -40,15 +40,15 @@ public struct LocalSwarm: Hashable, Sendable {
     ) -> [Node] {
         guard Self.isResponse(message, from: source) else { return [] }
         let records = message.answers + message.additions
-        return records.prefix(Limits.localNodeCount * 8).compactMap { record in
+        return records.prefix(Limits.localNodeCount * 8).flatMap { record -> [Node] in
             guard record.name == Self.service, record.seconds > 0,
                 case .pointer(let instance) = record.content
-            else { return nil }
+            else { return [] }
             let about = records.filter { $0.name == instance }.map(\.content)
             let isMember = about.contains { content in
                 if case .text(let texts) = content { texts.contains(mark) } else { false }
             }
-            guard isMember else { return nil }
+            guard isMember else { return [] }
             for case .service(let port, let host) in about {
                 let places = records.compactMap { record -> PeerAddress? in
                     guard record.name == host, case .address(let address) = record.content else {
@@ -56,11 +56,13 @@ public struct LocalSwarm: Hashable, Sendable {
                     }
                     return address
                 }
-                guard let place = Self.near(places, source: source, own: own) else { continue }
-                let address = PeerAddress(high: place.high, low: place.low, port: port)
-                return address.isUnspecified ? nil : Node(instance: instance, address: address)
+                let addresses = Self.near(places, source: source, own: own)
+                    .map { PeerAddress(high: $0.high, low: $0.low, port: port) }
+                    .filter { !$0.isUnspecified }
+                if addresses.isEmpty { continue }
+                return addresses.map { Node(instance: instance, address: $0) }
             }
-            return nil
+            return []
         }
     }
 
@@ -70,21 +72,19 @@ public struct LocalSwarm: Hashable, Sendable {
         message.isAnswer && source.port == port
     }
 
-    /// The address at which to dial a node found by mDNS: the response's source, or else an
-    /// announced address on a local network. IPv6 link-local addresses are skipped, since they need
-    /// an interface.
+    /// The addresses at which to dial a node found by mDNS: one in a subnet of this machine, or
+    /// else both its IPv6 link-local address and one that a router may reach.
     private static func near(
         _ named: [PeerAddress], source: PeerAddress, own: [LinkAddress]
-    ) -> PeerAddress? {
-        func isLinkLocal(_ address: PeerAddress) -> Bool { address.high >> 54 == 0xFE80 >> 6 }
-        let isSource = { (address: PeerAddress) in
-            address.high == source.high && address.low == source.low
-        }
-        if !isLinkLocal(source), named.isEmpty || named.contains(where: isSource) { return source }
-        return named.first { address in
-            let isNeighbour = !address.isIPv4 && own.contains { $0.reaches(address) }
-            return !isLinkLocal(address) && !address.isLoopback
-                && (address.isPrivate || isNeighbour)
-        }
+    ) -> [PeerAddress] {
+        func isOnLink(_ address: PeerAddress) -> Bool { own.contains { $0.reaches(address) } }
+        // Otherwise the source may be a reflector, and the node on another link.
+        let isFromNode = named.isEmpty || named.contains(where: source.hasSameHost)
+        let all = (isFromNode ? [source] : []) + named.filter { !$0.isLoopback }
+        let routable = all.filter { !$0.isIPv6LinkLocal }
+        if let neighbor = routable.first(where: isOnLink) { return [neighbor] }
+        let linkLocal = isFromNode && !named.isEmpty ? all.first(where: isOnLink) : nil
+        let routed = routable.first { $0 == source || $0.isPrivate }
+        return [linkLocal, routed].compactMap { $0 }
     }
 }

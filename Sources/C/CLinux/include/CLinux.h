@@ -11,6 +11,8 @@ typedef struct {
     uint64_t high;
     uint64_t low;
     uint16_t port;
+    // The interface index of an IPv6 link-local address (RFC 4007), otherwise 0.
+    uint32_t scope;
 } bored_address;
 
 // MARK: time and randomness
