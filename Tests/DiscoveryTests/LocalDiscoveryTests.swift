@@ -211,6 +211,37 @@ struct LocalDiscoveryTests {
         #expect(asker.takeFound() == [place(2, port: 7_777)])
     }
 
+    @Test func `a node without the mDNS port sends nothing but plain queries`() {
+        var nodes = [node(1)]
+        nodes[0].change(to: [link(place(1))], queryOnly: [0], at: .origin)
+        var sent: Set<[UInt8]> = []
+        talk(&nodes, until: .origin + .seconds(10)) { sent.insert($1.bytes) }
+        #expect(sent == [LocalSwarm.question.encoded] && nodes[0].farewell().isEmpty)
+    }
+
+    @Test func `a node with peers accepts the response to an extra query`() throws {
+        var asker = node(1)
+        asker.change(isAlone: false, at: .origin)
+        var response = DNSMessage(isAnswer: true)
+        response.answers = try records(of: node(2))
+        let now = Instant.origin + .hours(1)
+        _ = asker.query(on: 0, at: now)
+        asker.receive(response.encoded, from: place(2, port: 5_353), on: 0, at: now)
+        #expect(asker.takeFound() == [place(2, port: 7_777)])
+    }
+
+    @Test func `a found node counts as unreached after five seconds, until there is a peer`() {
+        var nodes = [node(1), node(2)]
+        let (early, late) = (Instant.origin + .seconds(5), Instant.origin + .seconds(6))
+        talk(&nodes, until: early)
+        #expect(nodes[0].unreached.isEmpty)
+        nodes[1].change(isAlone: false, at: early)
+        talk(&nodes, from: early, until: late)
+        #expect(nodes.map(\.unreached) == [[place(2, port: 7_777)], []])
+        nodes[0].change(isAlone: false, at: late)
+        #expect(nodes[0].unreached.isEmpty)
+    }
+
     @Test func `a node that leaves takes back what it said`() throws {
         let bytes = try #require(node(1).farewell().first?.bytes)
         let message = try DNSMessage(decoding: bytes)

@@ -1,6 +1,7 @@
 import CLinux
 import CMulticast
 import Discovery
+import Glibc
 import Platform
 import Primitives
 
@@ -40,24 +41,42 @@ struct Link: Hashable {
 
 /// An IPv4 or IPv6 socket for multicast DNS on one link.
 final class LinkSocket {
+    /// The number of multicasts in a row without an echo that indicate a firewall. A node sends
+    /// this many in its first two seconds, but never at once.
+    private static let blockedCount = 4
+
     let descriptor: Descriptor
     let link: Link
+    /// Whether the socket has the mDNS port and group. Otherwise only unicast replies arrive.
+    let isMember: Bool
     private let isIPv4: Bool
+    /// The kernel echoes a member's multicasts back to it, through the firewall's outbound and
+    /// inbound rules.
+    private var lastMulticast: [UInt8] = []
+    private var missingEchoCount = 0
+    private var hasHeardEcho = false
 
-    private init(_ link: Link, isIPv4: Bool, isMember: Bool) throws(SystemError) {
-        descriptor = try Descriptor(
-            bored_link_open(CInt(link.index), isIPv4 ? 1 : 0, isMember ? 1 : 0), "open a link")
+    var isBlocked: Bool { missingEchoCount >= Self.blockedCount }
+    var isWorking: Bool { hasHeardEcho && !isBlocked }
+    /// Whether a socket that is no member could now be replaced with one that is.
+    var canJoin: Bool { !isMember && LinkSocket(link, isIPv4: isIPv4, isMember: true) != nil }
+
+    private init?(_ link: Link, isIPv4: Bool, isMember: Bool) {
+        let status = bored_link_open(CInt(link.index), isIPv4 ? 1 : 0, isMember ? 1 : 0)
+        do { descriptor = try Descriptor(status, "open a link") } catch { return nil }
         self.link = link
         self.isIPv4 = isIPv4
+        self.isMember = isMember
     }
 
     /// Opens one mDNS socket for each address family of a network interface, skipping any that fail
-    /// to open.
-    ///
-    /// - Parameter isMember: joins the multicast group; otherwise only unicast replies arrive.
+    /// to open. One that cannot be a member falls back to an ephemeral port.
     static func open(_ link: Link, isMember: Bool) -> [LinkSocket] {
         [true, false].filter { isIPv4 in link.addresses.contains { $0.address.isIPv4 == isIPv4 } }
-            .compactMap { try? LinkSocket(link, isIPv4: $0, isMember: isMember) }
+            .compactMap { isIPv4 in
+                let member = isMember ? LinkSocket(link, isIPv4: isIPv4, isMember: true) : nil
+                return member ?? LinkSocket(link, isIPv4: isIPv4, isMember: false)
+            }
     }
 
     /// Sends an mDNS message to one host on the link, or to the multicast group. A failed send
@@ -66,8 +85,12 @@ final class LinkSocket {
         var name = (target ?? LocalSwarm.groups[isIPv4 ? 0 : 1]).system
         var (own, size) = (bored_address(), Int32(bytes.count))
         // One datagram; all arguments are valid for the duration of the call.
-        _ = unsafe bored_udp_send(
+        let status = unsafe bored_udp_send(
             descriptor.number, isIPv4 ? 1 : 0, 0, bytes, size, &size, &name, &own, 1)
+        // A firewall causes EPERM. Other errors pass, as when an IPv6 address is still tentative.
+        guard isMember, target == nil, status > 0 || status == -EPERM else { return }
+        lastMulticast = bytes
+        missingEchoCount += 1
     }
 
     /// Calls `body` with each mDNS message that is waiting on the socket.
@@ -82,7 +105,10 @@ final class LinkSocket {
             let count = unsafe bored_udp_receive(
                 descriptor.number, &slab, Int32(byteCount), &size, &each, &source, &own, 1)
             guard count > 0 else { return }
-            if size > 0 { body(Array(slab.prefix(Int(size))), PeerAddress(source)) }
+            guard size > 0 else { continue }
+            let bytes = Array(slab.prefix(Int(size)))
+            if bytes == lastMulticast { (hasHeardEcho, missingEchoCount) = (true, 0) }
+            body(bytes, PeerAddress(source))
         }
     }
 }

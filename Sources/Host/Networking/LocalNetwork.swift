@@ -14,6 +14,9 @@ public final class LocalNetwork: Sendable {
     /// The state shared between the node's main thread and its mDNS discovery thread.
     private final class Shared: Sendable {
         let found: Mailbox<PeerAddress>
+        let problem = Mutex<Problem?>(nil)
+        /// The doorbells of the node's main thread, and of the discovery thread.
+        let nodeBell: Doorbell
         let bell: Doorbell
         let poll: Descriptor
         /// A netlink socket that reports interface changes.
@@ -21,8 +24,9 @@ public final class LocalNetwork: Sendable {
         let isAlone = Atomic(true)
         let isEnding = Atomic(false)
 
-        init(_ found: Mailbox<PeerAddress>) throws(SystemError) {
-            self.found = found
+        init(_ doorbell: Doorbell) throws(SystemError) {
+            found = Mailbox(capacity: Limits.localNodeCount, doorbell: doorbell)
+            nodeBell = doorbell
             bell = try Doorbell.open()
             poll = try Descriptor(bored_poll_open(), "epoll_create")
             watch = try Descriptor(bored_interfaces_watch(), "netlink")
@@ -43,11 +47,11 @@ public final class LocalNetwork: Sendable {
     ///
     /// - Parameters:
     ///   - bound: the address that the node listens on.
-    ///   - doorbell: rung when a node is discovered.
+    ///   - doorbell: rung when a node is discovered, or `problem` changes.
     public init(
         _ id: NodeID, swarm: SwarmKey, bound: PeerAddress, doorbell: Doorbell
     ) throws(SystemError) {
-        let shared = try Shared(Mailbox(capacity: Limits.localNodeCount, doorbell: doorbell))
+        let shared = try Shared(doorbell)
         let core = LocalDiscovery(
             label: "bored-\(id.description.prefix(16))", port: bound.port,
             swarm: LocalSwarm(swarm), seed: SystemEntropy.seed())
@@ -61,6 +65,9 @@ public final class LocalNetwork: Sendable {
 
     /// Dequeues the address of the next node that mDNS has discovered on the local network, if any.
     public func next() -> PeerAddress? { shared.found.next() }
+
+    /// What currently hinders discovery, if anything. Any thread may read it.
+    public var problem: Problem? { shared.problem.withLock { $0 } }
 
     /// Tells the mDNS thread whether the node has no peers. While it has none, the thread keeps
     /// querying the local network.
@@ -93,6 +100,8 @@ public final class LocalNetwork: Sendable {
         private var links: [Link] = []
         private var sockets: [LinkSocket] = []
         private var nextLook = Instant.origin
+        private var nextRetry = Instant.never
+        private var retryWait = Interval.zero
 
         init(_ core: LocalDiscovery, bound: PeerAddress, _ shared: Shared) {
             self.core = core
@@ -108,7 +117,9 @@ public final class LocalNetwork: Sendable {
                     isAlone: shared.isAlone.load(ordering: .sequentiallyConsistent), at: now)
                 send(core.fire(at: now))
                 for address in core.takeFound() { shared.found.post(address) }
-                wait(until: min(core.nextDeadline, nextLook))
+                retry(at: now)
+                publishProblem()
+                wait(until: min(core.nextDeadline, nextLook, nextRetry))
             }
             send(core.farewell())
         }
@@ -124,6 +135,10 @@ public final class LocalNetwork: Sendable {
             }
             guard found != links else { return }
             links = found
+            reopen(at: now)
+        }
+
+        private mutating func reopen(at now: Instant) {
             // Close the old sockets first.
             sockets = []
             sockets = Link.searched(among: links).flatMap { LinkSocket.open($0, isMember: true) }
@@ -131,7 +146,32 @@ public final class LocalNetwork: Sendable {
                 let token = Self.firstSocketToken + UInt32(index)
                 try? shared.listen(to: socket.descriptor.number, token)
             }
-            core.change(to: sockets.map(\.link.addresses), at: now)
+            let queryOnly = sockets.indices.filter { !sockets[$0].isMember }
+            core.change(to: sockets.map(\.link.addresses), queryOnly: queryOnly, at: now)
+        }
+
+        /// Keeps querying on sockets that hear no announcements, and takes the mDNS port once it is
+        /// free. No event tells of a closed port or a changed firewall.
+        private mutating func retry(at now: Instant) {
+            if nextRetry <= now, sockets.contains(where: \.canJoin) { reopen(at: now) }
+            let deaf = sockets.indices.filter {
+                !sockets[$0].isMember
+                    || (sockets[$0].isBlocked && sockets[$0].link.isBlocked(sockets))
+            }
+            guard !deaf.isEmpty else { return (nextRetry, retryWait) = (.never, .zero) }
+            if nextRetry <= now {
+                for index in deaf { send([core.query(on: index, at: now)]) }
+                nextRetry = .never
+            }
+            guard nextRetry == .never else { return }
+            retryWait = DiscoverySettings.wait(after: retryWait)
+            nextRetry = now + min(retryWait, DiscoverySettings.retryIntervalMaximum)
+        }
+
+        private func publishProblem() {
+            let problem = Problem.find(links: links, sockets: sockets, unreached: core.unreached)
+            let old = shared.problem.withLock { exchange(&$0, with: problem) }
+            if old != problem { shared.nodeBell.ring() }
         }
 
         private func send(_ datagrams: [LocalDiscovery.Datagram]) {

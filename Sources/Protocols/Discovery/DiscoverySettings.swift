@@ -19,6 +19,11 @@ public enum DiscoverySettings {
     public static func wait(after last: Interval) -> Interval {
         min(max(last * 2, questionInterval), questionIntervalMaximum)
     }
+    /// The maximum interval between queries on a link where announcements cannot be heard, and
+    /// between attempts to get the mDNS port.
+    public static let retryIntervalMaximum = Interval.seconds(30)
+    /// How long a node may stay without peers after it has found one, before that is a problem.
+    static let connectTime = Interval.seconds(5)
     /// The time without an mDNS search after which a node resets its query backoff, since it must
     /// have had peers in the meantime.
     public static let forgetTime = Interval.minutes(1)

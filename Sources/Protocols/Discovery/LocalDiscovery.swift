@@ -18,6 +18,9 @@ public struct LocalDiscovery: Sendable {
     /// The mDNS state for one local network.
     private struct Link: Sendable {
         var addresses: [LinkAddress]
+        /// Whether the link's socket lacks port 5353. It can then only send one-shot queries, which
+        /// get unicast responses (sections 5.1 and 6.7).
+        var isQueryOnly: Bool
         var announcementsLeft = DiscoverySettings.announcementCount
         /// When this node next multicasts its mDNS records on a network; `never` if no response is
         /// pending.
@@ -51,6 +54,9 @@ public struct LocalDiscovery: Sendable {
     /// The node addresses that the current mDNS search has already reported, so that none is
     /// reported twice.
     private var told: [PeerAddress] = []
+    private var connectDeadline = Instant.never
+    /// The addresses that were found a while ago, if the node still has no peers.
+    public private(set) var unreached: [PeerAddress] = []
 
     /// Creates a node's mDNS responder and browser, which are silent until they are given a
     /// network.
@@ -70,9 +76,18 @@ public struct LocalDiscovery: Sendable {
 
     /// Sets the local networks on which mDNS runs, each given by the machine's addresses in it, and
     /// starts a new search for peers.
-    public mutating func change(to networks: [[LinkAddress]], at now: Instant) {
+    ///
+    /// - Parameter queryOnly: The indices of the networks whose sockets lack port 5353.
+    public mutating func change(
+        to networks: [[LinkAddress]], queryOnly: [Int] = [], at now: Instant
+    ) {
         let resolver = ServiceResolver(swarm: swarm, ownInstance: instance)
-        links = networks.map { Link(addresses: $0, nextAnswer: now + delay(), resolver: resolver) }
+        links = networks.enumerated().map { index, addresses in
+            let isQueryOnly = queryOnly.contains(index)
+            return Link(
+                addresses: addresses, isQueryOnly: isQueryOnly,
+                nextAnswer: isQueryOnly ? .never : now + delay(), resolver: resolver)
+        }
         replies = []
         askAnew(at: now)
     }
@@ -82,7 +97,7 @@ public struct LocalDiscovery: Sendable {
     public mutating func change(isAlone: Bool, at now: Instant) {
         guard isAlone != self.isAlone else { return }
         self.isAlone = isAlone
-        if isAlone { askAnew(at: now) }
+        if isAlone { askAnew(at: now) } else { (unreached, connectDeadline) = ([], .never) }
     }
 
     /// Handles an mDNS message from a local network. Messages that cannot be decoded are ignored,
@@ -95,7 +110,7 @@ public struct LocalDiscovery: Sendable {
         }
         if message.isAnswer {
             take(message, from: source, on: link, at: now)
-        } else {
+        } else if !links[link].isQueryOnly {
             answer(message, of: source, on: link, at: now)
         }
     }
@@ -111,7 +126,7 @@ public struct LocalDiscovery: Sendable {
 
     public var nextDeadline: Instant {
         let answers = links.map { min($0.nextAnswer, $0.nextFollowUp) }.min() ?? .never
-        return min(min(answers, replies.map(\.moment).min() ?? .never), nextQuestion)
+        return min(answers, replies.map(\.moment).min() ?? .never, nextQuestion, connectDeadline)
     }
 
     /// Runs the mDNS timers, and returns the announcements, responses and queries that are due to
@@ -137,12 +152,13 @@ public struct LocalDiscovery: Sendable {
             }
         }
         if nextQuestion <= now { due += ask(at: now) }
+        if connectDeadline <= now { (unreached, connectDeadline) = (told, .never) }
         return due
     }
 
     /// The mDNS goodbye messages that withdraw this node's records, one per local network.
     public func farewell() -> [Datagram] {
-        links.indices.map { index in
+        links.indices.filter { !links[$0].isQueryOnly }.map { index in
             var message = DNSMessage(isAnswer: true)
             // Keep the service enumeration record, which is still true for other nodes.
             message.answers = records(on: index).dropLast().map { record in
@@ -157,7 +173,7 @@ public struct LocalDiscovery: Sendable {
     // MARK: queries
 
     private mutating func askAnew(at now: Instant) {
-        told = []
+        (told, unreached, connectDeadline) = ([], [], .never)
         questionCount = 0
         questionWait = .zero
         nextQuestion = links.isEmpty ? .never : now + delay()
@@ -166,16 +182,21 @@ public struct LocalDiscovery: Sendable {
     private mutating func ask(at now: Instant) -> [Datagram] {
         questionWait = DiscoverySettings.wait(after: questionWait)
         questionCount += 1
-        lastQuestion = now
         let goesOn = isAlone || questionCount < DiscoverySettings.questionCount
         nextQuestion = goesOn ? now + questionWait : .never
-        return links.indices.map { index in
-            var message = LocalSwarm.question
-            // Known-answer suppression: no host needs to send this node its own record (section
-            // 7.1).
-            message.answers = records(on: index).filter { $0.content == .pointer(instance) }
-            return Datagram(link: index, bytes: message.encoded)
+        return links.indices.map { query(on: $0, at: now) }
+    }
+
+    /// Returns a query for one local network, whose responses are accepted even if the node has
+    /// peers.
+    public mutating func query(on link: Int, at now: Instant) -> Datagram {
+        lastQuestion = now
+        var message = LocalSwarm.question
+        // Known-answer suppression: no host needs to send this node its own record (section 7.1).
+        if !links[link].isQueryOnly {
+            message.answers = records(on: link).filter { $0.content == .pointer(instance) }
         }
+        return Datagram(link: link, bytes: message.encoded)
     }
 
     private mutating func take(
@@ -194,6 +215,7 @@ public struct LocalDiscovery: Sendable {
         {
             told.append(node.address)
             found.append(node.address)
+            if isAlone { connectDeadline = now + DiscoverySettings.connectTime }
         }
     }
 

@@ -225,10 +225,16 @@ enum NodeCommand: Command {
     ) throws {
         var surroundings = NetworkChangeLog(loop.node)
         var membership = MembershipLog()
+        var problem: LocalNetwork.Problem?
         while !loop.isSignalled, !swarmSwitch.isDue {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())
             local?.note(isAlone: loop.node.peerCount == 0)
+            if local?.problem != problem {
+                problem = local?.problem
+                let text = problem.map { "\($0.sentence) \($0.remedy)" }
+                log.write("local", text ?? "network discovery has resumed")
+            }
             while let address = local?.next() {
                 log.write("found", "a node on the local network at \(address)")
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
