@@ -249,12 +249,11 @@ final class Machines {
         return [Self.ip, "netns", "exec", names[machine]] + looks + words
     }
 
-    private func start(_ machine: Int, _ words: [String], log: String? = nil) throws -> TestProcess
-    {
+    func start(_ machine: Int, _ words: [String], log: String? = nil) throws -> TestProcess {
         try TestProcess(Self.ip, Array(command(words, on: machine).dropFirst()), log: log)
     }
 
-    private func run(_ machine: Int, _ words: [String]) throws {
+    func run(_ machine: Int, _ words: [String]) throws {
         try Self.call(command(words, on: machine))
     }
 
