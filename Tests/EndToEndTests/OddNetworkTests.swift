@@ -50,8 +50,8 @@ struct OddNetworkTests {
             """)
     }
 
-    private func block(port: Int, hook: String) throws {
-        let chain = "type filter hook \(hook) priority 0; udp dport \(port) drop;"
+    private func block(_ packets: String, hook: String) throws {
+        let chain = "type filter hook \(hook) priority 0; \(packets) drop;"
         try shell("nft 'table inet wall { chain rules { \(chain) }; }'")
     }
 
@@ -171,7 +171,7 @@ struct OddNetworkTests {
     @Test(arguments: ["input", "output"])
     func `a firewall against mDNS is reported until it is opened`(hook: String) throws {
         try plug()
-        try block(port: 5_353, hook: hook)
+        try block("udp dport 5353", hook: hook)
         try startNodes()
         try wait(for: .firewall)
         try shell("nft delete table inet wall")
@@ -179,10 +179,14 @@ struct OddNetworkTests {
         try waitForMeeting()
     }
 
-    @Test func `a node that is found but does not connect is reported`() throws {
+    @Test func `a found node that does not connect is reported, even while a client does`() throws {
         try plug()
-        try block(port: 7_777, hook: "input")
-        try startNodes()
+        try block("iif eth0 udp dport 7777", hook: "input")
+        try machines.startNode(on: 0, [])
+        try machines.waitForLayers(on: 0)
+        let client = try machines.begin(on: 0, "Hi", ["--model", "other", "--wait", "60"])
+        defer { client.kill() }
+        try machines.startNode(on: 1, [])
         try wait(for: .noConnection)
     }
 }

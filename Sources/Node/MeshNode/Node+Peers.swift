@@ -97,6 +97,10 @@ extension Node {
         isTransient ? knownStates : knownStates + [gossip.signedState]
     }
     public var peerCount: Int { sessions.establishedPeers.count }
+    /// Whether the node has no peers other than clients.
+    public var isAlone: Bool {
+        !sessions.establishedPeers.contains { sessions.record(of: $0)?.isTransient == false }
+    }
     /// The number of this node's own requests, and of those that it serves as a stage.
     public var requestCounts: (own: Int, served: Int) {
         (pipelines.client.requestCount, stageCount)

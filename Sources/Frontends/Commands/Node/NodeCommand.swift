@@ -229,7 +229,7 @@ enum NodeCommand: Command {
         while !loop.isSignalled, !swarmSwitch.isDue {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())
-            local?.note(isAlone: loop.node.peerCount == 0)
+            local?.note(isAlone: loop.node.isAlone)
             if local?.problem != problem {
                 problem = local?.problem
                 let text = problem.map { "\($0.sentence) \($0.remedy)" }
