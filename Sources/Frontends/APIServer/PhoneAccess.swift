@@ -30,9 +30,8 @@ final class PhoneAccess: Sendable {
         guard let own = http.ipv4 else {
             throw DataError("The server has no IPv4 address. Start it without --listen.")
         }
-        let addresses = reachableAddresses(of: own.isLoopback ? own.onAllAddresses : own).filter {
-            !$0.isLoopback
-        }
+        let addresses =
+            own.isLoopback || own.isWildcard ? localNetworkAddresses(port: own.port) : [own]
         guard !addresses.isEmpty else {
             throw DataError("This computer has no IPv4 network. Connect it to the phone's network.")
         }

@@ -80,3 +80,12 @@ package struct InterfaceWatch: ~Copyable {
         return found
     }
 }
+
+/// This machine's IPv4 addresses for a device on the same network. Those of VPNs come last.
+public func localNetworkAddresses(port: UInt16) -> [PeerAddress] {
+    let all = ((try? bored_interface.all()) ?? []).filter { $0.host.isIPv4 && !$0.host.isLoopback }
+    return (all.filter { $0.is_shared != 0 } + all.filter { $0.is_shared == 0 })
+        .prefix(Limits.linkAddressCount).map {
+            PeerAddress(high: $0.host.high, low: $0.host.low, port: port)
+        }
+}

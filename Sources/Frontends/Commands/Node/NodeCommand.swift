@@ -72,11 +72,13 @@ enum NodeCommand: Command {
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
         try serve(&contacts, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop) {
-            event, node in
-            if case .inventoriesChanged = event { notice.update(node, holding: lock) }
-            guard case .keepSeeds(let records) = event else { return }
-            try? directory.keep(peers: records)
-            try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
+            events, node in
+            notice.note(local?.problem, in: log, holding: lock)
+            for case .inventoriesChanged in events { notice.update(node, holding: lock) }
+            for case .keepSeeds(let records) in events {
+                try? directory.keep(peers: records)
+                try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
+            }
         }
         log.write("leaving", "node \(keys.id.short)")
         local?.finish()
@@ -221,32 +223,24 @@ enum NodeCommand: Command {
     private static func serve(
         _ contacts: inout ContactSearch, _ local: LocalNetwork?,
         log: NodeLog, metrics: MetricsServer?, until swarmSwitch: SwarmSwitch, loop: inout NodeLoop,
-        take: (NodeEvent, borrowing Node) -> Void
+        afterTurn: ([NodeEvent], borrowing Node) -> Void
     ) throws {
         var surroundings = NetworkChangeLog(loop.node)
         var membership = MembershipLog()
-        var problem: LocalNetwork.Problem?
         while !loop.isSignalled, !swarmSwitch.isDue {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())
             local?.note(isAlone: loop.node.isAlone)
-            if local?.problem != problem {
-                problem = local?.problem
-                let text = problem.map { "\($0.sentence) \($0.remedy)" }
-                log.write("local", text ?? "network discovery has resumed")
-            }
+
             while let address = local?.next() {
                 log.write("found", "a node on the local network at \(address)")
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
             }
             let nextLook = min(
                 try contacts.advance(&loop, log), membership.write(loop.node, to: log))
-            for event in try loop.turn(until: nextLook) {
-                switch event {
-                case .note(let note): log.write(note, names: loop.node.names)
-                default: take(event, loop.node)
-                }
-            }
+            let events = try loop.turn(until: nextLook)
+            for case .note(let note) in events { log.write(note, names: loop.node.names) }
+            afterTurn(events, loop.node)
         }
     }
 }

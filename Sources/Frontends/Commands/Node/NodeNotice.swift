@@ -1,5 +1,6 @@
 import Circle
 import MeshNode
+import Networking
 import Primitives
 import Store
 
@@ -7,6 +8,7 @@ import Store
 struct NodeNotice {
     private var running: RunningNode
     private var written: RunningNode?
+    private var problem: LocalNetwork.Problem?
     private let directory: DataDirectory
     /// Whether the newest chat model of the fleet becomes the default. A node that is started by
     /// hand, or with `--model`, keeps to its own.
@@ -31,6 +33,25 @@ struct NodeNotice {
                 copies.filter { $0.kind == .chat && $0.isImported && !$0.isBuiltIn }
                 .max { $0.stamp < $1.stamp }?.name
         }
+        write(holding: lock)
+    }
+
+    /// Records and logs a change in what hinders discovery on the local network.
+    mutating func note(
+        _ latest: LocalNetwork.Problem?, in log: NodeLog, holding lock: borrowing DataLock
+    ) {
+        guard exchange(&problem, with: latest) != latest else { return }
+        log.write(
+            "local", latest.map { "\($0.sentence) \($0.remedy)" } ?? "network discovery has resumed"
+        )
+        running.warnings.removeAll { $0.subject == "local network" }
+        if let latest {
+            running.warnings.append(.init("local network", latest.sentence, latest.remedy))
+        }
+        write(holding: lock)
+    }
+
+    private mutating func write(holding lock: borrowing DataLock) {
         if exchange(&written, with: running) != running {
             try? directory.announce(running, holding: lock)
         }
