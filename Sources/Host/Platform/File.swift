@@ -14,7 +14,9 @@ package struct File: ~Copyable, Sendable {
         let number = unsafe open(path, flags | O_CLOEXEC | (isShared ? O_NOFOLLOW : 0), mode)
         descriptor = try Descriptor(number >= 0 ? number : -errno, call)
         self.path = path
-        if isShared { fchmod(number, mode) }
+        guard isShared else { return }
+        Files.inheritGroup(of: path)
+        fchmod(number, mode)
     }
 
     package var number: CInt { descriptor.number }

@@ -3,7 +3,7 @@ package import Glibc
 import Primitives
 
 extension mode_t {
-    /// Stands for the permissions of a new file's directory, whatever the umask. Everyone who may
+    /// Stands for the group and permissions of a new file's directory, whatever the umask. Everyone who may
     /// use that directory can then use the file.
     package static let inherited: mode_t = .max
 }
@@ -12,7 +12,14 @@ extension mode_t {
 extension Files {
     /// The mode that a new file or directory takes from its parent.
     static func inheritedMode(of path: String, isDirectory: Bool) -> mode_t {
-        (permissions(parent(of: path))?.mode ?? 0o755) & (isDirectory ? 0o2775 : 0o664)
+        (permissions(parent(of: path))?.mode ?? 0o755) & (isDirectory ? 0o775 : 0o664)
+    }
+
+    /// Gives a new file its directory's group, if this user is in it. The set-group-ID bit would do
+    /// that too, but the services' sandbox forbids setting it.
+    static func inheritGroup(of path: String) {
+        // The C string is valid for the duration of the call.
+        if let group = owner(of: parent(of: path))?.group { _ = unsafe lchown(path, .max, group) }
     }
 
     /// Adds permission bits to a file, if this user owns it.
@@ -41,7 +48,9 @@ extension Files {
         writer.write(UInt32(2))
         add(tag: 0x01, mode >> 6)
         for user in Set(users).sorted() { add(tag: 0x02, 7, id: user) }
-        add(tag: 0x04, 7)
+        // A new file may belong to its creator's own group, which must not be able to change it.
+        add(tag: 0x04, 5)
+        add(tag: 0x08, 7, id: owner(of: path)?.group ?? 0)
         add(tag: 0x10, mode >> 3)
         add(tag: 0x20, mode)
         // The array's size is passed with it.

@@ -106,8 +106,9 @@ package enum Files {
         if above != path { try makeDirectory(above, mode: isShared ? mode : 0o755) }
         let mode = isShared ? inheritedMode(of: path, isDirectory: true) | 0o755 : mode
         if unsafe mkdir(path, mode) == 0 {
-            if isShared { allow(mode, on: path) }
-            return
+            guard isShared else { return }
+            inheritGroup(of: path)
+            return allow(mode, on: path)
         }
         guard errno == EEXIST else { throw .last("mkdir \(path)") }
     }

@@ -41,7 +41,7 @@ public enum Installation {
             if path.hasPrefix(store.path),
                 isDirectory || path.hasSuffix(".part") || path.hasSuffix("/lock")
             {
-                Files.allow(isDirectory ? 0o2070 : 0o060, on: path)
+                Files.allow(isDirectory ? 0o070 : 0o060, on: path)
             }
             guard isDirectory || !path.hasPrefix(store.files.path) || path.hasSuffix(".part") else {
                 return

@@ -78,7 +78,7 @@ enum MoveCommand: Command {
             _ = unsafe lchown(path, owner.user, owner.group)
         }
         let isUsable = try target.change { _ in
-            Files.allow(0o2775, on: path)
+            _ = unsafe chmod(path, 0o775)
             return unsafe faccessat(AT_FDCWD, path, W_OK | X_OK, AT_EACCESS) == 0
         }
         guard !isUsable else { return }

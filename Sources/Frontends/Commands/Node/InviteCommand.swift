@@ -104,7 +104,7 @@ enum InviteCommand: Command {
         }
         if addresses.allSatisfy(\.isPrivate) {
             Console.note(
-                "(The code works on the local network, which other networks cannot reach.)")
+                "(The code works only on this local network.)")
         }
     }
 
