@@ -1,6 +1,7 @@
 #!/bin/bash
 # Boots systemd on a copy-on-write view of this machine's programs. household_lab.py runs it as the
-# first process of new PID, mount, network, UTS, IPC and cgroup namespaces.
+# first process of new PID, mount, network, UTS, IPC and cgroup namespaces. A second boot in the same
+# directory finds the files of the first.
 #
 # usage: boot-computer.sh DIRECTORY NAME HF_ENDPOINT [SHARED_DIRECTORY...]
 set -euo pipefail
@@ -10,12 +11,12 @@ shift 3
 root=$place/root
 umask 022
 mkdir -p "$root"
-mount -t tmpfs -o mode=755 tmpfs "$root"
+mount --bind "$root" "$root"
 cd "$root"
 mkdir -p dev proc sys run tmp root home old var/{tmp,log/apt,cache/apt,lib/apt/lists}
 chmod 1777 tmp var/tmp
-ln -s ../run var/run
-for folder in bin sbin lib lib64; do ln -s "usr/$folder" "$folder"; done
+ln -sfn ../run var/run
+for folder in bin sbin lib lib64; do ln -sfn "usr/$folder" "$folder"; done
 for folder in usr etc var/lib/dpkg; do
     mkdir -p "$folder" "$place"/{upper,overlay}/"$folder"
     mount -t overlay overlay "$folder" \
@@ -40,6 +41,9 @@ ln -s pts/ptmx dev/ptmx
 pivot_root . old
 umount --lazy /old
 
+boot() { exec env -i container=household /lib/systemd/systemd --unit=multi-user.target; }
+[ ! -d /home/owner ] || boot
+
 # None of this machine's own services, mounts and settings may start in the computer.
 rm -rf /etc/systemd/system* /lib/systemd/system/*.wants /lib/systemd/system-generators \
     /usr/local/lib/systemd /usr/local/bin/bored /etc/{fstab,machine-id,environment,resolv.conf} \
@@ -51,6 +55,6 @@ tr -d - < /proc/sys/kernel/random/uuid > /etc/machine-id
 echo "$name" > /etc/hostname
 echo "127.0.0.1 localhost $name" > /etc/hosts
 printf '[Manager]\nDefaultEnvironment=HF_ENDPOINT=%s\n' "$hub" > /etc/systemd/system.conf.d/hub.conf
-useradd --create-home --no-log-init owner
+for user in owner visitor; do useradd --create-home --no-log-init $user; done
 printf 'Defaults env_keep += HF_ENDPOINT\nowner ALL=(ALL) NOPASSWD: ALL\n' > /etc/sudoers.d/owner
-exec env -i container=household /lib/systemd/systemd --unit=multi-user.target
+boot

@@ -92,6 +92,7 @@ class Lab:
             raise Failure("the lab runs only in its own namespaces")
         self.work, self.cgroup = work, cgroup
         self.computers: list[Computer] = []
+        self.boot_count = 0
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", work], check=True)
         os.environ["TMPDIR"] = str(work)
         ip(
@@ -100,8 +101,13 @@ class Lab:
         )  # fmt: skip
 
     def boot(self, name: str, hub: str, shared: Sequence[Path]) -> "Computer":
-        """Starts a computer that downloads from `hub` and can read the `shared` directories."""
-        cgroup = self.cgroup / name
+        """Starts a computer that downloads from `hub` and can read the `shared` directories.
+
+        One that was shut down comes back with its files, and with another address.
+        """
+        self.boot_count += 1
+        number = self.boot_count + 1
+        cgroup = self.cgroup / f"{name}-{number}"
         cgroup.mkdir()
         enter = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec "$@"', str(cgroup)]
         unshare = ["unshare", "--pid", "--fork", "--mount", "--net", "--uts", "--ipc", "--cgroup"]
@@ -119,7 +125,6 @@ class Lab:
             found = members.read_text().split() if members.exists() else []
             return min((pid for pid in found if int(pid) > first.pid), key=int, default=None)
 
-        number = len(self.computers) + 2
         computer = Computer(name, f"192.168.77.{number}", until(f"{name} boots", systemd), hub)
         self.computers.append(computer)
         ip(
@@ -134,6 +139,12 @@ class Lab:
         until(f"{name} has booted", lambda: computer.attempt(is_up).returncode == 0)
         return computer
 
+    def shut_down(self, computer: "Computer") -> None:
+        # This signal makes systemd stop all services and halt.
+        os.kill(int(computer.pid), signal.SIGRTMIN + 3)
+        until(f"{computer.name} is off", lambda: not os.path.exists(f"/proc/{computer.pid}/ns/net"))
+        self.computers.remove(computer)
+
 
 class Computer:
     """A booted computer, at which the user `owner` types commands."""
@@ -143,10 +154,10 @@ class Computer:
         self.network = ["nsenter", "--target", pid, "--net"]
 
     def login(self, command: str) -> list[str]:
-        """The words that run a shell command in a new session of the user."""
+        """The words that run a shell command as the user, with the groups of a new account."""
         return [
             "nsenter", "--target", self.pid, "--all", *CONFINED,
-            "--reuid", "owner", "--regid", "owner", "--init-groups",
+            "--reuid", "owner", "--regid", "owner", "--clear-groups",
             "env", "-i", "USER=owner", f"PATH={PATH}", f"HF_ENDPOINT={self.hub}",
             "bash", "-c", f"export HOME=~owner; cd\n{command}",
         ]  # fmt: skip

@@ -22,6 +22,15 @@ FILES = (
     "config.json", "generation_config.json", "model.safetensors", "special_tokens_map.json",
     "tokenizer.json", "tokenizer_config.json",
 )  # fmt: skip
+EMBEDDER = "sentence-transformers/all-MiniLM-L6-v2"
+REPOSITORIES: dict[str, tuple[str, ...]] = {
+    LARGE: FILES,
+    SMALL: FILES,
+    EMBEDDER: (
+        "config.json", "model.safetensors", "modules.json", "sentence_bert_config.json",
+        "1_Pooling/config.json", "tokenizer.json", "tokenizer_config.json",
+    ),
+}  # fmt: skip
 CACHE = Path(__file__).resolve().parents[1] / ".build/hub-mirror"
 
 
@@ -31,21 +40,21 @@ def download() -> None:
     CACHE.mkdir(parents=True, exist_ok=True)
     with open(CACHE / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        for name in (LARGE, SMALL):
+        for name, paths in REPOSITORIES.items():
             folder = CACHE / name
             if (folder / "listing").exists():
                 continue
-            folder.mkdir(parents=True, exist_ok=True)
-            files = [save(f"{endpoint}/{name}/resolve/main/{f}", folder / f) for f in FILES]
+            files = [save(f"{endpoint}/{name}/resolve/main/{path}", folder, path) for path in paths]
             commit = hashlib.sha1(json.dumps(files).encode()).hexdigest()
             listing = json.dumps({"id": name, "sha": commit, "siblings": files})
             (folder / "listing.new").write_text(listing)
             (folder / "listing.new").rename(folder / "listing")
 
 
-def save(url: str, path: Path) -> dict[str, object]:
+def save(url: str, folder: Path, name: str) -> dict[str, object]:
     """Downloads a file, and returns its entry for the repository's listing."""
-    digest = hashlib.sha256()
+    digest, path = hashlib.sha256(), folder / name
+    path.parent.mkdir(parents=True, exist_ok=True)
     with urllib.request.urlopen(url, timeout=300) as response, open(path, "wb") as file:
         while block := response.read(1 << 20):
             digest.update(block)
@@ -53,7 +62,7 @@ def save(url: str, path: Path) -> dict[str, object]:
         size = file.tell()
         if size != int(response.headers.get("Content-Length", size)):
             raise OSError(f"{url} ended after {size} bytes")
-    return {"rfilename": path.name, "lfs": {"sha256": digest.hexdigest(), "size": size}}
+    return {"rfilename": name, "lfs": {"sha256": digest.hexdigest(), "size": size}}
 
 
 class Server(ThreadingHTTPServer):
@@ -98,11 +107,11 @@ class Handler(BaseHTTPRequestHandler):
 
     def cached_file(self) -> Path | None:
         route = self.path.partition("?")[0]
-        for name in (LARGE, SMALL):
+        for name, paths in REPOSITORIES.items():
             if route == f"/api/models/{name}":
                 return CACHE / name / "listing"
             found = re.fullmatch(rf"/{name}/resolve/\w+/(.+)", route)
-            if found and found[1] in FILES:
+            if found and found[1] in paths:
                 return CACHE / name / found[1]
         return None
 

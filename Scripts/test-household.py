@@ -3,10 +3,10 @@
 
     test-household.py BORED
 
-The computers run systemd in namespaces, and none lends enough memory for SmolLM2-360M. They plan,
-fetch and chat with it, switch to a second model in the web UI and back, pause one computer and
-change another's settings. No step edits a file or restarts a service. Needs root, 6 GB of memory,
-and on the first run 1 GB from Hugging Face.
+The computers run systemd in namespaces, and none lends enough memory for SmolLM2-360M. An ordinary
+account pools them, gets three models, chats, embeds and trains, switches models in the web UI,
+reboots a computer, and deletes a model everywhere. No step uses --service, edits a file, restarts a
+service or logs in again. Needs root, 8 GB of memory, and on the first run 1.1 GB from Hugging Face.
 """
 
 import json
@@ -24,7 +24,7 @@ from typing import Any
 
 import hub_mirror
 from household_lab import ROUTER, Computer, Failure, Lab, Unavailable, isolate, until
-from hub_mirror import LARGE, SMALL
+from hub_mirror import EMBEDDER, LARGE, SMALL
 
 ROOT = Path(__file__).resolve().parents[1]
 TOOLS = (
@@ -58,39 +58,55 @@ def nodes(computer: Computer) -> list[JSON]:
     return list(last_json(done.stdout)["nodes"]) if done.returncode in (0, 1) else []
 
 
+def states(computer: Computer) -> dict[str, str]:
+    """The state of each model in `bored list`, except the built-in one."""
+    models = map(json.loads, computer.run("bored list --json").splitlines())
+    return {model["name"]: model["state"] for model in models if not model["isBuiltIn"]}
+
+
+def curl(path: str, body: JSON) -> str:
+    options = f"--silent --show-error --fail-with-body --json {shlex.quote(json.dumps(body))}"
+    return f"curl {options} http://127.0.0.1:7777{path}"
+
+
 class Household:
     """The steps of the test. `desktop` creates the fleet and downloads the large model."""
 
     def __init__(self, lab: Lab, mirror: hub_mirror.Server, bored: Path) -> None:
-        self.mirror = mirror
+        self.lab, self.mirror = lab, mirror
         self.share = lab.work / "share"
         self.share.mkdir()
         shutil.copy(bored, self.share / "bored")
         # A program that is not linked statically needs this machine's Swift runtime.
         libraries = subprocess.run(["ldd", bored], capture_output=True, text=True, check=True)
         runtime = re.findall(r"=> (/.*)/libswiftCore\.so", libraries.stdout)
-        shared = [self.share, *map(Path, runtime)]
+        self.shared = [self.share, *map(Path, runtime)]
         self.desktop, self.laptop, self.server, self.stranger = (
-            lab.boot(name, mirror.url, shared)
+            lab.boot(name, mirror.url, self.shared)
             for name in ("desktop", "laptop", "server", "stranger")
         )
-        self.home = [self.desktop, self.laptop, self.server]
         self.names = {computer.name for computer in self.home}
         self.expected: dict[str, str] = {}
+        self.phone_key = ""
+
+    @property
+    def home(self) -> list[Computer]:
+        return [self.desktop, self.laptop, self.server]
 
     def steps(self) -> list[Callable[[], None]]:
         return [
             self.install, self.meet_the_stranger, self.form_a_fleet, self.plan, self.fetch,
             self.chat, self.ask_the_api, self.switch_in_the_browser, self.switch_back,
-            self.pause_one, self.change_settings, self.check_the_stranger,
+            self.visit, self.embed, self.train, self.pause_one, self.share_with_a_phone,
+            self.move_the_store, self.reboot_one, self.change_settings, self.delete_everywhere,
+            self.check_the_stranger,
         ]  # fmt: skip
 
     def install(self) -> None:
-        # The computers share this machine's CPUs, so none of them would ever find itself idle.
+        # The computers see this machine's memory, so each is given the limit of a small one.
         commands = f"""set -e
             sudo apt install --yes {self.share}/bored_*.deb
-            sudo usermod --append --groups bored $USER
-            sudo bored service set --memory 330M --run always"""
+            sudo bored service set --memory 330M"""
         with ThreadPoolExecutor() as pool:
             stranger = pool.submit(self.prepare_the_stranger)
             subprocess.run(
@@ -117,27 +133,26 @@ class Household:
         until("the stranger serves", lambda: self.stranger.attempt(ready).returncode == 0)
 
     def form_a_fleet(self) -> None:
-        self.desktop.run("sudo bored fleet new home --name desktop --service")
+        code = self.desktop.run("bored invite").strip()
         for computer in (self.laptop, self.server):
-            printed = self.desktop.run(f"bored fleet invite --name {computer.name}")
-            code = max(printed.split(), key=len)
-            computer.run(f"sudo bored fleet join {code} --service")
+            computer.run(f"bored join {code}")
         until("the fleet has three nodes", lambda: len(nodes(self.desktop)) == 3)
 
     def plan(self) -> None:
         alone = self.desktop.attempt(f"bored model plan {LARGE} --alone --memory 330M")
         expect(alone.returncode == 1, f"the model fits one computer: {alone}")
-        self.desktop.run(f"bored model plan {LARGE}")
+        plan = self.desktop.run(f"bored model plan {LARGE}")
+        expect(sum(name in plan for name in self.names) >= 2, f"the plan has no names: {plan}")
         fetched = self.mirror.bytes_requested_by(self.desktop.address)
         expect(fetched < 30e6, f"planning downloaded {fetched} bytes")
 
     def fetch(self) -> None:
-        self.desktop.run(f"sudo bored model get {LARGE} --name large --service")
+        self.desktop.run(f"umask 077; bored pull {LARGE} --name large")
+        until("the laptop lists it", lambda: states(self.laptop) == {"large": "not loaded"})
 
     def chat(self) -> None:
-        self.compare("large", self.laptop.run(f"echo '{QUESTION}' | bored chat large {SAMPLING}"))
+        self.compare("large", self.laptop.run(f"echo '{QUESTION}' | bored run large {SAMPLING}"))
         self.check_the_split()
-        # The server's node may have part of the model by now, but its user has nothing yet.
         self.compare("large", self.server.run(f"timeout 60 {prompt('large')}"))
         for computer in (self.laptop, self.server):
             fetched = self.mirror.bytes_requested_by(computer.address)
@@ -165,10 +180,7 @@ class Household:
             "model": "large", "messages": [{"role": "user", "content": QUESTION}],
             "temperature": 0, "max_tokens": TOKEN_COUNT, "stream": True,
         }  # fmt: skip
-        output = self.server.run(
-            "curl --silent --show-error --fail-with-body http://127.0.0.1:7777/v1/chat/completions"
-            f" --json {shlex.quote(json.dumps(request))}"
-        )
+        output = self.server.run(curl("/v1/chat/completions", request))
         chunks = [json.loads(line) for line in re.findall(r"^data: (\{.*)", output, re.MULTILINE)]
         expect(chunks and not any("error" in chunk for chunk in chunks), output)
         deltas = [choice["delta"] for chunk in chunks for choice in chunk["choices"]]
@@ -177,20 +189,96 @@ class Household:
         self.check_names(names, 2, "computed_by")
 
     def switch_in_the_browser(self) -> None:
-        address = self.laptop.run("bored page --no-browser").split()[-1]
+        self.use_the_page(self.laptop, SMALL, "small")
+
+    def use_the_page(self, computer: Computer, source: str, model: str) -> None:
+        address = computer.run("bored page --no-browser").split()[-1]
         driver = [sys.executable, "-B", str(ROOT / "Tests/Clients/fetch_in_page.py")]
         done = subprocess.run(
-            [*self.laptop.network, *driver, address, SMALL, "small", QUESTION, str(TOKEN_COUNT)],
+            [*computer.network, *driver, address, source, model, QUESTION, str(TOKEN_COUNT)],
             stdout=subprocess.PIPE, text=True, timeout=300, check=True,
         )  # fmt: skip
         page = last_json(done.stdout)
         expect(not page["errors"], f"the page logged errors: {page}")
-        self.compare("small", page["text"])
+        self.compare(model, page["text"])
         self.check_names(page["computers"], 1, "the page's response")
         self.check_names(page["map"], 2, "the page's map")
 
     def switch_back(self) -> None:
-        self.compare("large", self.laptop.run(prompt("large")))
+        self.use_the_page(self.server, "", "large")
+
+    def visit(self) -> None:
+        """Another user of the laptop can prompt and look, and can change nothing."""
+        self.compare("large", self.laptop.run("sudo -u visitor " + prompt("large")))
+        status = self.laptop.run("sudo -u visitor bored status")
+        expect("3 of 3 computers" in status, status)
+        for command in ("rm small", "model remove small", "stop large", "pause", "leave",
+                        "invite", "page --share"):  # fmt: skip
+            done = self.laptop.attempt(f"sudo -u visitor bored {command}")
+            expect(done.returncode == 1, f"a visitor could run {command}: {done}")
+
+    def embed(self) -> None:
+        self.server.run(f"bored pull {EMBEDDER} --name minilm")
+        until("the desktop lists it", lambda: states(self.desktop).get("minilm") == "ready")
+        typed = last_json(self.desktop.run("bored embed minilm --text Hi --json"))["embedding"]
+        reply = self.laptop.run(curl("/v1/embeddings", {"model": "minilm", "input": "Hi"}))
+        expect(len(typed) == 384 and last_json(reply)["data"][0]["embedding"] == typed, reply)
+
+    def train(self) -> None:
+        turns = [{"role": "user", "content": "Hi"}, {"role": "assistant", "content": "Ahoy"}]
+        self.desktop.run(f"""set -e
+            echo '{json.dumps({"messages": turns})}' > chats.jsonl
+            bored train small --examples chats.jsonl --steps 1 --output adapter
+            bored model import small --adapter adapter --name tuned
+            test ! -e .bored/models""")
+        until("the server lists it", lambda: "tuned" in states(self.server))
+        expect(self.server.run(prompt("tuned")).strip(), "the tuned model gave no response")
+
+    def phone_gets(self, key: str) -> str:
+        """The HTTP status with which the laptop answers another device; 000 if it doesn't."""
+        return self.stranger.attempt(
+            f"curl --silent --output /dev/null --write-out '%{{http_code}}' --oauth2-bearer {key} "
+            f"http://{self.laptop.address}:7777/v1/models"
+        ).stdout
+
+    def share_with_a_phone(self) -> None:
+        page, self.phone_key = self.laptop.run("bored page --share").split()[-1].split("#key=")
+        expect(page == f"http://{self.laptop.address}:7777/", page)
+        statuses = self.phone_gets(self.phone_key), self.phone_gets("wrong")
+        expect(statuses == ("200", "401"), f"the phone gets {statuses}")
+        self.laptop.run("curl --silent --fail http://127.0.0.1:7777/v1/models")
+
+    def move_the_store(self) -> None:
+        self.laptop.run("sudo mkdir '/home/big disk' && sudo bored model move '/home/big disk'")
+        left = int(self.laptop.run("sudo du -sm /var/lib/bored").split()[0])
+        expect(left < 10, f"{left} MiB are still on the old disk")
+        self.compare("small", self.laptop.run(prompt("small")))
+
+    def reboot_one(self) -> None:
+        """A pin, the moved store and the phone's key last, and a missed deletion is caught up."""
+        self.desktop.run("bored model load large")
+        self.lab.shut_down(self.laptop)
+        until(
+            "the status says that the laptop is off",
+            lambda: re.search(r"laptop +offline", self.server.attempt("bored status").stdout),
+        )
+        deletion = last_json(self.server.run("bored rm small --json"))
+        expect(deletion["pendingOn"] == ["laptop"], f"{deletion}")
+        self.laptop = self.lab.boot("laptop", self.mirror.url, self.shared)
+        until("the phone is served again", lambda: self.phone_gets(self.phone_key) == "200")
+        until("the laptop is back", lambda: len(nodes(self.laptop)) == 3)
+        until("the laptop has deleted its copy", lambda: "small" not in states(self.laptop))
+        until("the pinned model is loaded", lambda: states(self.laptop).get("large") == "pinned")
+        self.laptop.run("bored page --unshare")
+        expect(self.phone_gets(self.phone_key) == "000", "the web UI is still shared")
+
+    def delete_everywhere(self) -> None:
+        self.laptop.run("bored rm large tuned minilm")
+        for computer in self.home:
+            expect(not states(computer), f"{computer.name} lists {states(computer)}")
+            used = computer.run("du -smc /var/lib/bored/models/ .bored").split()[-2]
+            expect(int(used) < 10, f"{computer.name} still stores {used} MiB")
+        until("the status is good", lambda: self.server.attempt("bored status").returncode == 0)
 
     def pause_one(self) -> None:
         def paused() -> list[str]:
@@ -212,7 +300,7 @@ class Household:
     def change_settings(self) -> None:
         self.desktop.run("sudo bored service set --memory 360M --threads 1")
         shown = last_json(self.desktop.run("bored service show --json"))
-        expect(shown == {"memory": "360M", "threads": "1", "run": "always"}, f"set are {shown}")
+        expect(shown == {"memory": "360M", "threads": "1"}, f"set are {shown}")
         self.compare("large", self.laptop.run(prompt("large")))
         # Restarts must not make the desktop's sequence numbers look like a fast clock.
         ahead = int(self.desktop.run("sudo cat /var/lib/bored/sequence")) / 1e3 - time.time()
@@ -243,7 +331,7 @@ class Household:
 def print_logs(lab: Lab) -> None:
     logs = """sudo journalctl --no-pager --no-hostname -n 80 -t bored
         sudo journalctl --no-pager --no-hostname --quiet -n 10 -p warning -t systemd
-        tail -n 40 node.log 2> /dev/null; bored health"""
+        tail -n 40 node.log 2> /dev/null; bored health; bored status"""
     for computer in lab.computers:
         done = computer.attempt(logs)
         print(f"\n--- {computer.name} ---\n{done.stdout}{done.stderr}", flush=True)
@@ -281,7 +369,7 @@ def main(arguments: list[str]) -> int:
         try:
             hub_mirror.download()
         except OSError as error:
-            raise Unavailable(f"two models from Hugging Face: {error}") from error
+            raise Unavailable(f"three models from Hugging Face: {error}") from error
         return isolate([sys.executable, "-B", __file__, "--inside", os.path.abspath(arguments[0])])
     except Unavailable as error:
         print(f"SKIPPED: the household test needs {error}")
