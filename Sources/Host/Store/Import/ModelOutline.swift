@@ -33,10 +33,9 @@ public struct ModelOutline: Sendable {
             var layouts: [PieceLayout] = []
             for (index, entry) in model.manifest.pieces.prefix(1 + shape.layerCount).enumerated() {
                 let byteCount = PieceLayout.headerByteCount
+                let path = store.place(of: entry)?.files.complete(entry.root)
                 let header =
-                    model.isComplete[index]
-                    ? try File(store.files.complete(entry.root), O_RDONLY).read(
-                        at: 0, count: byteCount) : []
+                    try path.map { try File($0, O_RDONLY).read(at: 0, count: byteCount) } ?? []
                 layouts.append(
                     header.isEmpty
                         ? .piece(index, of: shape)
