@@ -169,7 +169,9 @@ private final class ScriptedActions {
         let nodes = try #require(try JSONValue(parsing: Array(text.utf8)).array)
         let pooled = ModelBudget(nodes: nodes, localNode: "own", machineByteCount: 8 << 30)
         #expect((pooled.mebibyteCount, pooled.computerCount, pooled.isLocal) == (9_000, 3, false))
-        let large = ModelBudget(nodes: nodes, localNode: "own", machineByteCount: 32 << 30)
+        // The owner's limit counts, however much memory the computer has.
+        #expect(ModelBudget(nodes: nodes, localNode: "own", machineByteCount: 32 << 30) == pooled)
+        let large = ModelBudget(nodes: nodes, localNode: nil, machineByteCount: 32 << 30)
         #expect((large.mebibyteCount, large.computerCount, large.isLocal) == (16_384, 1, true))
     }
 }

@@ -38,6 +38,36 @@ struct InstalledServiceTests {
         #expect(run.code == 0 && run.output.contains("refused: 1"), "\(run.output)")
     }
 
+    @Test func `an owner shares the service's store, and keeps the models from before`() throws {
+        let service = try InstalledService()
+        write(try model(), to: service.home + "/tiny.gguf")
+        let run = try service.run(
+            #"""
+            chown -R ann "$place/home" && chmod 755 /var/lib/bored && cd "$place/home"
+            as ann "$bored" model import tiny.gguf --name old
+            sed -i 's/^bored:x:4240:/&ann/' /etc/group
+            service node --run always --memory 999T 2> /dev/null &
+            until grep -qs boredling /var/lib/bored/node.json; do sleep 0.05; done
+            as ann "$bored" list
+            as ann "$bored" model info old
+            as ann "$bored" pull old
+            test -z "$(ls .bored/models/pieces)"
+            (umask 077 && as ann "$bored" model import tiny.gguf --name new)
+            for name in old new; do service model generate $name --tokens 1 --max-tokens 1; done
+            until grep -q '"defaultModel":"new"' /var/lib/bored/node.json; do sleep 0.05; done
+            as ann "$bored" rm old new
+            echo "left: $(service model list --json | wc -l)"
+            mount --bind -o ro /var/lib/bored/models /var/lib/bored/models
+            as ann "$bored" model import tiny.gguf || echo "refused: $?"
+            as ann "$bored" status || echo "status: $?"
+            """#)
+        #expect(run.code == 0, "\(run.output)")
+        for text in [
+            "run: bored pull old", "left: 1", "Read-only file system", "refused: 1",
+            "model store: Can't be written", "sudo bored service set --memory SIZE", "status: 1",
+        ] { #expect(run.output.contains(text), "\(text) in \(run.output)") }
+    }
+
     @Test func `the service takes a file out of a closed home, serves it, and stays its own`()
         throws
     {

@@ -1,10 +1,10 @@
 import TestProcesses
 import Testing
 
-/// Tests what a user who adds a model without `--service` is told on a machine with the package.
+/// Tests what a user who is not in the group `bored` is told on a machine with the package.
 @Suite(.built("bored"), .asRoot(if: InstalledService.canBeMade, "iproute2 util-linux"))
 struct ServiceAdviceTests {
-    @Test func `the last line of an import says how the web UI gets the model`() throws {
+    @Test func `the last line of an import says who can use the model`() throws {
         let mesh = try ProcessMesh(named: "advice")
         let run = try InstalledService().run(
             #"""
@@ -13,6 +13,6 @@ struct ServiceAdviceTests {
             as ann "$bored" model import tiny.gguf --name mine 2>&1 | tail -n 1
             """#)
         #expect(run.output.hasPrefix("Only your own commands"), "\(run.output)")
-        #expect(run.output.hasSuffix(" bored model import tiny.gguf --name mine --service\n"))
+        #expect(run.output.hasSuffix(" you are not in the group bored.\n"))
     }
 }

@@ -67,7 +67,10 @@ struct ServiceFleetTests {
                 "$bored" node --data /run/van --listen 127.0.0.1:0 --join "$code" 2> /dev/null &
                 gateway_sees 2
                 as ann "$bored" health | grep 'nodes seen'
-                as bob "$bored" prompt Hi || echo "bob: $?"
+                question=(prompt 'What is a mesh?' --seed 7 --temperature 1.2 --top-k 9 --max-tokens 20)
+                own=$(as ann "$bored" "${question[@]}")
+                test -n "$own" -a "$(as bob "$bored" "${question[@]}")" = "$own"
+                as bob "$bored" prompt Hi --private || echo "bob: $?"
                 as ann "$bored" node || true
                 sudo_bored fleet leave
                 ready
@@ -103,7 +106,7 @@ struct ServiceFleetTests {
                 """#)
         #expect(run.code == 0, "\(run.output)")
         for text in [
-            "nodes seen: 1", "sudo bored fleet join CODE --service", "refused: 1",
+            "nodes seen: 1", "run: bored join CODE", "refused: 1",
             "Commented out the lines in /etc/bored/node.env", "The membership is valid until",
             "Responding.", "bored-node has failed",
         ] { #expect(run.output.contains(text), "\(text) in \(run.output)") }

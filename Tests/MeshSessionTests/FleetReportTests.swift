@@ -7,7 +7,8 @@ import Wire
 /// Two computers with 3 MiB each, and models of six 1 MiB layers that the desk stores.
 @Suite struct FleetReportTests {
     var fleet = FleetSnapshot()
-    let (big, other) = (Self.copy(1, "big"), Self.copy(2, "other"))
+    let big = Self.copy(1, "big")
+    let other = Self.copy(2, "other")
 
     static func copy(_ number: UInt8, _ name: String) -> ModelCopy {
         let digest = Digest(Bytes32(Array(repeating: number, count: 32)))

@@ -1,0 +1,105 @@
+import TestProcesses
+import Testing
+
+/// The everyday commands, with nodes that were started by hand in a network of their own.
+@Suite(.serialized, .built("bored"), .asRoot(if: InstalledService.canBeMade, "iproute2 util-linux"))
+struct HomeFleetTests {
+    /// Runs a script after `desk` has invited `laptop`. The model in `$file` needs both.
+    private func run(_ script: String, prints texts: [String]) throws {
+        let mesh = try ProcessMesh(named: "home")
+        let beginning = #"""
+            rmdir /var/lib/bored
+            file=\#(try TinyModelFile(layerCount: 6, innerSize: 2_048).write(in: mesh))
+            desk() { BORED_DATA=/run/desk "$bored" "$@"; }
+            laptop() { BORED_DATA=/run/laptop "$bored" "$@"; }
+            await() { until "${@:2}" 2>&1 | grep -E "$1"; do sleep 0.1; done; }
+            start() {
+                "$bored" node --data /run/$1 --name $1 --listen 0.0.0.0:$2 --memory 3M --threads 1 \
+                    2> /run/$1.log &
+                await boredling cat /run/$1/node.json
+            }
+            start desk 7001
+            start laptop 7002
+            pid=$!
+            code=$(desk invite)
+            laptop join $(fold -w 60 <<< "$code")
+
+            """#
+        let run = try InstalledService().run(beginning + script)
+        #expect(run.code == 0, "\(run.output)")
+        for text in texts { #expect(run.output.contains(text), "\(text) in \(run.output)") }
+        withExtendedLifetime(mesh) {}
+    }
+
+    @Test func `a model is listed, run and deleted from the computer that lacks it`() throws {
+        try run(
+            #"""
+            laptop model import "$file" --name wide
+            await 'wide .* not loaded' desk list
+            desk prompt Hi --raw --model WIDE:latest --max-tokens 1 --wait 60
+            await wide desk ps
+            desk show wide
+            kill $pid && wait $pid
+            await 'stored on laptop, which is offline' desk status
+            desk status > /dev/null || echo "status: $?"
+            desk rm wide nonsense || desk rm wide
+            start laptop 7002
+            while laptop model list | grep -q wide; do sleep 0.1; done
+            echo "left: $(desk model list | grep -c wide)"
+            laptop model import "$file" --name wide
+            desk prompt Hi --raw --model wide --max-tokens 1 --wait 60
+            """#,
+            prints: [
+                "now in the fleet, with desk.", "desk, laptop", "status: 1", "has 'nonsense'",
+                "laptop is offline, and will delete", "left: 0",
+            ])
+    }
+
+    @Test func `a load that fails leaves no pin, and a computer is revoked by its name`() throws {
+        try run(
+            #"""
+            desk model import "$file" --name wide
+            laptop pause
+            await 'laptop +paused' desk status
+            desk model load wide --wait 1 || desk list --json | grep wide
+            laptop invite || echo "invite: $?"
+            "$bored" fleet new cars --data /run/other
+            other=$("$bored" fleet invite --data /run/other)
+            laptop join "$other" || echo "join: $?"
+            laptop leave
+            laptop status || true
+            await 'laptop +offline' desk status
+            desk fleet revoke laptop
+            await '1 of 1 computer' desk status
+            laptop join "$code" --wait 1 || echo "revoked: $?"
+            "$bored" join "$("$bored" fleet delegate ops --data /run/other)" --data /run/ops
+            """#,
+            prints: [
+                #""isPinned":false,"reason":"laptop is paused"#, "invite: 1", "bored leave first",
+                "join: 1",
+                "is in no fleet", "revoked: 2", "Administrator of fleet cars",
+            ])
+    }
+
+    @Test func `a moved store gives the same output, and a disk that is too small changes nothing`()
+        throws
+    {
+        try run(
+            #"""
+            laptop model import "$file" --name wide
+            logits() { laptop model logits wide --tokens 1,2 --top 3 --json; }
+            before=$(logits)
+            mkdir /run/small /run/one /run/two && mount -t tmpfs -o size=1m tmpfs /run/small
+            laptop model move /run/one || echo "running: $?"
+            kill $pid && wait $pid
+            for target in small absent laptop/models/pieces; do
+                laptop model move /run/$target || echo "$target: $?"
+            done
+            for target in one one two; do
+                laptop model move /run/$target
+                test "$(logits)" = "$before"
+            done
+            echo "left: $(find /run/one /run/small /run/laptop -size +500k | wc -l)"
+            """#, prints: ["running: 1", "small: 1", "absent: 1", "pieces: 1", "left: 0"])
+    }
+}
