@@ -380,7 +380,10 @@ extension ModelStore {
     private func finish(_ piece: inout PartialPiece) throws(SystemError) {
         try piece.synchronize()
         let root = piece.entry.root
-        try Files.rename(files.part(root), to: files.complete(root))
+        do { try Files.rename(files.part(root), to: files.complete(root)) } catch {
+            // The node and a command may download the same piece, into the same file.
+            guard files.isComplete(piece.entry) else { throw error }
+        }
         files.noteChecked(root)
     }
 
@@ -398,7 +401,10 @@ extension ModelStore {
         -> ChunkVerdict
     {
         guard (0..<entry.chunkCount).contains(index) else { return .unexpected }
-        if files.isComplete(entry) { return .known }
+        if files.isComplete(entry) {
+            parts.withLock { _ = $0.remove(entry.root) }
+            return .known
+        }
         guard let part = try part(of: entry) else { return .unexpected }
         let digest = Digest.of(bytes, for: .chunk)
         let verdict = try attempt { () throws(SystemError) in
