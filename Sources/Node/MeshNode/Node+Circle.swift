@@ -145,12 +145,17 @@ extension Node {
             return nil
         }
         let states = knownStates.filter { !isSuspected($0.record, at: now) }
-        let distances = states.map { signed in
-            LinkTable.distance(
+        // Among nodes that are all close, those that need no copy come first.
+        let ranks = states.enumerated().map { index, signed in
+            let distance = LinkTable.distance(
                 measured: sessions.roundTrip(to: signed.state.id), from: gossip.ownState.coordinate,
                 to: signed.state.coordinate)
+            let isStored = signed.state.holding(of: model)?.hasAllPieces == true
+            return (
+                max(distance, NodeSettings.closeMicroseconds), isStored ? 0 : 1, distance, index
+            )
         }
-        let nodes = states.indices.sorted { (distances[$0], $0) < (distances[$1], $1) }
+        let nodes = states.indices.sorted { ranks[$0] < ranks[$1] }
             .map { Neighbor(states[$0].state, states[$0].record) }
         return Recruitment(for: WantedModel(manifest), among: nodes) { node in
             takesModels(node) && (isInRegion(node) || !sessions.isKnown(node))

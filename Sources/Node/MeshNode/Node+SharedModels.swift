@@ -153,10 +153,14 @@ extension Node {
         }
     }
 
-    /// Gives pinned models the memory that others took while this node was off or busy.
+    /// Gives pinned models the memory that others took while this node was off or busy. Their
+    /// holders also get the piece that clients need, so that the importer can be off.
     mutating func restorePins(at now: Instant) {
         for pin in circle.models.pins where pin.isPinned {
-            placement.claimMemory(forPinned: sharing.aliases.resolve(pin.model), at: now)
+            let (model, sources) = (sharing.aliases.resolve(pin.model), pieceSources(at: now))
+            placement.claimMemory(forPinned: model, at: now)
+            guard presence == .idle else { continue }
+            apply(catalog.seekEnds(of: model, holderCount: sources.count), at: now)
         }
     }
 

@@ -54,6 +54,8 @@ extension NodeSettings {
     /// The most nodes of its circle that a client asks to serve a model at once, and the most that
     /// a node tries for a piece that nobody announces.
     static let circleAskCount = 16
+    /// The round trip below which a nearer node is not worth a copy of a model.
+    static let closeMicroseconds = 20_000
     /// How long a request waits for the circle nodes that should suffice, before it asks them all.
     static let circleEscalationTime = Interval.seconds(8)
     /// The longest that a request waits while its circle is downloading layers.

@@ -308,6 +308,17 @@ package struct ModelCatalog: Sendable {
 
     // MARK: pieces
 
+    /// Downloads the embedding and output head of a model whose layers are loaded, if the disk
+    /// quota allows. It tries once.
+    mutating func seekEnds(of model: Digest, holderCount: HolderCount) -> [CatalogEvent] {
+        guard let entry = models[model], entry.loaded != nil, !entry.hasSoughtEnds,
+            entry.pieces[0] != .complete, hasRoom(forDeposit: entry.piece(0)),
+            holderCount(model, 0) > 0
+        else { return [] }
+        models.update(model) { $0.hasSoughtEnds = true }
+        return requestPiece(0, of: model)
+    }
+
     /// Requests the download of a model piece on behalf of the driver. Returns no events if the
     /// piece is unknown.
     package mutating func requestPiece(_ index: Int, of model: Digest) -> [CatalogEvent] {
