@@ -12,6 +12,13 @@ enum Systemd {
     /// Runs `systemctl` with these arguments, and returns whether it succeeded.
     static func control(_ arguments: [String]) -> Bool { run(["systemctl"] + arguments) }
 
+    /// Whether a unit should start at boot, but is not running. It also works without D-Bus,
+    /// through which users other than root reach systemd.
+    static func isStopped(_ unit: String) -> Bool {
+        control(["is-enabled", unit, "--root=/"]) && !control(["is-active", unit])
+            && Files.linkTarget("/run/systemd/units/invocation:" + unit + ".service") == nil
+    }
+
     /// Restarts a systemd unit, however often it has been started lately, and returns whether its
     /// program was executed.
     static func restart(_ unit: String) -> Bool {

@@ -18,6 +18,7 @@ struct Checkup {
     var findings: [Finding]
     /// Whether a node should have responded, and none did.
     var isUnanswered = false
+    var isInFleet = false
     var fleet = FleetSnapshot()
 
     static func run(_ settings: Settings) throws -> Checkup {
@@ -63,22 +64,38 @@ struct Checkup {
         findings += (here.running?.warnings ?? []).map {
             Finding($0.subject, .hint, $0.sentence, $0.remedy)
         }
-        // The node has a sandbox of its own, and other users need no write access.
-        let failure = ModelStore(path: here.modelsPath).writeFailure
-        if own?.inventory.isWritable == false || failure.map({ $0.code != EACCES }) == true {
-            findings.append(
-                Finding("model store", .fault, "Can't be written.", ModelStore.writeRemedy))
-        } else if own?.isDiskFull == true {
+        findings += storeFaults(here, own)
+        findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
+        if let path = here.node?.path ?? here.directory?.path,
+            Files.stamp(path + "/phone-key") != nil
+        {
             findings.append(
                 Finding(
-                    "model store", .fault, "Its disk is full.",
-                    "Use bored rm, or bored model move DIR."))
+                    "web UI", .hint, "Shared with the devices that have its key.",
+                    "To end that, run bored page --unshare."))
         }
-        findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
         if let store = here.store { findings.append(Diagnosis.store(store.models())) }
         findings += Diagnosis.environment(environmentNames)
         let isUnanswered = !mesh.answers && (mesh.place != .none || mesh.hasPeers)
-        return Checkup(findings: findings, isUnanswered: isUnanswered, fleet: snapshot)
+        return Checkup(
+            findings: findings, isUnanswered: isUnanswered, isInFleet: fleet != nil, fleet: snapshot
+        )
+    }
+
+    private static func storeFaults(_ here: Surroundings, _ own: FleetSnapshot.Member?) -> [Finding]
+    {
+        // The node has a sandbox of its own, and other users need no write access.
+        let path = here.modelsPath
+        let failure = ModelStore(path: path).writeFailure
+        if own?.inventory.isWritable == false || failure.map({ $0.code != EACCES }) == true {
+            let isGone = Files.linkTarget(path) != nil && !Files.isDirectory(path)
+            let sentence =
+                isGone ? "The disk that it was moved to is missing." : "Can't be written."
+            return [Finding("model store", .fault, sentence, ModelStore.writeRemedy)]
+        }
+        guard own?.isDiskFull == true else { return [] }
+        let remedy = "Use bored rm, or bored model move DIR."
+        return [Finding("model store", .fault, "Its disk is full.", remedy)]
     }
 
     /// What `bored doctor` examines: this user's data directory and the local node, which may be
@@ -211,9 +228,8 @@ struct Checkup {
             mesh.offlineCount = fleet.members.count { $0.state == nil }
             if mesh.isFleet {
                 mesh.modelCount = models.count
-                (mesh.incompleteModelCount, mesh.ownModelCount) = (
-                    models.count { $0.obstacle?.isFault == true }, 0
-                )
+                mesh.incompleteModelCount = models.count { $0.obstacle?.isFault == true }
+                mesh.ownModelCount = 0
             }
         }
         try session.leave()

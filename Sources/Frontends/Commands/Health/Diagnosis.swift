@@ -287,9 +287,7 @@ enum Diagnosis {
             return Finding(
                 "service", .fault, "\(unit) has failed.", "Run \(log) to see its last error.")
         }
-        guard Systemd.control(["is-enabled", unit]), !Systemd.control(["is-active", unit]) else {
-            return nil
-        }
+        guard Systemd.isStopped(unit) else { return nil }
         return Finding(
             "service", .fault, "\(unit) is stopped.", "Run sudo systemctl start \(unit).")
     }

@@ -16,13 +16,19 @@ enum StatusCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let checkup = try Checkup.run(settings)
         let served = settings.isGuest ? LocalServer().fleetListing() : nil
-        let listing = served ?? FleetListing(settings.report(on: checkup.fleet))
+        var listing = served ?? FleetListing(settings.report(on: checkup.fleet))
+        // The other computers of a fleet also serve one whose node is stopped.
+        if listing.computers.isEmpty, !checkup.isUnanswered, checkup.isInFleet {
+            listing = (try? settings.fleetListing()) ?? listing
+        }
+        // Another user needs the API server, and no membership.
+        let needsServer = settings.isGuest && checkup.findings.contains { $0.subject == "service" }
         // What the listing says by name replaces these findings.
         let replaced =
-            ["models in the mesh"] + (served == nil ? [] : ["fleet"])
+            ["models in the mesh"] + (served != nil || needsServer ? ["fleet"] : [])
             + (listing.computers.count > 1 ? ["other nodes"] : [])
         var findings = checkup.findings.filter { finding in
-            let isWarning = ["limits", "local network"].contains(finding.subject)
+            let isWarning = ["limits", "local network", "web UI"].contains(finding.subject)
             return (finding.outcome == .fault || isWarning) && !replaced.contains(finding.subject)
         }
         findings += self.findings(
@@ -75,8 +81,8 @@ enum StatusCommand: Command {
             findings.append(
                 Finding(
                     "fleet", .hint, "No other computer responds.",
-                    "If one is on, check that both are on one network, and that firewalls allow UDP ports "
-                        + "7777 and 5353."))
+                    "If one is on, check that both are on one network, and that firewalls allow "
+                        + "UDP ports 7777 and 5353."))
         }
         guard !isExplained else { return findings }
         if models.isEmpty {
