@@ -78,7 +78,8 @@ private final class ScriptedActions {
         #expect(
             runner.calls == [
                 "home model get --json --progress -- hf://a/b:Q8_0",
-                "home model load --json --no-pin -- small", "home model unload --json -- small",
+                "home model load --json --no-pin --wait=10 -- small",
+                "home model unload --json -- small",
             ])
     }
 

@@ -60,9 +60,9 @@ struct InvitationTests {
         }
     }
 
-    /// Generated the same way, with a field of unknown kind 9 between the two known ones.
+    /// Generated the same way, with a field of unknown kind 99 between the two known ones.
     @Test func `fields of later programs are passed by, and other formats are named`() throws {
-        let later = try Invitation(in: "boredaemacalybefwgzlsoruwm2ldmf2gkaqgbiaaaaiaahthxpks")
+        let later = try Invitation(in: "boredaemacalymmfwgzlsoruwm2ldmf2gkaqgbiaaaaiaahaa5h2g")
         #expect(later == Invitation(swarm: "x", addresses: [PeerAddress(10, 0, 0, 1, port: 1)]))
         #expect(failure("boredaibqcalymzcr7na") == .unknownVersion)
     }

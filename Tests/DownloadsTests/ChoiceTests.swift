@@ -42,10 +42,10 @@ struct ChoiceTests {
         for choice in [RepositoryAddress.Choice.any, .quantisation("Q8_0"), .quantisation("Q1")] {
             let error = #expect(throws: DownloadError.self) { try names(choice, files) }
             let text = error?.description ?? ""
-            #expect(text.contains("3.0 GiB  bored model get owner/name/small-Q8_0.gguf"), "\(text)")
+            #expect(text.contains("3.0 GiB  bored pull owner/name/small-Q8_0.gguf"), "\(text)")
         }
         let error = #expect(throws: DownloadError.self) { try names(.any, files) }
-        #expect(error?.description.contains("bored model get owner/name:Q6_K") == true)
+        #expect(error?.description.contains("bored pull owner/name:Q6_K") == true)
     }
 
     @Test func `safetensors come with their tokenizer, and only once`() throws {

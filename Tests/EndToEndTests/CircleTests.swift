@@ -78,6 +78,6 @@ import Testing
         let refused = try mesh.run(
             ["model", "unload", "wide", "--peer", first.description, "--swarm", mesh.swarm]
                 + ["--data", mesh.clientData])
-        #expect(refused.code == 1 && refused.output.contains("No node of your circle"))
+        #expect(refused.code == 1 && refused.output.contains("None of your computers responds"))
     }
 }

@@ -158,7 +158,7 @@ import Wire
         let cut = try mesh.run(["model", "info", file])
         #expect(cut.code == 1 && cut.output.contains("tiny.gguf"))
         let none = try mesh.run(["model", "info", "nothing", "--data", mesh.data(1)])
-        #expect(none.code == 1 && none.output.contains("bored model import"))
+        #expect(none.code == 1 && none.output.contains("bored pull"))
         let id = try mesh.run(
             ["model", "logits", "boredling", "--tokens", "1,x", "--data", mesh.data(1)])
         #expect(id.code == 64 && id.output.contains("--tokens"))

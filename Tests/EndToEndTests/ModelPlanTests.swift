@@ -98,7 +98,7 @@ import Testing
         ])
         let run = try model(server, "plan owner/tiny", memory: "200K")
         #expect(run.code == 0 && run.output.contains("Q2_K can't be used"), "\(run.output)")
-        #expect(run.output.contains("Recommended: bored model get owner/tiny:Q8_0"))
+        #expect(run.output.contains("Recommended: bored pull owner/tiny:Q8_0"))
         let none = try model(server, "plan owner/tiny --json", memory: "50K")
         let plan = try json(none)
         #expect(none.code == 1 && plan["recommended"] == nil, "\(none.output)")

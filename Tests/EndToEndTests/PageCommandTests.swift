@@ -22,10 +22,12 @@ import Testing
         let server = try TestServer { _ in .init(#"{"status":"ok"}"#) }
         let address = server.address.dropFirst("http://".count)
         let page = "http://\(address)/\n"
-        #expect(try run(address, browser: "true") == (0, "Opened in your browser: " + page))
+        let note =
+            "(The controls for models and computers are only for the user who runs the server.)\n"
+        #expect(try run(address, browser: "true") == (0, note + "Opened in your browser: " + page))
         for browser in ["", "false", "no-such-browser"] {
             let result = try run(address, browser: browser)
-            #expect(result == (0, "Open this address in a browser: " + page))
+            #expect(result == (0, note + "Open this address in a browser: " + page))
         }
         #expect(server.requests.map(\.path) == Array(repeating: "/health", count: 4))
     }

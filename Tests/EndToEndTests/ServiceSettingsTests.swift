@@ -77,7 +77,7 @@ struct ServiceSettingsTests {
                 """#)
         #expect(run.code == 0, "\(run.output)")
         let expected = [
-            "--memory takes a size", "sudo bored fleet join CODE --service", "Did you mean memory?",
+            "--memory takes a size", "run: bored join CODE", "Did you mean memory?",
             "bored service set --memory 1G", "Another command is changing", "starts: 1",
         ]
         for text in expected { #expect(run.output.contains(text), "\(text) in \(run.output)") }

@@ -184,7 +184,7 @@ import Transformers
         let call = TestCall("/api/pull", #"{"model":"small:latest"}"#)
         #expect(try call.reply(for: [.test()])["status"]?.string == "success")
         let error = #expect(throws: GatewayError.self) { try call.reply(for: []) }
-        #expect(error?.message.contains("bored model get") == true)
+        #expect(error?.message.contains("bored pull") == true)
     }
 
     @Test func `browsers get the page, and others the words that they look for`() {
