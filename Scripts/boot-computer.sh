@@ -42,7 +42,7 @@ pivot_root . old
 umount --lazy /old
 
 boot() { exec env -i container=household /lib/systemd/systemd --unit=multi-user.target; }
-[ ! -d /home/owner ] || boot
+[ ! -d ~owner ] || boot
 
 # None of this machine's own services, mounts and settings may start in the computer.
 rm -rf /etc/systemd/system* /lib/systemd/system/*.wants /lib/systemd/system-generators \

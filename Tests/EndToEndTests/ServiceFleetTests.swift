@@ -67,7 +67,8 @@ struct ServiceFleetTests {
                 "$bored" node --data /run/van --listen 127.0.0.1:0 --join "$code" 2> /dev/null &
                 gateway_sees 2
                 as ann "$bored" health | grep 'nodes seen'
-                question=(prompt 'What is a mesh?' --seed 7 --temperature 1.2 --top-k 9 --max-tokens 20)
+                question=(prompt 'What is a mesh?' --seed 7 --temperature 1.2
+                    --top-k 9 --max-tokens 20)
                 own=$(as ann "$bored" "${question[@]}")
                 test -n "$own" -a "$(as bob "$bored" "${question[@]}")" = "$own"
                 as bob "$bored" prompt Hi --private || echo "bob: $?"

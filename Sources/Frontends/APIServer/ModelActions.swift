@@ -6,8 +6,8 @@ import Primitives
 public import Store
 import Synchronization
 
-/// Carries out the API server's model actions (download, load, unload and delete), one at a time, by
-/// running `bored model` commands as child processes. Its methods can be called from any thread.
+/// Carries out the API server's model actions (download, load, unload and delete), one at a time,
+/// by running `bored model` commands as child processes. Its methods can be called from any thread.
 ///
 /// A thread would not do. An import exits if a mapped file becomes unreadable, changes the
 /// process's user ID when root imports into another user's directory, and can't be interrupted

@@ -2,8 +2,8 @@ import JSON
 import Primitives
 
 /// A change to the mesh's models that the API server's owner asks for: a download from Hugging
-/// Face, or pinning, releasing or deleting a model. Parsing it ensures that no text in it is a command-line
-/// option, a file path or a URL.
+/// Face, or pinning, releasing or deleting a model. Parsing it ensures that no text in it is a
+/// command-line option, a file path or a URL.
 public enum ModelAction: Hashable, Sendable {
     /// Download the Hugging Face model `source`, store it under `name` if given, and load it.
     case fetch(source: String, name: String?)

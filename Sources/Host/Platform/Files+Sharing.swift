@@ -3,8 +3,8 @@ package import Glibc
 import Primitives
 
 extension mode_t {
-    /// Stands for the group and permissions of a new file's directory, whatever the umask. Everyone who may
-    /// use that directory can then use the file.
+    /// Stands for the group and permissions of a new file's directory, whatever the umask. Everyone
+    /// who may use that directory can then use the file.
     package static let inherited: mode_t = .max
 }
 

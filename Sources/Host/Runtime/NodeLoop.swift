@@ -185,8 +185,7 @@ public struct NodeLoop: ~Copyable {
         tasks = TaskEngine(settings, store: store, doorbell: events.doorbell)
         self.routerPort = routerPort
         self.board = board
-        self.compute = compute
-        self.disk = disk
+        (self.compute, self.disk) = (compute, disk)
         self.ledger = ledger
         self.answers = answers
         self.engine = engine

@@ -101,8 +101,8 @@ extension ModelStore {
         var (done, total) = (0, missing.reduce(0) { $0 + $1.stamp.byteCount })
         if let free = other.diskRoom?.free, free < total {
             throw DataError(
-                "\(other.path) needs \(sizeText(total)), and its disk has \(sizeText(Int(free))) free. "
-                    + "Remove models, or choose another disk.")
+                "\(other.path) needs \(sizeText(total)), and its disk has \(sizeText(Int(free))) "
+                    + "free. Remove models, or choose another disk.")
         }
         try other.attempt { () throws(SystemError) in
             try Files.makeDirectory(other.path)

@@ -6,8 +6,8 @@ import Runtime
 public import Store
 import Wire
 
-/// Chooses the model for requests that don't name one. In order of preference: the local node's default
-/// or first model; if no node runs, the newest model that the user added; the mesh's only
+/// Chooses the model for requests that don't name one. In order of preference: the local node's
+/// default or first model; if no node runs, the newest model that the user added; the mesh's only
 /// model; the small built-in model.
 public struct DefaultModel: Sendable {
     /// The models that the local node serves, in the configured order.

@@ -12,7 +12,8 @@ extension CircleVisit {
     ///
     /// - Parameters:
     ///   - isPinned: whether the model stays loaded when others are asked for.
-    ///   - progress: receives the number of layers that have a holder, and each computer's progress with its download.
+    ///   - progress: receives the number of layers that have a holder, and each computer's progress
+    ///     with its download.
     public mutating func load(
         _ model: ModelManifest, isPinned: Bool, progress: (Int, String?) -> Void
     ) throws -> [StageAssignment] {

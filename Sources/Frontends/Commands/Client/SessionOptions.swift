@@ -105,7 +105,8 @@ extension Settings {
 extension CommandError {
     static var noLocalNode: CommandError {
         CommandError(
-            "No local node is running. Start one with \(Installation.startCommand), or pass --data DIR."
+            "No local node is running. Start one with \(Installation.startCommand), or pass --data "
+                + "DIR."
         )
     }
 

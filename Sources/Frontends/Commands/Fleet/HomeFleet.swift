@@ -32,8 +32,8 @@ enum HomeFleet {
         let roster = try FleetKeyDirectory(settings).use { try $0.roster() }
         guard let roster, roster.fleet.swarmName == swarm else {
             throw CommandError(
-                "Only the user who created this fleet has its key. Run bored invite on that computer, "
-                    + "or use the code with which this one joined.")
+                "Only the user who created this fleet has its key. Run bored invite on that "
+                    + "computer, or use the code with which this one joined.")
         }
         guard roster.delegation == nil else {
             throw CommandError(

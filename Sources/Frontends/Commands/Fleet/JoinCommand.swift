@@ -18,9 +18,10 @@ enum JoinCommand: Command {
             .data, .config, .json,
         ],
         notes: [
-            "It also takes the codes of bored fleet invite, admit, token and delegate. If CODE is -, it "
-                + "is read from standard input, which hides it from other users.",
-            "exit codes: 0 joined, 1 refused, 2 joined, but no other computer of the fleet responded.",
+            "It also takes the codes of bored fleet invite, admit, token and delegate. If CODE is "
+                + "-, it is read from standard input, which hides it from other users.",
+            "exit codes: 0 joined, 1 refused, 2 joined, but no other computer of the fleet "
+                + "responded.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -49,8 +50,8 @@ enum JoinCommand: Command {
         }
         guard isChecked, others.isEmpty else { return 0 }
         throw CommandError(
-            "No other computer of the fleet has responded yet. Check that one is on and in reach, and that "
-                + "the code has not been revoked. See bored status.", exitCode: 2)
+            "No other computer of the fleet has responded yet. Check that one is on and in reach, "
+                + "and that the code has not been revoked. See bored status.", exitCode: 2)
     }
 
     /// The names of the fleet's other running computers, as soon as there is one.

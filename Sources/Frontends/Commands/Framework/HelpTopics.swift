@@ -31,7 +31,8 @@ struct HelpTopic {
             commands: [
                 "new", "invite", "admit", "token", "list", "renew", "revoke", "delegate", "apply",
                 "rollback", "status", "collect", "export", "import", "statement", "verify",
-            ].map { "fleet " + $0 } + ["api-key add", "api-key list", "api-key revoke", "earnings"]),
+            ].map { "fleet " + $0 }
+                + ["api-key add", "api-key list", "api-key revoke", "earnings"]),
         HelpTopic(
             name: "tools", summary: "the demo, the simulator, benchmarks and model internals",
             commands: [

@@ -34,7 +34,8 @@ extension JobPeers {
     fileprivate func reason(for refusal: TaskRefusal?) -> String {
         let allow =
             "A node's owner can allow your jobs with "
-            + "\(Installation.command(setting: "--jobs \(publisher)")), or with --jobs fleet or --jobs any."
+            + "\(Installation.command(setting: "--jobs \(publisher)")), or with --jobs fleet or "
+            + "--jobs any."
         return switch refusal {
         case .forbidden: "No node allows this job. " + allow
         case .unsupported, .missingModel:

@@ -70,7 +70,8 @@ extension CommandError {
         case .unavailable(let model, let obstacle):
             "\(model) is \(obstacle.reason). \(obstacle.remedy)"
         case .copyStalled(let model):
-            "The copy of \(model) from your other computers has stalled. See bored status, and try again."
+            "The copy of \(model) from your other computers has stalled. See bored status, and try "
+                + "again."
         case .noOtherComputer: "--spread needs another computer of your fleet that runs a node."
         case .layerRefused(let layer, let nodes):
             "No computer takes layer \(layer) (asked: \(nodes.joined(separator: ", "))). Free up "

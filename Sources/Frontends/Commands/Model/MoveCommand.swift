@@ -12,8 +12,9 @@ enum MoveCommand: Command {
         options: [.data, .config, .json],
         notes: [
             "example: sudo bored model move /mnt/disk",
-            "The models go to DIR/bored-models, and the old files are deleted once all are copied. With "
-                + "the package, this needs sudo. To resume after an interruption, run it again.",
+            "The models go to DIR/bored-models, and the old files are deleted once all are copied. "
+                + "With the package, this needs sudo. To resume after an interruption, run it "
+                + "again.",
         ])
 
     private static let units = ["bored-serve.service", "bored-node.service"]
@@ -84,8 +85,8 @@ enum MoveCommand: Command {
         guard !isUsable else { return }
         Files.removeEmptyDirectories(path, upTo: path)
         throw CommandError(
-            "The user bored can't write to \(path). Choose a directory that every user can enter, such as "
-                + "one under /mnt, on a file system with Unix permissions.")
+            "The user bored can't write to \(path). Choose a directory that every user can enter, "
+                + "such as one under /mnt, on a file system with Unix permissions.")
     }
 
     /// Opens the services' sandbox for the new directory, and has them start after its disk.

@@ -23,7 +23,8 @@ enum RemoveCommand: ModelManagingCommand {
         let (target, name) = (try TargetDirectory(ofStore: settings), settings.operands[0])
         guard let (model, digests) = try target.find(name, settings) else {
             throw CommandError(
-                "Model '\(name)' is not in the store. See bored model list, or use bored rm for another computer's."
+                "Model '\(name)' is not in the store. See bored model list, or use bored rm for "
+                    + "another computer's."
             )
         }
         try target.remove(digests, settings)
@@ -38,8 +39,8 @@ enum RemoveCommand: ModelManagingCommand {
         }
         if !others.isEmpty, !settings.wantsJSON {
             Console.note(
-                "(It is still on \(others.map(\.name).joined(separator: ", ")). To delete it everywhere, run: "
-                    + "bored rm \(TargetDirectory.quoted(model)))")
+                "(It is still on \(others.map(\.name).joined(separator: ", ")). To delete it "
+                    + "everywhere, run: bored rm \(TargetDirectory.quoted(model)))")
         }
         return 0
     }
@@ -85,9 +86,9 @@ enum DeleteCommand: ModelManagingCommand {
         }
         guard !keptOn.isEmpty else { return 0 }
         throw CommandError(
-            "Not deleted on \(keptOn.sorted().joined(separator: ", ")). A computer refuses during an import, "
-                + "under a policy, with --no-shared-models, or if it runs an older release. Run bored model "
-                + "remove there.")
+            "Not deleted on \(keptOn.sorted().joined(separator: ", ")). A computer refuses during "
+                + "an import, under a policy, with --no-shared-models, or if it runs an older "
+                + "release. Run bored model remove there.")
     }
 
     private static func find(

@@ -23,10 +23,10 @@ enum InviteCommand: Command {
             .config, .json,
         ],
         notes: [
-            "A fleet is a private mesh of computers that share their models and serve each other at "
-                + "any time. The first invitation creates it. Treat the code as a password: it works "
-                + "for any number of computers. A node that already shares an open swarm with others "
-                + "stays there, and prints a code for that.",
+            "A fleet is a private mesh of computers that share their models and serve each other "
+                + "at any time. The first invitation creates it. Treat the code as a password: it "
+                + "works for any number of computers. A node that already shares an open swarm "
+                + "with others stays there, and prints a code for that.",
             "example: bored join CODE",
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])

@@ -28,7 +28,8 @@ extension NodeCommand {
             .peers, .swarm, .data,
             .init(
                 "name", .value("NAME"),
-                "name that your other computers see (default: the fleet member's, or the host name)",
+                "name that your other computers see (default: the fleet member's, or the host "
+                    + "name)",
                 variable: "node-name"),
             .init(
                 "no-shared-models", .flag,

@@ -34,9 +34,8 @@ enum NodeCommand: Command {
         let store = ModelStore(visibleIn: directory)
         try? store.removeUnused(olderThan: Limits.depositLifetime)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
-        let (startedAt, first) = (
-            SystemClock.now(), directory.firstSequence(wallMilliseconds: wallMilliseconds())
-        )
+        let startedAt = SystemClock.now()
+        let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         try directory.noteSequence(first)
         var given = try loopSettings(settings, directory, firstSequence: first)
         try settings.addMembership(to: &given, for: keys.id)
@@ -80,12 +79,7 @@ enum NodeCommand: Command {
                 try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
             }
         }
-        log.write("leaving", "node \(keys.id.short)")
-        local?.finish()
-        let names = loop.node.names
-        try loop.leave { event in
-            if case .note(let note) = event { log.write(note, names: names) }
-        }
+        try leave(&loop, local, log: log)
         let last = first + SystemClock.now().since(startedAt).milliseconds
         try? directory.noteSequence(last, isLast: true)
         directory.withdraw(holding: lock)
@@ -93,6 +87,15 @@ enum NodeCommand: Command {
         loop.finish()
         guard isStopped else { throw Restart() }
         return 0
+    }
+
+    private static func leave(_ loop: inout NodeLoop, _ local: LocalNetwork?, log: NodeLog) throws {
+        log.write("leaving", "node \(loop.node.id.short)")
+        local?.finish()
+        let names = loop.node.names
+        try loop.leave { event in
+            if case .note(let note) = event { log.write(note, names: names) }
+        }
     }
 
     /// Gives this computer's users what their commands need of the installed service. On a full

@@ -82,8 +82,9 @@ enum PageCommand: Command {
             addresses.count > 1
             ? " The server is also at \(addresses[1...].joined(separator: ", "))." : ""
         Console.note(
-            "(Anyone with this address can chat, and the traffic is not encrypted. A firewall must allow TCP "
-                + "port \(server.address.port).\(others) To undo this, run: bored page --unshare)")
+            "(Anyone with this address can chat, and the traffic is not encrypted. A firewall must "
+                + "allow TCP port \(server.address.port).\(others) To undo this, run: bored page "
+                + "--unshare)")
         return 0
     }
 
