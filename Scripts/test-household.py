@@ -153,7 +153,8 @@ class Household:
     def chat(self) -> None:
         self.compare("large", self.laptop.run(f"echo '{QUESTION}' | bored run large {SAMPLING}"))
         self.check_the_split()
-        self.compare("large", self.server.run(f"timeout 60 {prompt('large')}"))
+        self.compare("large", self.server.run(f"timeout 60 {prompt(LARGE)}"))
+        self.compare("large", self.server.run(f"echo '{QUESTION}' | bored run {LARGE} {SAMPLING}"))
         for computer in (self.laptop, self.server):
             fetched = self.mirror.bytes_requested_by(computer.address)
             expect(fetched < 30e6, f"{computer.name} downloaded {fetched} bytes from the hub")
@@ -177,7 +178,7 @@ class Household:
 
     def ask_the_api(self) -> None:
         request = {
-            "model": "large", "messages": [{"role": "user", "content": QUESTION}],
+            "model": LARGE, "messages": [{"role": "user", "content": QUESTION}],
             "temperature": 0, "max_tokens": TOKEN_COUNT, "stream": True,
         }  # fmt: skip
         output = self.server.run(curl("/v1/chat/completions", request))
@@ -249,7 +250,8 @@ class Household:
         self.laptop.run("curl --silent --fail http://127.0.0.1:7777/v1/models")
 
     def move_the_store(self) -> None:
-        self.laptop.run("sudo mkdir '/home/big disk' && sudo bored model move '/home/big disk'")
+        # The services' sandbox hides /home, unless the move makes an exception.
+        self.laptop.run("cd /home && sudo mkdir 'big disk' && sudo bored model move 'big disk'")
         left = int(self.laptop.run("sudo du -sm /var/lib/bored").split()[0])
         expect(left < 10, f"{left} MiB are still on the old disk")
         self.compare("small", self.laptop.run(prompt("small")))
@@ -298,6 +300,9 @@ class Household:
         until("the laptop sees the server resume", lambda: not paused())
 
     def change_settings(self) -> None:
+        stopped = self.desktop.attempt("sudo systemctl stop bored-serve; bored status")
+        expect(stopped.returncode == 1 and "bored-serve is stopped" in stopped.stdout, f"{stopped}")
+        self.desktop.run("sudo systemctl start bored-serve")
         self.desktop.run("sudo bored service set --memory 360M --threads 1")
         shown = last_json(self.desktop.run("bored service show --json"))
         expect(shown == {"memory": "360M", "threads": "1"}, f"set are {shown}")

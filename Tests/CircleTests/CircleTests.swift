@@ -77,6 +77,7 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         let member = CircleMember(
             id: sender, name: "Zoë's laptop", servesDuring: [.userActive, .foreignLoad])
         var copy = ModelCopy(of: model, name: "tiny", hasPiece: (0...8).map { $0 % 8 == 0 })
+        copy.origin = "a/b"
         (copy.kind, copy.isImported, copy.isDeletable) = (.reranker, true, true)
         (copy.stamp, copy.contextLength, copy.layerMicroseconds) = (1_800_000_000_123, 512, 40)
         (copy.byteCount, copy.layersByteCount, copy.storedByteCount) = (900, 800, 200)

@@ -4,18 +4,20 @@ import Testing
 /// The everyday commands, with nodes that were started by hand in a network of their own.
 @Suite(.serialized, .built("bored"), .asRoot(if: InstalledService.canBeMade, "iproute2 util-linux"))
 struct HomeFleetTests {
-    /// Runs a script after `desk` has invited `laptop`. The model in `$file` needs both.
-    private func run(_ script: String, prints texts: [String]) throws {
+    /// Runs a script after `desk` has invited `laptop`. By default, the model in `$file` needs
+    /// both.
+    private func run(memory: String = "3M", _ script: String, prints texts: [String]) throws {
         let mesh = try ProcessMesh(named: "home")
+        let file = try TinyModelFile(layerCount: 6, innerSize: 2_048).write(in: mesh)
         let beginning = #"""
             rmdir /var/lib/bored
-            file=\#(try TinyModelFile(layerCount: 6, innerSize: 2_048).write(in: mesh))
+            file=\#(file)
             desk() { BORED_DATA=/run/desk "$bored" "$@"; }
             laptop() { BORED_DATA=/run/laptop "$bored" "$@"; }
             await() { until "${@:2}" 2>&1 | grep -E "$1"; do sleep 0.1; done; }
             start() {
-                "$bored" node --data /run/$1 --name $1 --listen 0.0.0.0:$2 --memory 3M --threads 1 \
-                    2> /run/$1.log &
+                "$bored" node --data /run/$1 --name $1 --listen 0.0.0.0:$2 --memory \#(memory) \
+                    --threads 1 2> /run/$1.log &
                 await boredling cat /run/$1/node.json
             }
             start desk 7001
@@ -50,9 +52,26 @@ struct HomeFleetTests {
             desk prompt Hi --raw --model wide --max-tokens 1 --wait 60
             """#,
             prints: [
-                "now in the fleet, with desk.", "desk, laptop", "status: 1", "has 'nonsense'",
+                "now in the fleet, with desk.", "desk (in part), laptop", "status: 1",
+                "has 'nonsense'",
                 "laptop is offline, and will delete", "left: 0",
             ])
+    }
+
+    @Test func `a pinned model runs after the computer that imported it has gone`() throws {
+        try run(
+            memory: "30M",
+            #"""
+
+            laptop model import "$file" --name small
+            laptop model load small
+            await 'stored on +desk, laptop' laptop show small
+            kill $pid && wait $pid
+            desk prompt Hi --raw --model small --max-tokens 1
+            await 'desk +ready' laptop status
+            mkdir -p /run/desk/downloads/streams
+            desk list
+            """#, prints: ["rm -r /run/desk/downloads)"])
     }
 
     @Test func `a load that fails leaves no pin, and a computer is revoked by its name`() throws {
@@ -61,7 +80,7 @@ struct HomeFleetTests {
             desk model import "$file" --name wide
             laptop pause
             await 'laptop +paused' desk status
-            desk model load wide --wait 1 || desk list --json | grep wide
+            desk model load wide --wait 1 || laptop list --json | grep wide
             laptop invite || echo "invite: $?"
             "$bored" fleet new cars --data /run/other
             other=$("$bored" fleet invite --data /run/other)

@@ -39,6 +39,20 @@ import Wire
         #expect(states == ["pinned", "the memory is pinned for big"])
     }
 
+    @Test mutating func `a model goes by the repository that any computer got it from`() {
+        var pulled = big
+        pulled.origin = "owner/big-gguf"
+        fleet.members[1].inventory.copies = [pulled]
+        for word in ["Owner/Big-GGUF", "hf.co/owner/big-gguf:latest"] {
+            #expect(FleetReport(fleet).models(meantBy: word).map(\.about.name) == ["big"])
+        }
+        for word in ["other/big-gguf", "owner/big-gguf:Q8_0", ""] {
+            #expect(FleetReport(fleet).models(meantBy: word).isEmpty)
+        }
+        for index in 0...1 { fleet.members[index].state = nil }
+        #expect(FleetReport(fleet).models[0].obstacle?.remedy == "Turn on desk or laptop.")
+    }
+
     @Test mutating func `the reason names the computer that is away`() {
         fleet.members[1].state?.presence = .paused
         #expect(states[0] == "laptop is paused; needs 3.0 MiB more memory")

@@ -33,6 +33,8 @@ public enum Limits {
     public static let layerCount = 1_024
     /// The maximum length of a model's name in UTF-8 bytes.
     public static let modelNameByteCount = 64
+    /// The maximum length in UTF-8 bytes of a repository that serves as a model's name.
+    public static let modelOriginByteCount = 160
     /// The maximum size of a model's manifest. At 40 bytes per piece, this is enough for the
     /// largest allowed number of layers.
     public static let manifestByteCount = 128 * 1_024

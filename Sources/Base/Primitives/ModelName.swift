@@ -28,6 +28,29 @@ public enum ModelName {
         find(typed, among: names) { $0 }.first
     }
 
+    /// Like `find(_:among:by:)`, but a model also goes by the repository that it came from.
+    public static func find<Model>(
+        _ typed: String, among models: [Model], by nameOf: (Model) -> String,
+        origin originOf: (Model) -> String
+    ) -> [Model] {
+        let named = find(typed, among: models, by: nameOf)
+        guard named.isEmpty, let origin = origin(typed) else { return named }
+        return models.filter { originOf($0) == origin }
+    }
+
+    /// The one spelling of a Hugging Face repository, with any tag. Nil for other names, and for
+    /// other URLs, which may contain a secret.
+    public static func origin(_ source: String) -> String? {
+        var name = folded(withoutTag(source))
+        for prefix in ["hf://", "https://huggingface.co/", "huggingface.co/", "hf.co/"]
+        where name.hasPrefix(prefix) {
+            name.removeFirst(prefix.count)
+        }
+        let isURL = name.hasPrefix("http") && name.prefix { $0 != "/" }.hasSuffix(":")
+        let isRepository = name.contains("/") && !isURL && !name.contains("?")
+        return isRepository && name.utf8.count <= Limits.modelOriginByteCount ? name : nil
+    }
+
     private static func withoutTag(_ name: String) -> String {
         let (tag, name) = (":latest", String(name.trimmingSpaces))
         return name.lowercased().hasSuffix(tag) ? String(name.dropLast(tag.count)) : name

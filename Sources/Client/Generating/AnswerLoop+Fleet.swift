@@ -30,6 +30,9 @@ extension AnswerLoop {
         fleetWatch.nextLook = now + FleetWatch.interval
         let used = Set(requests.values.compactMap { $0.model?.digest })
         models.closeDeleted(used.contains, &session.loop)
+        for (id, notice) in models.explainStalls(session.loop.node) {
+            requests[id]?.reportNotice(notice)
+        }
         guard !fleetWatch.waiting.isEmpty else { return }
         let fleet = FleetSnapshot(session.loop.node, at: now)
         for (id, (routed, shown)) in fleetWatch.waiting {

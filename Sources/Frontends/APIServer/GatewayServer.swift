@@ -515,11 +515,12 @@ extension ModelStore {
     /// Adds the chat template and recommended sampling settings to a model's description, if it is
     /// the named model and its tokenizer is in the store.
     fileprivate func described(_ model: ModelTraits, if name: String) -> ModelTraits {
-        guard ModelName.find(name, among: [model.name]) != nil,
+        guard !ModelName.find(name, among: [model], by: \.name, origin: \.origin).isEmpty,
             let stored = models(matching: model.digest).first(where: { $0.isComplete[0] }),
             let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: self)
         else { return model }
         var traits = ModelTraits(stored.manifest, chatTemplate: tokens.chatTemplate)
+        traits.origin = model.origin
         traits.advisedSampling = SamplingOverrides(advisedSampling(of: stored.manifest.digest))
         return traits
     }

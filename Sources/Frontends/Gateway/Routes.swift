@@ -146,9 +146,11 @@ public enum Gateway {
     /// wrong.
     public static func action(for call: GatewayCall) throws(GatewayError) -> GatewayAction {
         guard let route = match(call.path)?.route, let parse = route.parse else {
-            throw GatewayError(
-                .notFound,
-                "Unknown route \(call.path). Set the client's base URL to http://HOST:PORT/v1.")
+            let remedy =
+                ["/api/copy", "/api/create", "/api/push"].contains(call.path)
+                ? "To add or name a model, use bored pull or bored model import."
+                : "Set the client's base URL to http://HOST:PORT/v1."
+            throw GatewayError(.notFound, "Unknown route \(call.path). \(remedy)")
         }
         guard route.accepts(call.method) else {
             throw GatewayError(

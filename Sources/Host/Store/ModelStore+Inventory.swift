@@ -11,6 +11,7 @@ extension ModelStore {
         let all = models().filter { $0.isReadable && $0.manifest.name.isPlain }.map { stored in
             var copy = ModelCopy(stored.manifest, isComplete: stored.isComplete)
             (copy.isImported, copy.isSuperseded) = (stored.isKept, stored.supersededBy != nil)
+            copy.origin = origin(of: copy.model) ?? ""
             let nanoseconds = Files.stamp(manifestsPath + "/\(copy.model)")?.nanoseconds ?? 0
             copy.stamp = UInt64(max(1, stored.storedAt * 1_000 + nanoseconds / 1_000_000))
             return copy

@@ -48,6 +48,8 @@ public struct ModelCopy: Hashable, Sendable {
 
     public var model: Digest
     public var name: String
+    /// The repository from which the node downloaded the model, or empty.
+    public var origin = ""
     public var kind = Kind.chat
     public var acceptsImages = false
     /// Whether the model was imported on this node, and not copied from a peer.
@@ -88,8 +90,11 @@ public struct ModelCopy: Hashable, Sendable {
     fileprivate init(from reader: inout ByteReader) throws(WireError) {
         model = try reader.read32(Digest.self)
         name = try reader.readString(limit: Limits.modelNameByteCount)
+        origin = try reader.readString(limit: Limits.modelOriginByteCount)
         hasPiece = try reader.readBits(try reader.readCount(limit: Limits.layerCount) + 1)
-        guard name.isPlain, layerCount > 0, let kind = Kind(rawValue: try reader.readUInt8()) else {
+        guard name.isPlain, origin.isPlain, layerCount > 0,
+            let kind = Kind(rawValue: try reader.readUInt8())
+        else {
             throw .invalid
         }
         self.kind = kind
@@ -102,6 +107,7 @@ public struct ModelCopy: Hashable, Sendable {
     fileprivate func write(into writer: inout ByteWriter) {
         writer.write(model)
         writer.writeString(name)
+        writer.writeString(origin)
         writer.writeVarint(layerCount)
         writer.writeBits(hasPiece)
         writer.write(kind.rawValue)

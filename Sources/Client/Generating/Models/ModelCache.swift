@@ -50,6 +50,7 @@ struct ModelCache {
         var usedAt: Instant
         /// Whether a search for a model has already waited once for the names of the peers' models.
         var hasAwaitedNames = false
+        var isStallExplained = false
         var hasWantedMTPLayer = false
         /// How many of the model's pieces the node last heard are on disk; nil if that is unchanged
         /// since the model was opened.
@@ -84,8 +85,23 @@ struct ModelCache {
     /// Whether some model is being looked for among peers.
     var isAskingPeers: Bool {
         entries.values.contains {
-            if case .searching(let search) = $0.state { search.isAsking } else { false }
+            guard case .searching(let search) = $0.state else { return false }
+            return search.isAsking || search.fetched != nil
         }
+    }
+
+    /// Tells the requests whose download waits for a computer that is off, once. They keep waiting,
+    /// because that computer may only be busy.
+    mutating func explainStalls(_ node: borrowing Node) -> [(ClientRequestID, String)] {
+        var notices: [(ClientRequestID, String)] = []
+        for (name, entry) in entries where !entry.isStallExplained {
+            guard case .searching(let search) = entry.state, search.fetched != nil else { continue }
+            let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
+            guard let sentence = fleet.absence(of: name) else { continue }
+            entries[name]?.isStallExplained = true
+            notices += entry.waiting.map { ($0, sentence) }
+        }
+        return notices
     }
 
     /// Returns a model if it is already open. Otherwise starts searching the store and the mesh for
@@ -136,8 +152,10 @@ struct ModelCache {
 
     /// Starts a search for a model, spelling its name as the known peers do.
     private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
-        ModelSearch(
-            ModelName.find(name, among: Set(node.knownModelNames)) ?? name,
+        let copies = node.inventories.flatMap(\.copies)
+        let pulled = ModelName.find(name, among: copies, by: \.name, origin: \.origin).first
+        return ModelSearch(
+            ModelName.find(name, among: Set(node.knownModelNames)) ?? pulled?.name ?? name,
             isAlone: settings.session.isAlone,
             timeouts: settings.searchTimeouts, at: SystemClock.now())
     }
@@ -298,8 +316,17 @@ struct ModelCache {
     }
 
     private func open(_ name: String) {
+        // Only peers may know which model a repository's name stands for.
+        let stored =
+            if case .searching(let search) = entries[name]?.state, ModelName.origin(name) != nil {
+                search.name
+            } else { name }
         reader.require { [messages, opener] in
-            let result = Result { () throws(OpenFailure) in try opener.open(name) }
+            let result = Result { () throws(OpenFailure) in
+                var model = try opener.open(stored)
+                model.requestedName = name
+                return model
+            }
             messages.require { $0.opened(name, result) }
         }
     }
@@ -338,11 +365,7 @@ struct ModelCache {
         }
         // The fleet remembers the models of computers that are off.
         let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
-        if let obstacle = fleet.models(meantBy: name).first?.obstacle,
-            case .storedOffline = obstacle
-        {
-            return .download("\(name) is \(obstacle.reason). \(obstacle.remedy)")
-        }
+        if let sentence = fleet.absence(of: name) { return .download(sentence) }
         switch failure {
         case .unknown(let stored):
             let own = settings.computesText ? [EmbeddedModel.name] : []
@@ -396,10 +419,23 @@ struct ModelCache {
                     && !view.models.contains { $0.digest == model.about.model.description }
             }
             view.models += others.map { ModelTraits(unloaded: $0.about) }
+            for (index, model) in view.models.enumerated() {
+                let listed = view.fleet.models.first { "\($0.about.model)" == model.digest }
+                view.models[index].origin = listed?.origin ?? ""
+            }
             let builtIn = view.models.partition { $0.name == EmbeddedModel.name }
             view.models[..<builtIn].sort { $0.name < $1.name }
             completion(view)
         }
+    }
+}
+
+extension FleetReport {
+    /// Says which computers to turn on for a model that only offline ones store.
+    fileprivate func absence(of name: String) -> String? {
+        guard let obstacle = models(meantBy: name).first?.obstacle, case .storedOffline = obstacle
+        else { return nil }
+        return "\(name) is \(obstacle.reason). \(obstacle.remedy)"
     }
 }
 

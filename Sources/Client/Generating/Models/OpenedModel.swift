@@ -20,7 +20,7 @@ public struct OpenedModel: Sendable {
     let traits: ModelTraits
     let grammars: ModelGrammars
     /// The name or digest by which the model was requested.
-    let requestedName: String
+    var requestedName: String
     var draft = DraftSource.automatic
     var localLayers = LocalLayers.none
     /// The model's state on this computer when it was opened.

@@ -19,7 +19,7 @@ public struct FleetModel: Sendable {
     /// Why a model can't run.
     public enum Obstacle: Hashable, Sendable {
         /// Some pieces are only on these computers, which are offline.
-        case storedOffline([String])
+        case storedOffline([String], isOneEnough: Bool)
         case incomplete
         /// The available computers lack this many bytes. The clauses say which others are away.
         case memory(missing: UInt64, absences: [String])
@@ -30,8 +30,11 @@ public struct FleetModel: Sendable {
     /// The model's description, from any computer that has it.
     public let about: ModelCopy
     public let isPinned: Bool
-    /// The computers that store some of it.
+    /// The repository from which some computer downloaded it, or empty.
+    public let origin: String
+    /// The computers that store some of it, and those that store all of it.
     public let computers: [String]
+    public let wholeOn: [String]
     public private(set) var state = State.notLoaded
     public private(set) var obstacle: Obstacle?
 
@@ -39,10 +42,12 @@ public struct FleetModel: Sendable {
     init(_ about: ModelCopy, in fleet: FleetSnapshot, own: ModelCopy?, ownMemoryByteCount: UInt64) {
         let model = about.model
         (self.about, isPinned) = (about, fleet.pinned.contains(model))
-        computers = fleet.members.filter {
-            $0.inventory.copy(of: model)?.hasPiece.contains(true) == true
+        let copies = fleet.members.map(\.inventory).compactMap { inventory in
+            inventory.copy(of: model).map { (computer: inventory.name, copy: $0) }
         }
-        .map(\.inventory.name)
+        computers = copies.filter { $0.copy.hasPiece.contains(true) }.map(\.computer)
+        wholeOn = copies.filter(\.copy.isWhole).map(\.computer)
+        origin = copies.map(\.copy.origin).first { !$0.isEmpty } ?? about.origin
         let isHeld = fleet.held.contains { $0.model == model }
         let runsHere = own?.isWhole == true && about.layersByteCount <= ownMemoryByteCount
         obstacle = missingPieces(in: fleet, own: own)
@@ -73,8 +78,10 @@ public struct FleetModel: Sendable {
             .subtracting(fleet.members.filter { $0.state != nil }.flatMap(indices(on:)))
         guard !missing.isEmpty, fleet.omittedCount == 0 else { return nil }
         let holders = fleet.members.filter { !missing.isDisjoint(with: indices(on: $0)) }
-        return missing.isSubset(of: holders.flatMap(indices(on:)))
-            ? .storedOffline(holders.map(\.inventory.name)) : .incomplete
+        guard missing.isSubset(of: holders.flatMap(indices(on:))) else { return .incomplete }
+        let sufficient = holders.filter { missing.isSubset(of: indices(on: $0)) }
+        let names = (sufficient.isEmpty ? holders : sufficient).map(\.inventory.name)
+        return .storedOffline(names, isOneEnough: !sufficient.isEmpty)
     }
 
     private func missingMemory(in fleet: FleetSnapshot) -> Obstacle? {
@@ -101,8 +108,9 @@ extension FleetModel.Obstacle {
     /// A clause that follows the model's name or state.
     public var reason: String {
         switch self {
-        case .storedOffline(let names):
-            "stored on \(names.joined(separator: " and ")), which \(names.count == 1 ? "is" : "are") offline"
+        case .storedOffline(let names, _):
+            "stored on \(names.joined(separator: " and ")), which "
+                + "\(names.count == 1 ? "is" : "are") offline"
         case .incomplete: "parts of it are on none of your computers"
         case .memory(let missing, let absences):
             (absences.prefix(3) + ["needs \(sizeText(Int(missing))) more memory"]).joined(
@@ -121,12 +129,14 @@ extension FleetModel.Obstacle {
 
     public var remedy: String {
         switch self {
-        case .storedOffline(let names): "Turn on \(names.joined(separator: " and "))."
+        case .storedOffline(let names, let isOneEnough):
+            "Turn on \(names.joined(separator: isOneEnough ? " or " : " and "))."
         case .incomplete: "Download it again with bored pull, or delete it with bored rm."
         case .memory(_, let absences) where !absences.isEmpty:
             "Turn on or resume \(absences.count == 1 ? "that computer" : "those computers")."
         case .memory:
-            "Add a computer with bored invite, or offer more with \(Installation.command(setting: "--memory SIZE"))."
+            "Add a computer with bored invite, or offer more with "
+                + "\(Installation.command(setting: "--memory SIZE"))."
         case .pins(let names): "Free it with bored stop \(names[0])."
         }
     }

@@ -25,13 +25,10 @@ public struct FleetReport: Sendable {
         let stored = (own + snapshot.members.flatMap(\.inventory.copies)).filter {
             $0.hasPiece.contains(true)
         }
+        let rank = { (copy: ModelCopy) in (copy.isBuiltIn ? 1 : 0, copy.name, copy.model) }
         var seen = Set(stored.filter(\.isSuperseded).map(\.model))
         models = (stored + snapshot.held).filter { seen.insert($0.model).inserted }
-            .sorted {
-                ($0.isBuiltIn ? 1 : 0, $0.name, $0.model) < (
-                    $1.isBuiltIn ? 1 : 0, $1.name, $1.model
-                )
-            }
+            .sorted { rank($0) < rank($1) }
             .map { about in
                 FleetModel(
                     about, in: snapshot, own: own.first { $0.model == about.model },
@@ -41,9 +38,8 @@ public struct FleetReport: Sendable {
 
     /// The models that a name or the beginning of a digest stands for.
     public func models(meantBy word: String) -> [FleetModel] {
-        let (named, digits) = (
-            ModelName.find(word, among: models) { $0.about.name }, ModelName.folded(word)
-        )
+        let named = ModelName.find(word, among: models, by: \.about.name, origin: \.origin)
+        let digits = ModelName.folded(word)
         guard named.isEmpty, digits.count >= 8 else { return named }
         return models.filter { $0.about.model.description.hasPrefix(digits) }
     }
@@ -76,6 +72,8 @@ public struct FleetReport: Sendable {
         }
         line.add("isBuiltIn", model.about.isBuiltIn)
         line.add("computers", model.computers)
+        line.add("wholeOn", model.wholeOn)
+        if !model.origin.isEmpty { line.add("origin", model.origin) }
         return line
     }
 

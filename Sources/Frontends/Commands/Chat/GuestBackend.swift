@@ -31,10 +31,10 @@ final class GuestBackend: ChatBackend, Sendable {
     }
 
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {
-        let names =
-            LocalServer().fleetListing()?.models.filter { $0.text("kind") == "chat" }.map(\.name)
-            ?? []
-        guard let name = ModelName.find(typed, among: names) else {
+        let models = LocalServer().fleetListing()?.models.filter { $0.text("kind") == "chat" } ?? []
+        let found = ModelName.find(typed, among: models, by: \.name, origin: \.origin)
+        guard let name = found.first?.name else {
+            let names = models.map(\.name)
             throw CommandError(
                 "\(RequestError.unknownModel(typed, available: names, isAlone: false))")
         }

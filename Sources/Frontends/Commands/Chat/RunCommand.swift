@@ -12,8 +12,9 @@ enum RunCommand: ModelManagingCommand {
             operandCount: 0...Int.max,
             notes: [
                 "example: bored run qwen 'Summarize this:' < notes.txt",
-                "MODEL is a name from bored list, a file, or a Hugging Face repository, which is downloaded "
-                    + "first. Piped input is added to the prompt. Without either, a chat begins.",
+                "MODEL is a name from bored list, a file, or a Hugging Face repository, which is "
+                    + "downloaded first. Piped input is added to the prompt. Without either, a "
+                    + "chat begins.",
                 "exit codes: 0 success, 1 no response, 64 usage error, 130 interrupted.",
             ])
         command.options =
@@ -38,10 +39,11 @@ enum RunCommand: ModelManagingCommand {
 
     /// The name of a model in the fleet, after importing a file or downloading a repository.
     private static func name(of word: String, _ settings: Settings) throws -> String {
-        let store = try settings.askedStore()
-        guard word.contains("/"), !ModelReference.isFile(word), !ModelFiles.isThere(word),
-            try store.model(named: word) == nil
-        else { return try store.nameOfModel(word, keys: try settings.dataDirectory().keys()) }
+        guard try settings.isUnknownRepository(word) else {
+            return try settings.askedStore().nameOfModel(
+                word, keys: settings.dataDirectory().keys())
+        }
+        if let name = try settings.nameOfModel(pulledElsewhere: word) { return name }
         return try GetCommand.download(word, into: try TargetDirectory(ofStore: settings), settings)
             .manifest.name
     }

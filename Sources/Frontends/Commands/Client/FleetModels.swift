@@ -62,13 +62,26 @@ extension Settings {
             own: (try? askedStore())?.copies() ?? [], ownMemoryByteCount: MachineMemory.byteCount)
     }
 
+    /// Whether a word can only stand for a repository of which this computer has no model.
+    func isUnknownRepository(_ word: String) throws -> Bool {
+        try word.contains("/") && !ModelReference.isFile(word) && !ModelFiles.isThere(word)
+            && askedStore().model(named: word) == nil
+    }
+
+    /// The name of the model that another of the user's computers got from a repository.
+    func nameOfModel(pulledElsewhere word: String) throws -> String? {
+        guard !isSet("alone"), try isUnknownRepository(word), let listing = try? fleetListing()
+        else { return nil }
+        return ModelName.find(word, among: listing.models, by: \.name, origin: \.origin).first?.name
+    }
+
     /// Copies a model that has to be whole on this computer from the user's others, if they have
     /// it. Returns the model if it did.
     @discardableResult
     func copyFromFleet(_ word: String, if isSuitable: (ModelCopy) -> Bool = { _ in true }) throws
         -> ModelManifest?
     {
-        guard !ModelReference.isPath(word), !ModelFiles.isThere(word),
+        guard !ModelReference.isFile(word), !ModelFiles.isThere(word),
             !EmbeddedModel.isMeant(by: word),
             let store = try? askedStore(), try store.model(named: word)?.hasAllPieces != true,
             var visit = try? visitFleet(with: store)
@@ -84,6 +97,7 @@ extension Settings {
             }
             let model = try visit.findModel(word)
             try visit.copy(model) { progress.show($0, of: $1) }
+            store.noteOrigin(listed.origin, of: model.digest)
             return model
         }
         progress.finish()

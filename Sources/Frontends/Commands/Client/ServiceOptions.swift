@@ -54,7 +54,8 @@ enum ServiceOptions {
         let session = try session(settings, as: identity, isAlone: isAlone)
         var answering = AnswerSettings(session)
         answering.modelName = try settings.string("model").map {
-            try session.store.nameOfModel($0, keys: session.storeKeys)
+            try settings.nameOfModel(pulledElsewhere: $0)
+                ?? session.store.nameOfModel($0, keys: session.storeKeys)
         }
         answering.activations = try settings.activations()
         answering.imageTokenLimit = try settings.integer(

@@ -8,6 +8,8 @@ extension MembershipStatus {
     /// The state of a fleet membership as a cell of `bored fleet list`.
     var listed: String {
         switch self {
+        // Only the member knows when its certificate from an enrollment token ends.
+        case .valid(.max): "enrolled"
         case .valid(let until): "until \(dateText(until))"
         case .expiring(let until, let days): "until \(dateText(until)) (\(counted(days, "day")))"
         case .expired(let day): "expired \(dateText(day))"

@@ -79,7 +79,8 @@ enum PromptCommand: Command {
     ) throws -> (peers: BootstrapPeers?, model: String?) {
         let (directory, store) = (try settings.dataDirectory(), try settings.askedStore())
         let name = try settings.string("model").map {
-            try store.nameOfModel($0, keys: try directory.keys(), needsVision: needsVision)
+            try settings.nameOfModel(pulledElsewhere: $0)
+                ?? store.nameOfModel($0, keys: try directory.keys(), needsVision: needsVision)
         }
         if settings.flag("alone") { return (nil, name) }
         if let peers = try settings.bootstrapPeersIfAny(directory) { return (peers, name) }

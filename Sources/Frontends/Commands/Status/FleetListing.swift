@@ -13,6 +13,7 @@ struct FleetListing {
 
         var name: String { text("name") }
         var state: String { text("state") }
+        var origin: String { text("origin") }
         var isLocal: Bool { json["isLocal"] == .bool(true) }
         var isOffline: Bool { state == "offline" }
         var isBuiltIn: Bool { json["isBuiltIn"] == .bool(true) }
@@ -27,7 +28,9 @@ struct FleetListing {
         }
 
         var places: String {
+            let whole = (json["wholeOn"]?.array ?? []).compactMap(\.string)
             let names = (json["computers"]?.array ?? []).compactMap(\.string)
+                .map { whole.contains($0) ? $0 : $0 + " (in part)" }
             return names.isEmpty ? "-" : TerminalText.shown(names.joined(separator: ", "))
         }
     }

@@ -1,4 +1,5 @@
 import JSON
+import Platform
 import Primitives
 import Store
 import Wire
@@ -35,7 +36,22 @@ enum FleetModelsCommand: Command {
                     "(\(name) is in your home directory. To share it, run: bored pull \(name))")
             }
         }
+        noteUnfinishedDownloads(settings)
         return 0
+    }
+
+    /// Points out the disk space that no listed model accounts for.
+    private static func noteUnfinishedDownloads(_ settings: Settings) {
+        guard !settings.isGuest, let directory = try? settings.dataDirectory(),
+            let store = try? settings.askedStore()
+        else { return }
+        let paths = [directory.path + "/downloads", store.path + "/imports"]
+            .filter { !Files.list($0).isEmpty }.map(TargetDirectory.quoted)
+        guard !paths.isEmpty else { return }
+        Console.note(
+            "(A download is unfinished. To resume it, run its bored pull again. To discard it, "
+                + "run: rm -r \(paths.joined(separator: " ")))"
+        )
     }
 
     static func show(_ models: [FleetListing.Row], _ settings: Settings) {
@@ -74,7 +90,7 @@ enum ShowCommand: Command {
             ?? word.lowercased()
         let found =
             listing.models.filter { digits.count >= 8 && $0.text("digest").hasPrefix(digits) }
-            + ModelName.find(word, among: listing.models) { $0.name }
+            + ModelName.find(word, among: listing.models, by: \.name, origin: \.origin)
         guard let model = found.first else { return try InfoCommand.run(settings) }
         let holders = listing.computers.flatMap { computer in
             computer.rows("models").filter { $0.name == model.name }.map { held in

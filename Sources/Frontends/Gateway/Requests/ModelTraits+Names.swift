@@ -6,7 +6,8 @@ extension ModelTraits {
     static func named(
         _ name: String, in models: [ModelTraits]
     ) throws(GatewayError) -> ModelTraits {
-        if let model = ModelName.find(name, among: models, by: \.name).first { return model }
+        let found = ModelName.find(name, among: models, by: \.name, origin: \.origin)
+        if let model = found.first { return model }
         throw GatewayError(.unknownModel(name: name, available: models.map(\.name)))
     }
 }

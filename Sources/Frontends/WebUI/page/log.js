@@ -182,7 +182,7 @@ function foot(message) {
   const facts = [
     isolated(message.model), message.tokens && many(message.tokens, "token"),
     message.speed && `${+message.speed.toPrecision(message.speed < 100 ? 2 : 3)} tokens/s`, `seed ${message.seed}`,
-    message.computers?.length && `computed by ${message.computers.map(isolated).join(", ")}`,
+    message.computers?.length && `computed by ${message.computers.map(computerName).map(isolated).join(", ")}`,
   ];
   tools.append(make("span", "facts", facts.filter(Boolean).join(" · ")));
   return [notice(message), tools].filter(Boolean);
@@ -282,4 +282,10 @@ export function reveal(message) {
   const node = shown.get(message.id)?.node;
   node?.scrollIntoView({ block: "center" });
   node?.focus({ preventScroll: true });
+}
+
+/// The server calls itself "this computer", which on a phone would mean the phone.
+function computerName(name) {
+  if (name !== "this computer" || /^(localhost|127\..*|\[::1\])$/.test(location.hostname)) return name;
+  return fleet.computers.find(({ isLocal }) => isLocal)?.name ?? "the server";
 }

@@ -5,6 +5,8 @@ public import Wire
 /// The model metadata that is needed to list a model and prepare requests for it.
 public struct ModelTraits: Hashable, Sendable {
     public var name: String
+    /// The repository that the model came from, which also works as its name; empty if unknown.
+    public var origin = ""
     /// The hash of the model's manifest, in hexadecimal. It identifies the model whatever it is
     /// named.
     public var digest: String
