@@ -53,6 +53,34 @@ struct HomeTests {
         #expect(!one.notes.contains(.lost(other.id)) && !other.notes.contains(.lost(one.id)))
     }
 
+    @Test(arguments: [0, 2, 4, 8])
+    func `a request goes on soon after a stage's router has restarted`(downtime: Int) {
+        let open = homes.addOpen(1)
+        let (holder, router) = homes.addHome(2, .cone, meeting: [open], layers: 4)
+        network.run(for: .seconds(40))
+        homes.flags = .transient
+        let (entry, _) = homes.addHome(3, .cone, meeting: [open])
+        network.run(for: .seconds(2))
+        let id = network.with(entry) {
+            $0.openRequest(
+                model: network.digest, positionLimit: 64, patience: .seconds(30), at: network.now,
+                into: &$1)
+        }
+        #expect(network.run(for: .seconds(10)) { entry.opened[id] != nil })
+        network.run(for: .seconds(1))
+        let filter = network.filter
+        network.filter = { $0.from != holder.address && filter(&$0) && $0.to != holder.address }
+        let row = [UInt8](repeating: 1, count: 16)
+        network.with(entry) {
+            $0.step(
+                id, position: 0, rowCount: 1, resultCount: 1, rows: row, at: network.now, into: &$1)
+        }
+        network.run(for: .seconds(downtime))
+        router.move(to: PeerAddress(198, 51, 99, 1, port: 1))
+        network.filter = filter
+        #expect(network.run(for: .seconds(8)) { entry.done.count == 1 })
+    }
+
     @Test(arguments: [(30, 26_000), (60, 49_500), (180, 99_000)])
     func `anchors get packets as seldom as the router was measured to allow`(
         lifeSeconds: Int, milliseconds: Int

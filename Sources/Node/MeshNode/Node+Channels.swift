@@ -1,6 +1,7 @@
 internal import Gossip
 internal import Identity
 internal import Kademlia
+import Pipelines
 public import Primitives
 internal import Reachability
 internal import Sessions
@@ -29,6 +30,15 @@ extension Node {
         for helper in plan.helpers { outgoing.send(.openChannel(target: record.id), to: helper) }
         for address in plan.homeRelays {
             sessions.inquire(address, isHearsay: true, at: now, into: &outbox)
+        }
+    }
+
+    /// Keeps looking for a path to the silent stages of this node's requests. The first circuit is
+    /// useless if the stage's router gets its new address only later.
+    mutating func seekSilentStages(at now: Instant, into outbox: inout Outbox) {
+        for stage in router.ids.flatMap({ pipelines.client.silentStages(of: $0) }) {
+            guard let record = knownRecord(of: stage.node) else { continue }
+            askForChannel(to: record, at: now, into: &outbox)
         }
     }
 
@@ -134,9 +144,13 @@ extension Node {
         reachability.chooseAnchors(among: candidates, count: count)
         publishAddresses(at: now)
         guard record.isHidden || record.reach?.anchors.isEmpty == false else { return }
+        // A stage that hears from nobody may have a new public address, which its relays must
+        // learn.
+        let isCutOff =
+            stageCount > 0 && now.since(sessions.lastHeardAt) >= NodeSettings.stageSilenceTime
         for anchor in reachability.anchorIDs {
             let heardAt = sessions.heardAt(from: anchor) ?? now
-            guard now.since(heardAt) >= reachability.keepAliveInterval else { continue }
+            guard isCutOff || now.since(heardAt) >= reachability.keepAliveInterval else { continue }
             outgoing.send(.keepAlive, to: anchor)
         }
         // Probes pass an open port whatever the NAT's timeout is.

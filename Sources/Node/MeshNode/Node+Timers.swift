@@ -49,6 +49,7 @@ extension Node {
             reviewInventories(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
+            seekSilentStages(at: now, into: &outbox)
             tendUplink(at: now)
             // Load changes too often to gossip every change, so it is sampled here.
             if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }

@@ -56,6 +56,9 @@ extension NodeSettings {
     static let circleAskCount = 16
     /// The round trip below which a nearer node is not worth a copy of a model.
     static let closeMicroseconds = 20_000
+    /// How long a NATed node with open stages hears from no peer before it contacts its home
+    /// relays.
+    static let stageSilenceTime = Interval.seconds(2)
     /// How long a request waits for the circle nodes that should suffice, before it asks them all.
     static let circleEscalationTime = Interval.seconds(8)
     /// The longest that a request waits while its circle is downloading layers.
