@@ -321,3 +321,31 @@ import Wire
         #expect(network.nodes.prefix(2).allSatisfy { $0.loaded.count == 1 })
     }
 }
+
+/// Two nodes with 30 MiB each, and models whose layers have 10 MiB.
+struct PinnedMemoryTests {
+    private func model(_ number: UInt8, layerCount: Int) -> ModelManifest {
+        let pieces = (0...layerCount).map {
+            PieceEntry(byteCount: 10 << 20, root: Digest.of([number, UInt8($0)], for: .chunk))
+        }
+        return ModelManifest(
+            name: "m", license: "none", layerCount: layerCount, hiddenSize: 4, shape: [],
+            pieces: pieces)
+    }
+
+    @Test func `a model is blocked only if it would fit without the pinned layers`() {
+        let pin = model(0, layerCount: 4)
+        let nodes = [LayerRange(0, 3), LayerRange(1, 4)].map { layers in
+            var state = NodeState(id: NodeID(Bytes32(pin.digest.bytes)), sequence: 1)
+            state.memoryMebibytes = 30
+            state.holdings = [
+                Holding(model: pin.digest, layers: layers, layerCount: 4, hasEnds: true)
+            ]
+            return state
+        }
+        let blocked = (1...7).filter {
+            Recruitment.isBlocked(model(1, layerCount: $0), by: [pin], among: nodes)
+        }
+        #expect(blocked == [3, 4, 5, 6] && !Recruitment.isBlocked(pin, by: [pin], among: nodes))
+    }
+}

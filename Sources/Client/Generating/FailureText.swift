@@ -59,7 +59,7 @@ public enum FailureText {
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
         case .memoryInUse:
             return "\(model) doesn't fit beside the other models on its nodes, which give way only "
-                + "when no request is using them. A pinned model stays until bored model unload. "
+                + "when no request is using them. A pinned model stays until bored stop MODEL. "
                 + "Offer more with \(memoryCommand), or \(waiting)."
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "

@@ -188,6 +188,7 @@ extension Node {
         }
         // A shortage takes precedence, because waiting for loads can't resolve it.
         if let shortage = circleShortage(of: model, at: now) { return .modelTooLarge(shortage) }
+        if isBlockedByPins(model) { return .memoryInUse }
         let holders = holders(of: model, at: now)
         let absence = holders.absence(of: missing) { pieceCore.manifest($0)?.manifest.name }
         guard case .layersMissing = absence, let manifest = pieceCore.manifest(model)?.manifest,

@@ -130,6 +130,15 @@ extension Node {
 
     // MARK: requests
 
+    /// Whether the loaded layers of pinned models leave too little memory for another model.
+    func isBlockedByPins(_ model: Digest) -> Bool {
+        guard let wanted = pieceCore.manifest(model)?.manifest,
+            gossip.known.count < settings.neighbourhoodLimit
+        else { return false }
+        let pinned = pins.filter(\.isPinned).compactMap { pieceCore.manifest($0.model)?.manifest }
+        return Recruitment.isBlocked(wanted, by: pinned, among: knownStates.map(\.state))
+    }
+
     /// Whether a node of the circle is downloading or loading any of the given layers.
     func isCircleLoading(_ layers: [LayerRange], of model: Digest) -> Bool {
         circle.members.contains { member in
@@ -170,7 +179,9 @@ extension Node {
         else { return }
         // A model that one computer can run, and that this one has, is not worth copying.
         let runsHere = request.loadsHere && canLoadAllLayers(of: request.model)
-        guard !runsHere || !recruitment.fitsNearestNode else { return }
+        guard !runsHere || !recruitment.fitsNearestNode, !isBlockedByPins(request.model) else {
+            return
+        }
         askToOffer(request.model, at: now)
         let waited = now.since(request.circleAskedAt ?? now)
         let asksAll = !isLoading && waited >= NodeSettings.circleEscalationTime

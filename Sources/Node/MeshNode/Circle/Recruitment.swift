@@ -1,10 +1,11 @@
+internal import Identity
 internal import Placement
 internal import Primitives
-internal import Wire
+package import Wire
 
 /// Decides which nodes of a circle a client asks to serve a model: as few as have room for it,
 /// nearest first.
-struct Recruitment {
+package struct Recruitment {
     private let model: WantedModel
     /// The nodes that already serve the model, in the circle or not.
     private let servers: [Neighbor]
@@ -38,6 +39,27 @@ struct Recruitment {
         return ModelShortage(
             neededByteCount: model.layerByteCounts.reduce(0, +), lentByteCount: lent,
             nodeCount: nodes.count, missingByteCount: missing)
+    }
+
+    /// Whether a model would fit the nodes' memory, were it not for one copy of each loaded layer
+    /// of the pinned models. Copying its layers would then be in vain.
+    package static func isBlocked(
+        _ model: ModelManifest, by pinned: [ModelManifest], among nodes: [NodeState]
+    ) -> Bool {
+        var needed = OrderedTable<Digest, UInt64>()
+        for piece in model.layerPieces { needed[piece.root] = piece.byteCount }
+        let alone = needed.values.reduce(0, +)
+        for pin in pinned {
+            guard pin.digest != model.digest else { return false }
+            let held = nodes.compactMap { $0.holding(of: pin.digest)?.layers }
+            for (layer, piece) in pin.layerPieces.enumerated()
+            where held.contains(where: { $0.contains(layer) }) {
+                needed[piece.root] = piece.byteCount
+            }
+        }
+        // Announced memory is rounded to whole mebibytes.
+        let room = nodes.reduce(0) { $0 + UInt64(min($1.memoryMebibytes, 1 << 30) + 1) << 20 }
+        return alone <= room && needed.values.reduce(0, +) > room
     }
 
     /// Whether the nearest node of the circle has room for the whole model.
