@@ -53,6 +53,12 @@ import Wire
         #expect(FleetReport(fleet).models[0].obstacle?.remedy == "Turn on desk or laptop.")
     }
 
+    @Test func `a partial copy is not called lost while no node responds`() {
+        var part = big
+        part.hasPiece[3] = false
+        #expect(FleetReport(own: [part]).models[0].obstacle == .unknown)
+    }
+
     @Test mutating func `the reason names the computer that is away`() {
         fleet.members[1].state?.presence = .paused
         #expect(states[0] == "laptop is paused; needs 3.0 MiB more memory")

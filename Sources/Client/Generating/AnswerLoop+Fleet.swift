@@ -1,10 +1,14 @@
 import Chats
+import Circle
+import Identity
 import MeshNode
 import MeshSession
 import Pipelines
 import Platform
 import Primitives
 import Runtime
+import Store
+import TextGeneration
 import Wire
 
 /// The requests that wait for the user's computers to download layers.
@@ -12,7 +16,8 @@ struct FleetWatch {
     /// How often such requests get a line of progress, and open models are checked for deletion.
     fileprivate static let interval = Interval.seconds(2)
 
-    var waiting: [ClientRequestID: (request: RequestID, shown: String?)] = [:]
+    /// The last line that each request has shown, and since when.
+    var waiting: [ClientRequestID: (request: RequestID, shown: String?, since: Instant)] = [:]
     fileprivate var nextLook = Instant.origin
 
     var deadline: Instant { waiting.isEmpty ? .never : nextLook }
@@ -35,18 +40,36 @@ extension AnswerLoop {
         }
         guard !fleetWatch.waiting.isEmpty else { return }
         let fleet = FleetSnapshot(session.loop.node, at: now)
-        for (id, (routed, shown)) in fleetWatch.waiting {
+        for (id, (routed, shown, since)) in fleetWatch.waiting {
             guard let request = requests[id], let model = request.model,
                 session.loop.node.obstacle(to: routed, at: now) != nil
             else {
                 fleetWatch.waiting[id] = nil
                 continue
             }
-            guard let progress = fleet.progress(of: model.digest), progress != shown else {
-                continue
+            guard let progress = fleet.progress(of: model.digest) else { continue }
+            let line = "copying \(model.traits.name): \(progress)"
+            let gap = fleet.missingSource(of: model)
+            let notice = gap.map { "\(line); \($0.reason)" } ?? line
+            if notice != shown {
+                fleetWatch.waiting[id] = (routed, notice, now)
+                request.reportNotice(notice)
+            } else if let gap, gap == .incomplete, now.since(since) >= settings.session.timeout {
+                fail(id, .download("Can't load \(model.traits.name): \(gap.reason). \(gap.remedy)"))
             }
-            fleetWatch.waiting[id]?.shown = progress
-            request.reportNotice("copying \(model.traits.name): \(progress)")
+        }
+    }
+}
+
+extension FleetSnapshot {
+    /// Why nobody can supply some piece of a model now. Nil if a stranger or an older release may.
+    fileprivate func missingSource(of model: OpenedModel) -> FleetModel.Obstacle? {
+        guard isPrivate, members.allSatisfy({ $0.inventory.takenAt > 0 }) else { return nil }
+        let own = ModelCopy(model.text.manifest, isComplete: model.pieces.map { $0 == .complete })
+        let listed = FleetReport(self, own: [own]).models.first { $0.about.model == model.digest }
+        return switch listed?.obstacle {
+        case .incomplete, .storedOffline: listed?.obstacle
+        default: nil
         }
     }
 }

@@ -21,6 +21,8 @@ public struct FleetModel: Sendable {
         /// Some pieces are only on these computers, which are offline.
         case storedOffline([String], isOneEnough: Bool)
         case incomplete
+        /// This computer has only some pieces, and no node could be asked about the rest.
+        case unknown
         /// The available computers lack this many bytes. The clauses say which others are away.
         case memory(missing: UInt64, absences: [String])
         /// These pinned models take the memory.
@@ -52,7 +54,7 @@ public struct FleetModel: Sendable {
         let runsHere = own?.isWhole == true && about.layersByteCount <= ownMemoryByteCount
         obstacle = missingPieces(in: fleet, own: own)
         // Strangers may hold what the user's computers lack.
-        if isHeld, obstacle == .incomplete { obstacle = nil }
+        if isHeld, obstacle == .incomplete || obstacle == .unknown { obstacle = nil }
         if about.kind == .chat, !isHeld, !runsHere {
             obstacle = obstacle ?? missingMemory(in: fleet)
         }
@@ -77,6 +79,7 @@ public struct FleetModel: Sendable {
         let missing = Set(about.hasPiece.indices).subtracting(indices(own))
             .subtracting(fleet.members.filter { $0.state != nil }.flatMap(indices(on:)))
         guard !missing.isEmpty, fleet.omittedCount == 0 else { return nil }
+        guard !fleet.members.isEmpty else { return .unknown }
         let holders = fleet.members.filter { !missing.isDisjoint(with: indices(on: $0)) }
         guard missing.isSubset(of: holders.flatMap(indices(on:))) else { return .incomplete }
         let sufficient = holders.filter { missing.isSubset(of: indices(on: $0)) }
@@ -111,6 +114,7 @@ extension FleetModel.Obstacle {
         case .storedOffline(let names, _):
             "stored on \(names.joined(separator: " and ")), which "
                 + "\(names.count == 1 ? "is" : "are") offline"
+        case .unknown: "only part of it is here, and none of your nodes responds"
         case .incomplete: "parts of it are on none of your computers"
         case .memory(let missing, let absences):
             (absences.prefix(3) + ["needs \(sizeText(Int(missing))) more memory"]).joined(
@@ -123,7 +127,7 @@ extension FleetModel.Obstacle {
     public var isFault: Bool {
         switch self {
         case .storedOffline, .memory: true
-        case .incomplete, .pins: false
+        case .incomplete, .unknown, .pins: false
         }
     }
 
@@ -131,7 +135,8 @@ extension FleetModel.Obstacle {
         switch self {
         case .storedOffline(let names, let isOneEnough):
             "Turn on \(names.joined(separator: isOneEnough ? " or " : " and "))."
-        case .incomplete: "Download it again with bored pull, or delete it with bored rm."
+        case .unknown: "It needs the computers that have the rest."
+        case .incomplete: "Repeat the pull or import where it was made, or delete it with bored rm."
         case .memory(_, let absences) where !absences.isEmpty:
             "Turn on or resume \(absences.count == 1 ? "that computer" : "those computers")."
         case .memory:

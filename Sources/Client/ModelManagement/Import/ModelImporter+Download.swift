@@ -9,9 +9,13 @@ extension ModelImporter {
     /// Downloads a model and imports it. If that fails, a later call resumes it.
     public func downloadModel(_ source: String) throws -> ImportedModel {
         let namesake = try destination.change { directory in
-            options.name.flatMap { name in
-                ModelStore(in: directory).models(matching: name).map(\.manifest)
-                    .first { $0.name == name }
+            let store = ModelStore(in: directory)
+            // Downloading a damaged model again repairs it.
+            let damaged = store.models(meantBy: source).filter { !$0.hasAllPieces }.map(\.manifest)
+            return options.name.flatMap { name in
+                store.models(matching: name).map(\.manifest).first {
+                    $0.name == name && !damaged.contains($0)
+                }
             }
         }
         let staging = try destination.staging()
