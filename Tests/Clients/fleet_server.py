@@ -27,7 +27,7 @@ def model(name: str, state: str, gigabytes: float = 1, **fields: object) -> JSON
     return {
         "name": name, "digest": digest(name), "bytes": gigabytes * GB, "kind": "chat",
         "acceptsImages": False, "state": state, "isPinned": state == "pinned", "isBuiltIn": False,
-        "computers": ["desk", "attic"],
+        "computers": ["desk", "attic"], "wholeOn": ["desk"],
     } | fields  # fmt: skip
 
 

@@ -158,6 +158,9 @@ def models_have_the_actions_that_apply(tab: Tab, address: str) -> None:
         expect(tab.value(each_of(row(name, "button"), "each.dataset.key")), expected)
     shows(tab, row("llama-70b", "td"), f"42 GB | Unavailable {entry('llama-70b')['reason']} | |")
     look(tab, "models")
+    entry("attic")["models"].append({"name": "smollm2", "layers": [0, 3], "layerCount": 24})
+    tab.value(REFRESH)
+    shows(tab, row("smollm2", ":is(th p, [data-key=unload])"), "Chat · on desk | Unload")
     titles = {"load": "Pinned boredling | Use in this chat", "unload": "Unloaded boredling"}
     for step, title in titles.items():
         click(tab, row("boredling", f"[data-key={step}]"))

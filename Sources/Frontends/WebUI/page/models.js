@@ -37,7 +37,7 @@ const starter = (step, node) => keyed(step, Object.assign(node, { disabled: isBu
 function controls(model) {
   const { name, digest, kind, state, isPinned } = model, label = labelOf(model);
   const canChat = kind === "chat" && state !== "unavailable", canPlace = owner.token && fleet.computers.length;
-  const isPartlyLoaded = state === "unavailable" && fleet.computers.some(({ models }) => models.some(each => each.name === name));
+  const isPartlyLoaded = fleet.computers.some(({ models }) => models.some(each => each.name === name));
   const holdsMemory = isPinned || state === "loaded" || state === "loading" || isPartlyLoaded;
   const placing = (text, step) => starter(step, pill(text, label, () => start(step, { model: digest })));
   return [
@@ -50,8 +50,9 @@ function controls(model) {
 const kinds = { chat: "Chat", embedding: "Embeddings", reranker: "Reranker" };
 
 function row(model) {
-  const { digest, bytes, kind, acceptsImages, state, isPinned, reason, isBuiltIn, computers } = model;
-  const place = isBuiltIn ? "built-in demo" : computers.length && `on ${listOf(computers)}`;
+  const { digest, bytes, kind, acceptsImages, state, isPinned, reason, isBuiltIn, computers, wholeOn = [] } = model;
+  const where = wholeOn.length ? `on ${listOf(wholeOn)}` : `parts on ${listOf(computers)}`;
+  const place = isBuiltIn ? "built-in demo" : computers.length && where;
   const remove = iconButton("delete", `Delete everywhere: ${labelOf(model)}`, () => confirmDeletion(model));
   return keyed(digest, make("tr", "",
     make("th", "", labelOf(model), remark([kinds[kind] + (acceptsImages ? " and images" : ""), place].filter(Boolean).join(" · "))),
