@@ -74,7 +74,7 @@ struct ChatAnswer {
         let last = spoken.last
         if !last.hasSuffix("\n"), !last.isEmpty || end != nil { Console.out("\n") }
         guard let end, end.reason == .length else { return }
-        Console.note("(response truncated after \(end.tokenCount) tokens)")
+        Console.note("(response truncated after \(counted(end.tokenCount, "token")))")
     }
 
     /// A chat response's speed, length and seed, as far as they are known, as one line of text.

@@ -1,4 +1,6 @@
 import Circle
+import Discovery
+import Identity
 import JSON
 import MeshSession
 import ModelManagement
@@ -27,6 +29,17 @@ extension Settings {
             readFile: ServiceFollowing.localFile)
     }
 
+    /// Where to ask about the user's computers. Without a local node, a fleet is also sought on the
+    /// local network, because the addresses in its invite code may have changed.
+    private func ownComputers() throws -> BootstrapPeers? {
+        let (known, search) = (try knownPeers(), try peerSearch(try? dataDirectory()))
+        guard list("peer").isEmpty, search.localNode == nil, Fleet(swarm: search.swarm) != nil,
+            let found = search.neighbors(within: DiscoverySettings.lookTime)
+        else { return known }
+        let others = (known?.addresses ?? []).filter { !found.addresses.contains($0) }
+        return BootstrapPeers(addresses: found.addresses + others, swarm: search.swarm)
+    }
+
     /// Connects to the user's computers without searching for them. Nil if none is known.
     ///
     /// - Parameter store: The store into which pieces are downloaded.
@@ -43,7 +56,7 @@ extension Settings {
         if isGuest, let listing = LocalServer().fleetListing() { return listing }
         let client = try followingLocalNode()
         var snapshot = FleetSnapshot()
-        if let peers = try client.knownPeers() {
+        if let peers = try client.ownComputers() {
             var session = try client.joinMesh(
                 through: peers.addresses, isObserver: true, watchesSignals: false)
             guard try session.health(within: try client.seconds("wait")) != nil else {

@@ -22,7 +22,9 @@ extension FleetError {
     /// The cause of the error, and what to do.
     var sentence: String {
         switch self {
-        case .noFleetKey: "This computer has no fleet key. Create one with bored fleet new NAME."
+        case .noFleetKey:
+            "This computer has no fleet key. Run this where the fleet was created, or create one "
+                + "with bored fleet new NAME."
         case .administratorRevoked: "Your term as administrator was revoked. \(Self.newTermAdvice)"
         case .administratorTermEnded(let end):
             "Your term as administrator ended on \(dateText(end)). \(Self.newTermAdvice)"

@@ -37,6 +37,12 @@ enum FleetRevokeCommand: Command {
                 throw error
             }
             FleetListCommand.show(roster, settings)
+            if roster.name == Roster.homeName, !settings.wantsJSON, !word.hasPrefix("invite-") {
+                Console.note(
+                    "(Whoever has a code from bored invite can still join. To withdraw one, revoke "
+                        + "it too, such as invite-1.)"
+                )
+            }
         }
         return 0
     }

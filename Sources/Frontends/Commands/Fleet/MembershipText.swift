@@ -3,6 +3,7 @@ import MeshNode
 import MeshSession
 import Platform
 import Primitives
+import Store
 
 extension MembershipStatus {
     /// The state of a fleet membership as a cell of `bored fleet list`.
@@ -38,7 +39,10 @@ extension MembershipStatus {
             "To renew it, run bored fleet admit NODE where the fleet key is, with the ID from "
                 + "bored key. Then pass the code to bored fleet join here."
         case .revoked:
-            "Ask the holder of the fleet key for a new invite code, or run bored fleet leave."
+            "Run bored leave. To come back, also delete "
+                + (Installation.isPresent
+                    ? Installation.path + "/key" : "'key' in the data directory")
+                + ", restart the node, and join with a new invite code."
         }
     }
 }
@@ -75,10 +79,9 @@ func checkingMembership<Value>(_ body: () throws -> Value) throws -> Value {
                 "is for node \(certified.short), but this is node \(actual.short)"
             case .expired(let day): "expired on \(dateText(day))"
             case .issuerRevoked: "is from an administrator or an enrollment token that was revoked"
-            case .keyRevoked:
-                "is valid, but this node's key was revoked. Delete the file 'key' in its data "
-                    + "directory to get a new one"
-            case .revoked: "was revoked"
+            case .keyRevoked, .revoked:
+                let subject = error == .revoked ? "The fleet certificate" : "This node's key"
+                throw CommandError("\(subject) was revoked. \(MembershipStatus.revoked.remedy)")
             case .invalid: "is not valid"
             }
         throw CommandError(

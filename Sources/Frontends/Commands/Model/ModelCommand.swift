@@ -117,7 +117,15 @@ enum ImportCommand: ModelManagingCommand {
             )
         }
         // The node takes stock when it is next woken, and the next command should find the model.
-        _ = try? settings.fleetListing()
+        let listed = (try? settings.fleetListing())?.models ?? []
+        let own = ([manifest.digest] + variants).map(\.description)
+        for other in listed where other.name == manifest.name && !own.contains(other.text("digest"))
+        {
+            Console.note(
+                "(Another model has this name on \(other.places). Tell them apart by digest, or "
+                    + "delete that one with: bored rm \(other.text("digest").prefix(8)))"
+            )
+        }
         if manifest.generatesText {
             Console.note("Try: bored run \(TargetDirectory.quoted(manifest.name))")
         }

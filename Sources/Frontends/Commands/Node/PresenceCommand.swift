@@ -183,6 +183,12 @@ extension Settings {
             guard !toChange else { throw CommandError(refusal) }
             Console.note("(\(refusal))")
         }
+        if toChange, Installation.isPresent, Systemd.isStopped("bored-node") {
+            throw CommandError(
+                "The service bored-node is stopped, so it serves nobody. To pause or resume it, "
+                    + "first run: sudo systemctl start bored-node"
+            )
+        }
         return .own(try own.get())
     }
 }

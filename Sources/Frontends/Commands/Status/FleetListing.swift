@@ -15,6 +15,7 @@ struct FleetListing {
         var state: String { text("state") }
         var origin: String { text("origin") }
         var isLocal: Bool { json["isLocal"] == .bool(true) }
+        var isPinned: Bool { json["isPinned"] == .bool(true) }
         var isOffline: Bool { state == "offline" }
         var isBuiltIn: Bool { json["isBuiltIn"] == .bool(true) }
 

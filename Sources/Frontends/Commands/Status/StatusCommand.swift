@@ -77,6 +77,13 @@ enum StatusCommand: Command {
                 ))
         }
         let others = listing.computers.filter { !$0.isLocal }
+        for model in models
+        where model.isPinned && model.state == "not loaded" && others.contains(where: \.isOffline) {
+            findings.append(
+                Finding(
+                    model.name, .hint, "Pinned, but not loaded while a computer is offline.",
+                    "It may run only where it is stored whole."))
+        }
         if !others.isEmpty, others.allSatisfy(\.isOffline) {
             findings.append(
                 Finding(
