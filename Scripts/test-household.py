@@ -29,7 +29,7 @@ from hub_mirror import EMBEDDER, LARGE, SMALL
 ROOT = Path(__file__).resolve().parents[1]
 TOOLS = (
     "/lib/systemd/systemd", "apt", "chromium", "curl", "deb-systemd-helper", "dpkg-shlibdeps",
-    "ip", "nsenter", "setpriv", "sudo", "unshare", "useradd",
+    "ip", "nsenter", "setpriv", "sudo", "unshare", "useradd", "zbarimg",
 )  # fmt: skip
 QUESTION = "Describe the sea."
 TOKEN_COUNT = 8
@@ -220,6 +220,9 @@ class Household:
 
     def embed(self) -> None:
         self.server.run(f"bored pull {EMBEDDER} --name minilm")
+        # Pulling again restores a lost piece. Only this model has pieces of 3 to 4 MiB.
+        piece = self.server.run("find /var/lib/bored/models -size 4M ! -name '*.*'").split()[0]
+        self.server.run(f"rm -f {piece} && bored pull {EMBEDDER} --name minilm && test -s {piece}")
         until("the desktop lists it", lambda: states(self.desktop).get("minilm") == "ready")
         typed = last_json(self.desktop.run("bored embed minilm --text Hi --json"))["embedding"]
         reply = self.laptop.run(curl("/v1/embeddings", {"model": "minilm", "input": "Hi"}))
@@ -243,7 +246,8 @@ class Household:
         ).stdout
 
     def share_with_a_phone(self) -> None:
-        page, self.phone_key = self.laptop.run("bored page --share").split()[-1].split("#key=")
+        screen = self.laptop.run("TERM=xterm script -qec 'bored page --share' /dev/null")
+        page, self.phone_key = scan(screen).split("#key=")
         expect(page == f"http://{self.laptop.address}:7777/", page)
         statuses = self.phone_gets(self.phone_key), self.phone_gets("wrong")
         expect(statuses == ("200", "401"), f"the phone gets {statuses}")
@@ -302,7 +306,9 @@ class Household:
     def change_settings(self) -> None:
         stopped = self.desktop.attempt("sudo systemctl stop bored-serve; bored status")
         expect(stopped.returncode == 1 and "bored-serve is stopped" in stopped.stdout, f"{stopped}")
-        self.desktop.run("sudo systemctl start bored-serve")
+        paused = self.desktop.attempt("sudo systemctl stop bored-node; bored pause")
+        expect(paused.returncode == 1, f"a pause that the service won't see: {paused}")
+        self.desktop.run("sudo systemctl start bored-node bored-serve")
         self.desktop.run("sudo bored service set --memory 360M --threads 1")
         shown = last_json(self.desktop.run("bored service show --json"))
         expect(shown == {"memory": "360M", "threads": "1"}, f"set are {shown}")
@@ -331,6 +337,19 @@ class Household:
     def compare(self, model: str, text: str) -> None:
         expected = self.expected[model]
         expect(text.strip() == expected, f"{model} responded {text!r}, but alone {expected!r}")
+
+
+def scan(screen: str) -> str:
+    """Reads the QR code that a terminal shows."""
+    rows = [
+        bytes(0 if block in dark else 255 for block in line for _ in range(4)) * 4
+        for line in re.findall("231m([ █▀▄]+)", screen)
+        for dark in ("█▀", "█▄")
+    ]
+    expect(rows, f"there is no QR code in {screen}")
+    image = b"P5 %d %d 255\n" % (len(rows[0]) // 4, len(rows) * 4) + b"".join(rows)
+    command = ["zbarimg", "--quiet", "--raw", "--nodbus", "-"]
+    return subprocess.check_output(command, input=image, timeout=60).decode().strip()
 
 
 def print_logs(lab: Lab) -> None:

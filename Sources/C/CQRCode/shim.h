@@ -13,8 +13,8 @@
 enum { bored_qr_code_width_limit = 177 };
 
 // Encodes `text` as a QR code, with one byte per module in row-major order (1 is dark). Returns the
-// width, or 0 if the text is too long or libqrencode is not installed. Letters are uppercased,
-// which encodes more compactly. `modules` must have room for the largest QR code.
+// width, or 0 if the text is too long or libqrencode is not installed. `modules` must have room
+// for the largest QR code.
 static inline int bored_qr_code(const char *text, uint8_t *modules) {
     void *library = dlopen("libqrencode.so.4", RTLD_NOW | RTLD_LOCAL);
     if (!library) return 0;
@@ -22,7 +22,8 @@ static inline int bored_qr_code(const char *text, uint8_t *modules) {
         (QRcode * (*)(const char *, int, QRecLevel, QRencodeMode, int))
             dlsym(library, "QRcode_encodeString");
     void (*release)(QRcode *) = (void (*)(QRcode *))dlsym(library, "QRcode_free");
-    QRcode *code = encode && release ? encode(text, 0, QR_ECLEVEL_L, QR_MODE_8, 0) : NULL;
+    // The last argument keeps the case of letters.
+    QRcode *code = encode && release ? encode(text, 0, QR_ECLEVEL_L, QR_MODE_8, 1) : NULL;
     if (!code) return 0;
     int width = code->width <= bored_qr_code_width_limit ? code->width : 0;
     // The lowest bit says whether a module is dark.

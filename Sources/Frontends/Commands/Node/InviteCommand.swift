@@ -97,7 +97,9 @@ enum InviteCommand: Command {
                 "(This node is in the open \(meshName(invitation.swarm)). For a private fleet, run "
                     + "bored leave, and invite again.)")
         }
-        if Console.isScreen, !invitation.admitsToFleet, let code = QRCode(invitation.text),
+        // Capital letters make a smaller QR code.
+        if Console.isScreen, !invitation.admitsToFleet,
+            let code = QRCode(invitation.text.uppercased()),
             code.columnCount <= Terminal.columnCount() ?? 0
         {
             for line in code.lines { Console.line(line) }
