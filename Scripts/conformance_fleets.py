@@ -113,7 +113,7 @@ def model_copy(reader: Reader) -> object:
     bits, kind = int.from_bytes(reader.take(layers // 8 + 1), "little"), reader.u8()
     check(layers > 0 and kind <= 2, "no layers, or an unknown kind")
     pieces = [piece for piece in range(layers + 1) if bits >> piece & 1]
-    return model, names, pieces, kind, reader.u8() & 15, amounts(reader, 8)
+    return model, names, layers, pieces, kind, reader.u8() & 15, amounts(reader, 8)
 
 
 def inventory(reader: Reader) -> object:
@@ -154,7 +154,7 @@ def circle_message(reader: Reader, secret: bytes, sender: bytes, recipient: byte
 def check_circle() -> None:
     secret, one, other, model = bytes(range(16)), repeated(1), repeated(2), repeated(3)
     numbers = [1_800_000_000_123, 512, 900, 800, 200, 300, 100, 40]
-    copy = model, ("tiny", "a/b"), [0, 8], 2, 0b1010, numbers
+    copy = model, ("tiny", "a/b"), 8, [0, 8], 2, 0b1010, numbers
     expected: dict[str, tuple[object, ...]] = {
         "circleHello": (),
         "circleMembers": ([(one, "Zoë's laptop", [1, 4], True)],),
