@@ -115,6 +115,25 @@ import Wire
         #expect(chain.stages.map(\.id) == [Self.id(7), Self.id(8)])
     }
 
+    @Test func `noisy round trips do not split a range between its two holders`() {
+        var random = SeededRandom(seed: 5)
+        for round in 0..<200 {
+            let candidates = (0..<6).map {
+                candidate($0, $0 % 3 * 2, $0 % 3 * 2 + 2, of: 6, speed: 20 + random.below(200))
+            }
+            let trips = (0..<49).map { _ in 100 + random.below(20_000) }
+            func index(_ id: NodeID?) -> Int { id.map { Int($0.raw.first) } ?? 6 }
+            let choice = chooseChain(
+                layerCount: 6, candidates: candidates,
+                roundTripMicroseconds: { trips[7 * index($0) + index($1)] })
+            guard case .chain(let chain, _) = choice else {
+                Issue.record("no chain")
+                return
+            }
+            #expect(chain.stages.count == 3, "round \(round)")
+        }
+    }
+
     /// The cost of the cheapest chain by exhaustive search, using each node at most once.
     private func bruteForce(
         _ layerCount: Int, _ candidates: [ChainCandidate], _ trips: [[Int]]
@@ -154,13 +173,10 @@ import Wire
                     number, lower, upper, of: layerCount, speed: 1 + random.below(3_000),
                     active: random.below(3))
             }
-            var trips = Array(
-                repeating: Array(repeating: 0, count: nodeCount + 1), count: nodeCount + 1)
-            for one in 0...nodeCount {
-                for other in 0..<one {
-                    trips[one][other] = random.below(4_000)
-                    trips[other][one] = trips[one][other]
-                }
+            // Distances on a grid, where no detour is faster than the direct hop.
+            let places = (0...nodeCount).map { _ in (random.below(1_500), random.below(1_500)) }
+            let trips = places.map { one in
+                places.map { other -> Int in 2 * (abs(one.0 - other.0) + abs(one.1 - other.1)) }
             }
             func index(_ id: NodeID?) -> Int { id.map { Int($0.raw.first) } ?? nodeCount }
             let choice = chooseChain(

@@ -80,7 +80,8 @@ public struct ChainEnds: Hashable, Sendable {
 /// the transfer time for each hop (from the entry, between stages and back), each stage's overhead,
 /// and each layer's time multiplied by the node's active requests including this one.
 ///
-/// A node appears at most once. Ties go to the chain with fewer stages, then to lower IDs.
+/// A node appears at most once, and none is added only to shorten a route. Ties go to the chain
+/// with fewer stages, then to lower IDs.
 ///
 /// - Parameters:
 ///   - layers: The part of the model to cover; nil for all layers.
@@ -210,6 +211,16 @@ struct ChainSearch {
         settings.stageMicroseconds + candidates[candidate].extraMicroseconds
     }
 
+    /// Whether one candidate holds all of another's layers and runs them at least as fast.
+    ///
+    /// Next to it, the other would only be a detour. A detour can look faster than the direct hop,
+    /// because the entry measures its own round trips, with a busy peer's delays, but predicts
+    /// those between peers.
+    private func supersedes(_ one: Int, _ other: Int) -> Bool {
+        layerCosts[one] <= layerCosts[other]
+            && candidates[one].holding.layers.contains(candidates[other].holding.layers)
+    }
+
     func choose() -> ChainChoice {
         if let free = cheapest(stageLimit: nil, onlyOnward: false), isFit(free) {
             return .chain(chain(of: free), estimatedMicroseconds: cost(of: free))
@@ -279,6 +290,7 @@ struct ChainSearch {
                 candidates[next].holding.layers.upper, candidates[last].holding.layers.upper
             )
             if onlyOnward, upper <= limit { continue }
+            if supersedes(last, next) || supersedes(next, last) { continue }
             let moved = Reach(
                 cost: old.cost + hops[last][next] + entering, stageCount: old.stageCount + 1,
                 before: level * width + last)
