@@ -401,13 +401,6 @@ public final class KeyValuePage {
                 from: other.run.base + start + other.firstPosition * stride, count: count)
         }
     }
-
-    fileprivate func discard() {
-        run.layout.forEachStretch { start, stride, count in
-            // In bounds for this page.
-            unsafe bored_discard(run.base + start + firstPosition * stride, 2 * count)
-        }
-    }
 }
 
 /// A reserved address range that a request's consecutive KV cache pages are carved from. Only pages
@@ -450,11 +443,20 @@ public final class KeyValuePage {
 
     /// Returns the physical memory of released KV cache pages to the system, while other pages in
     /// the same address range are still in use.
+    ///
+    /// Adjacent free slots go together. The system takes back only whole pages of its own, which
+    /// have up to 64 KiB on ARM, and one slot's segments can be as short as 2 KiB.
     func discardReleased() {
-        for slot in 0..<KeyValueLayout.runPageCount where touched & ~held & 1 << slot != 0 {
-            page(slot).discard()
-            touched &= ~(1 << slot)
+        guard touched & ~held != 0 else { return }
+        for slots in (0..<KeyValueLayout.runPageCount).split(whereSeparator: { !isFree($0) })
+        where slots.contains(where: { touched & 1 << $0 != 0 }) {
+            layout.forEachStretch { start, _, count in
+                // In bounds for these slots.
+                unsafe bored_discard(
+                    base + start + slots.lowerBound * count, 2 * slots.count * count)
+            }
         }
+        touched = held
     }
 }
 
