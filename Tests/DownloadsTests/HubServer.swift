@@ -69,7 +69,8 @@ final class Desk {
         var template = Array("/tmp/bored-downloads-XXXXXX".utf8CString)
         // The template is a local, null-terminated string.
         guard unsafe mkdtemp(&template) != nil else { throw TestFailure(text: "mkdtemp") }
-        path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        path = String(
+            decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
         environment = ["HOME": path + "/home"]
         if let hub { environment["HF_ENDPOINT"] = hub.address }
     }

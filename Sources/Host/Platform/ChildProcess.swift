@@ -63,7 +63,8 @@ public struct TemporaryDirectory: ~Copyable {
         var template = Array("/tmp/\(prefix)-XXXXXX".utf8CString)
         // The template is a local, null-terminated string.
         guard unsafe mkdtemp(&template) != nil else { throw SystemError.last("mkdtemp") }
-        path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        path = String(
+            decoding: template.dropLast().map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
     deinit { Files.removeAll(path) }

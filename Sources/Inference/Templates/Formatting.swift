@@ -348,7 +348,7 @@ enum Decimals {
     }
 
     fileprivate static func text(_ buffer: [CChar], _ count: Int) -> String {
-        String(decoding: buffer.prefix(count).map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        String(decoding: buffer.prefix(count).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 }
 
