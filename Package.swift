@@ -324,8 +324,9 @@ let package = Package(
         cModule("CCurl"),
         // Loads zlib or libzstd when the first compressed request arrives.
         cModule("CDecompress"),
-        // Loads libjpeg-turbo, libpng or libwebp when the first such image arrives.
-        cModule("CImage", settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))]),
+        cModule(
+            "CImage", settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))],
+            links: ["jpeg", "png16", "z", "webp"]),
         cModule(
             "CResample", ["CKernels"],
             settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))]),

@@ -1,13 +1,13 @@
 #!/bin/bash
-# Prepares a directory that makes a build link miniupnpc and utf8proc statically. Their shared
-# libraries have different names on Debian 12 and 13, and one program should run on both.
+# Prepares a directory that makes a build link miniupnpc, utf8proc and the image codecs statically.
+# Their shared libraries have different names on Debian 12, Debian 13 and Ubuntu.
 #
 # usage: Packaging/archives.sh DIRECTORY    then: swift build --pkg-config-path DIRECTORY
 set -euo pipefail
 
 folder=$1
 mkdir -p "$folder"
-for name in libminiupnpc.a libutf8proc.a; do
+for name in lib{miniupnpc,utf8proc,jpeg,png16,webp}.a; do
     path=$(cc -print-file-name=$name)
     [ ! -e "$path" ] || ln -sf "$path" "$folder"
 done

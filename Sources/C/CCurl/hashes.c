@@ -1,55 +1,52 @@
 #include "CCurl.h"
 
-#include <dlfcn.h>
+#include "../libraries.h"
+
 #include <pthread.h>
 #include <stddef.h>
 #include <string.h>
 
 // OpenSSL's digest functions (EVP_DigestInit(3)), which use the CPU's SHA extensions.
+void *EVP_MD_CTX_new(void);
+void EVP_MD_CTX_free(void *);
+const void *EVP_sha256(void);
+const void *EVP_sha1(void);
+int EVP_DigestInit_ex(void *, const void *, void *);
+int EVP_DigestUpdate(void *, const void *, size_t);
+int EVP_DigestFinal_ex(void *, unsigned char *, unsigned *);
+
 static struct {
-    void *(*context_new)(void);
-    void (*context_free)(void *);
-    const void *(*sha256)(void);
-    const void *(*sha1)(void);
-    int (*begin)(void *, const void *, void *);
-    int (*update)(void *, const void *, size_t);
-    int (*final)(void *, unsigned char *, unsigned *);
+    __typeof__(EVP_MD_CTX_new) *context_new;
+    __typeof__(EVP_MD_CTX_free) *context_free;
+    __typeof__(EVP_sha256) *sha256;
+    __typeof__(EVP_sha1) *sha1;
+    __typeof__(EVP_DigestInit_ex) *begin;
+    __typeof__(EVP_DigestUpdate) *update;
+    __typeof__(EVP_DigestFinal_ex) *final;
+    int is_loaded;
 } crypto;
 
 static void *open_library(void) {
-    void *library = dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL);
-    return library ? library : dlopen("libcrypto.so.1.1", RTLD_NOW | RTLD_LOCAL);
+    void *library = OPEN_LIBRARY("libcrypto.so.3");
+    return library ? library : OPEN_LIBRARY("libcrypto.so.1.1");
 }
 
-static int load(void) {
-    static int is_loaded = -1;
-    if (is_loaded >= 0) return is_loaded;
-    is_loaded = 0;
+static void load(void) {
     void *library = open_library();
-    if (!library) return 0;
-    const struct {
-        const char *name;
-        void *place;
-    } symbols[] = {
-        {"EVP_MD_CTX_new", &crypto.context_new},
-        {"EVP_MD_CTX_free", &crypto.context_free},
-        {"EVP_sha256", &crypto.sha256},
-        {"EVP_sha1", &crypto.sha1},
-        {"EVP_DigestInit_ex", &crypto.begin},
-        {"EVP_DigestUpdate", &crypto.update},
-        {"EVP_DigestFinal_ex", &crypto.final},
-    };
-    for (size_t i = 0; i < sizeof symbols / sizeof *symbols; i++) {
-        void *symbol = dlsym(library, symbols[i].name);
-        if (!symbol) return 0;
-        memcpy(symbols[i].place, &symbol, sizeof symbol);
-    }
-    is_loaded = 1;
-    return 1;
+    crypto.is_loaded = library
+        && FIND(crypto.context_new, library, EVP_MD_CTX_new)
+        && FIND(crypto.context_free, library, EVP_MD_CTX_free)
+        && FIND(crypto.sha256, library, EVP_sha256)
+        && FIND(crypto.sha1, library, EVP_sha1)
+        && FIND(crypto.begin, library, EVP_DigestInit_ex)
+        && FIND(crypto.update, library, EVP_DigestUpdate)
+        && FIND(crypto.final, library, EVP_DigestFinal_ex);
 }
 
 bored_hash *bored_hash_open(int is_short) {
-    if (!load()) return NULL;
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, load);
+    if (!crypto.is_loaded) return NULL;
     void *context = crypto.context_new();
     if (!context) return NULL;
     if (crypto.begin(context, is_short ? crypto.sha1() : crypto.sha256(), NULL) == 1) {
@@ -78,21 +75,22 @@ typedef struct {
     uint32_t pending_count, digest_count;
 } sha256_context;
 
+int SHA256_Init(sha256_context *);
+int SHA256_Update(sha256_context *, const void *, size_t);
+int SHA256_Final(unsigned char *, sha256_context *);
+
 static struct {
-    int (*begin)(sha256_context *);
-    int (*update)(sha256_context *, const void *, size_t);
-    int (*final)(unsigned char *, sha256_context *);
+    __typeof__(SHA256_Init) *begin;
+    __typeof__(SHA256_Update) *update;
+    __typeof__(SHA256_Final) *final;
 } sha256;
 
 static void load_sha256(void) {
     void *library = open_library();
     if (!library) return;
-    const char *names[] = {"SHA256_Init", "SHA256_Update", "SHA256_Final"};
-    void *places[] = {&sha256.begin, &sha256.update, &sha256.final};
-    for (int i = 0; i < 3; i++) {
-        void *symbol = dlsym(library, names[i]);
-        memcpy(places[i], &symbol, sizeof symbol);
-    }
+    sha256.begin = FUNCTION(library, SHA256_Init);
+    sha256.update = FUNCTION(library, SHA256_Update);
+    sha256.final = FUNCTION(library, SHA256_Final);
 }
 
 int bored_sha256_continue(

@@ -1,8 +1,10 @@
 #define _GNU_SOURCE
 #include "CCurl.h"
 
+#include "../libraries.h"
+#include "certificates.h"
+
 #include <curl/curl.h>
-#include <dlfcn.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -64,36 +66,25 @@ static struct {
 static int is_loaded = 0;
 
 static void load_once(void) {
-    void *library = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
-    if (!library) return;
-    const struct {
-        const char *name;
-        void *place;
-    } symbols[] = {
-        {"curl_easy_init", &curl.easy_init},
-        {"curl_easy_cleanup", &curl.easy_cleanup},
-        {"curl_easy_setopt", &curl.easy_setopt},
-        {"curl_easy_getinfo", &curl.easy_getinfo},
-        {"curl_easy_strerror", &curl.easy_strerror},
-        {"curl_slist_append", &curl.slist_append},
-        {"curl_slist_free_all", &curl.slist_free_all},
-        {"curl_multi_init", &curl.multi_init},
-        {"curl_multi_cleanup", &curl.multi_cleanup},
-        {"curl_multi_add_handle", &curl.multi_add_handle},
-        {"curl_multi_remove_handle", &curl.multi_remove_handle},
-        {"curl_multi_perform", &curl.multi_perform},
-        {"curl_multi_poll", &curl.multi_poll},
-        {"curl_multi_info_read", &curl.multi_info_read},
-    };
-    for (size_t i = 0; i < sizeof symbols / sizeof *symbols; i++) {
-        void *symbol = dlsym(library, symbols[i].name);
-        if (!symbol) return;
-        memcpy(symbols[i].place, &symbol, sizeof symbol);
-    }
+    void *library = OPEN_LIBRARY("libcurl.so.4");
+    is_loaded = library
+        && FIND(curl.easy_init, library, curl_easy_init)
+        && FIND(curl.easy_cleanup, library, curl_easy_cleanup)
+        && FIND(curl.easy_setopt, library, curl_easy_setopt)
+        && FIND(curl.easy_getinfo, library, curl_easy_getinfo)
+        && FIND(curl.easy_strerror, library, curl_easy_strerror)
+        && FIND(curl.slist_append, library, curl_slist_append)
+        && FIND(curl.slist_free_all, library, curl_slist_free_all)
+        && FIND(curl.multi_init, library, curl_multi_init)
+        && FIND(curl.multi_cleanup, library, curl_multi_cleanup)
+        && FIND(curl.multi_add_handle, library, curl_multi_add_handle)
+        && FIND(curl.multi_remove_handle, library, curl_multi_remove_handle)
+        && FIND(curl.multi_perform, library, curl_multi_perform)
+        && FIND(curl.multi_poll, library, curl_multi_poll)
+        && FIND(curl.multi_info_read, library, curl_multi_info_read);
     // libcurl reads only the lowercase variable, while most programs accept both spellings.
     const char *proxy = getenv("HTTP_PROXY");
     if (proxy && !getenv("http_proxy") && !getenv("REQUEST_METHOD")) setenv("http_proxy", proxy, 0);
-    is_loaded = 1;
 }
 
 // Returns whether libcurl and all required symbols could be loaded.
@@ -235,15 +226,12 @@ static void add_line(transfer *t, const char *name, const char *value) {
     free(line);
 }
 
-// Returns the CA bundle that the conventional environment variables select, or NULL for the
-// system's.
-static const char *certificates(void) {
-    const char *names[] = {"CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"};
-    for (int i = 0; i < 3; i++) {
-        const char *path = getenv(names[i]);
-        if (path && *path) return path;
-    }
-    return NULL;
+static void set_certificates(CURL *easy) {
+    struct certificates trusted = bored_certificates();
+    struct curl_blob text = {(void *)trusted.text, trusted.text_size, CURL_BLOB_NOCOPY};
+    if (trusted.file) curl.easy_setopt(easy, CURLOPT_CAINFO, trusted.file);
+    if (trusted.directory) curl.easy_setopt(easy, CURLOPT_CAPATH, trusted.directory);
+    if (trusted.text) curl.easy_setopt(easy, CURLOPT_CAINFO_BLOB, &text);
 }
 
 static void set_options(transfer *t, const char *url) {
@@ -266,7 +254,7 @@ static void set_options(transfer *t, const char *url) {
     curl.easy_setopt(easy, CURLOPT_LOW_SPEED_LIMIT, 1L);
     curl.easy_setopt(easy, CURLOPT_LOW_SPEED_TIME, (long)silent_seconds);
     curl.easy_setopt(easy, CURLOPT_TIMEOUT, (long)t->request.seconds);
-    if (certificates()) curl.easy_setopt(easy, CURLOPT_CAINFO, certificates());
+    set_certificates(easy);
     curl.easy_setopt(easy, CURLOPT_ERRORBUFFER, t->reason);
     curl.easy_setopt(easy, CURLOPT_HEADERFUNCTION, take_header);
     curl.easy_setopt(easy, CURLOPT_HEADERDATA, t);

@@ -1,15 +1,12 @@
 #include "CDecompress.h"
 
-#include <dlfcn.h>
+#include "../libraries.h"
+
 #include <pthread.h>
 #define ZLIB_CONST
 #include <zlib.h>
 #include <zstd.h>
 #include <zstd_errors.h>
-
-// Looks up a library's function into the member of the same name, and says whether it exists.
-#define FIND(table, library, name) \
-    ((table.name = (__typeof__(table.name))dlsym(library, #name)) != NULL)
 
 // MARK: gzip and deflate
 
@@ -22,9 +19,12 @@ static struct {
 } zlib;
 
 static void load_zlib(void) {
-    void *library = dlopen("libz.so.1", RTLD_NOW | RTLD_LOCAL);
-    zlib.is_loaded = library && FIND(zlib, library, inflateInit2_) && FIND(zlib, library, inflate)
-        && FIND(zlib, library, inflateReset) && FIND(zlib, library, inflateEnd);
+    void *library = OPEN_LIBRARY("libz.so.1");
+    zlib.is_loaded = library
+        && FIND(zlib.inflateInit2_, library, inflateInit2_)
+        && FIND(zlib.inflate, library, inflate)
+        && FIND(zlib.inflateReset, library, inflateReset)
+        && FIND(zlib.inflateEnd, library, inflateEnd);
 }
 
 bool bored_has_zlib(void) {
@@ -79,9 +79,10 @@ static struct {
 } zstd;
 
 static void load_zstd(void) {
-    void *library = dlopen("libzstd.so.1", RTLD_NOW | RTLD_LOCAL);
-    zstd.is_loaded =
-        library && FIND(zstd, library, ZSTD_decompress) && FIND(zstd, library, ZSTD_getErrorCode);
+    void *library = OPEN_LIBRARY("libzstd.so.1");
+    zstd.is_loaded = library
+        && FIND(zstd.ZSTD_decompress, library, ZSTD_decompress)
+        && FIND(zstd.ZSTD_getErrorCode, library, ZSTD_getErrorCode);
 }
 
 bool bored_has_zstd(void) {

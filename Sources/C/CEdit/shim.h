@@ -1,11 +1,11 @@
 // Terminal line editing with libedit: key bindings, history and wide characters.
 //
-// The library is loaded with dlopen on first use, because linking it would add a millisecond to the
-// startup of every command. This module is header-only, so nothing is linked.
+// The library is loaded on first use (libraries.h).
 #ifndef BORED_CEDIT_H
 #define BORED_CEDIT_H
 
-#include <dlfcn.h>
+#include "../libraries.h"
+
 #include <errno.h>
 #include <histedit.h>
 #include <locale.h>
@@ -54,10 +54,12 @@ typedef struct {
     int (*history_do)(HistoryW *, HistEventW *, int, ...);
 } bored_editor;
 
+static inline void *bored_editor_library(void) { return OPEN_LIBRARY("libedit.so.2"); }
+
 // Returns the editor that a libedit callback belongs to.
 static inline bored_editor *bored_editor_of(EditLine *line) {
     // Looked up on every call, because a static in a header would exist once per translation unit.
-    int (*get)(EditLine *, int, ...) = (int (*)(EditLine *, int, ...))dlsym(NULL, "el_wget");
+    __auto_type get = FUNCTION(bored_editor_library(), el_wget);
     void *data = NULL;
     if (get) get(line, EL_CLIENTDATA, &data);
     return (bored_editor *)data;
@@ -186,30 +188,20 @@ static inline wchar_t *bored_editor_prompt(EditLine *line) {
 // MARK: loading libedit
 
 static inline int bored_editor_load(bored_editor *e) {
-    void *library = dlopen("libedit.so.2", RTLD_NOW | RTLD_GLOBAL);
-    if (!library) return 0;
-    const struct {
-        const char *name;
-        void **place;
-    } symbols[] = {
-        {"el_init", (void **)&e->init},
-        {"el_end", (void **)&e->finish},
-        {"el_wset", (void **)&e->set},
-        {"el_source", (void **)&e->source},
-        {"el_resize", (void **)&e->resize},
-        {"el_wgets", (void **)&e->gets},
-        {"el_wgetc", (void **)&e->getc},
-        {"el_winsertstr", (void **)&e->insert},
-        {"el_wline", (void **)&e->line},
-        {"history_winit", (void **)&e->history_init},
-        {"history_wend", (void **)&e->history_finish},
-        {"history_w", (void **)&e->history_do},
-    };
-    for (size_t i = 0; i < sizeof symbols / sizeof *symbols; i++) {
-        *symbols[i].place = dlsym(library, symbols[i].name);
-        if (!*symbols[i].place) return 0;
-    }
-    return 1;
+    void *library = bored_editor_library();
+    return library
+        && FIND(e->init, library, el_init)
+        && FIND(e->finish, library, el_end)
+        && FIND(e->set, library, el_wset)
+        && FIND(e->source, library, el_source)
+        && FIND(e->resize, library, el_resize)
+        && FIND(e->gets, library, el_wgets)
+        && FIND(e->getc, library, el_wgetc)
+        && FIND(e->insert, library, el_winsertstr)
+        && FIND(e->line, library, el_wline)
+        && FIND(e->history_init, library, history_winit)
+        && FIND(e->history_finish, library, history_wend)
+        && FIND(e->history_do, library, history_w);
 }
 
 static inline void bored_editor_close(bored_editor *e) {

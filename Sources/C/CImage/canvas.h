@@ -2,13 +2,6 @@
 // What the decoders of all image formats share. Not visible to Swift.
 #include "CImage.h"
 
-#include <dlfcn.h>
-#include <pthread.h>
-
-// Looks up a library's function into the member of the same name, and says whether it exists.
-#define FIND(table, library, name) \
-    ((table.name = (__typeof__(table.name))dlsym(library, #name)) != NULL)
-
 // The upright RGB image that a decoder fills, addressed by the coordinates in the file. Rows go
 // straight to their final place, so a rotated photo needs no second copy.
 struct canvas {

@@ -7,30 +7,9 @@
 
 #include <jerror.h>
 
-static struct {
-    __typeof__(jpeg_std_error) *jpeg_std_error;
-    __typeof__(jpeg_CreateDecompress) *jpeg_CreateDecompress;
-    __typeof__(jpeg_mem_src) *jpeg_mem_src;
-    __typeof__(jpeg_read_header) *jpeg_read_header;
-    __typeof__(jpeg_start_decompress) *jpeg_start_decompress;
-    __typeof__(jpeg_read_scanlines) *jpeg_read_scanlines;
-    __typeof__(jpeg_finish_decompress) *jpeg_finish_decompress;
-    __typeof__(jpeg_destroy_decompress) *jpeg_destroy_decompress;
-    bool is_loaded;
-} jpeg;
-
-static void load(void) {
-    // Debian and Ubuntu build libjpeg-turbo with different ABIs.
-    const char *name = JPEG_LIB_VERSION == 62 ? "libjpeg.so.62" : "libjpeg.so.8";
-    void *library = dlopen(name, RTLD_NOW | RTLD_LOCAL);
-    // The original libjpeg has the same file name and other pixels. It lacks `jpeg_skip_scanlines`.
-    jpeg.is_loaded = library && dlsym(library, "jpeg_skip_scanlines")
-        && FIND(jpeg, library, jpeg_std_error) && FIND(jpeg, library, jpeg_CreateDecompress)
-        && FIND(jpeg, library, jpeg_mem_src) && FIND(jpeg, library, jpeg_read_header)
-        && FIND(jpeg, library, jpeg_start_decompress) && FIND(jpeg, library, jpeg_read_scanlines)
-        && FIND(jpeg, library, jpeg_finish_decompress)
-        && FIND(jpeg, library, jpeg_destroy_decompress);
-}
+#ifndef LIBJPEG_TURBO_VERSION
+#error "The original libjpeg decodes to other pixels. Install libjpeg-turbo."
+#endif
 
 // The library's callbacks get a pointer to the first member.
 struct decoder {
@@ -69,7 +48,7 @@ static void warn(j_common_ptr common, int level) {
 
 static int decode(
     j_decompress_ptr info, struct bored_image_layout layout, uint8_t *pixels, char *reason) {
-    jpeg.jpeg_read_header(info, TRUE);
+    jpeg_read_header(info, TRUE);
     if (info->image_width != layout.width || info->image_height != layout.height)
         return bored_image_reject(reason, OTHER_DIMENSIONS);
     bool is_cmyk = info->jpeg_color_space == JCS_CMYK || info->jpeg_color_space == JCS_YCCK;
@@ -80,7 +59,7 @@ static int decode(
     // The library takes a limit from the environment variable JPEGMEM otherwise.
     info->mem->max_memory_to_use = 0;
     // This reads the whole file if it has several scans.
-    jpeg.jpeg_start_decompress(info);
+    jpeg_start_decompress(info);
     for (int c = 0; c < info->num_components; c++)
         if (!info->comp_info[c].quant_table)
             return bored_image_reject(reason, "a color channel is missing");
@@ -89,11 +68,11 @@ static int decode(
         info->mem->alloc_sarray((j_common_ptr)info, JPOOL_IMAGE, 4 * info->output_width, 1);
     for (size_t y = 0; y < layout.height; y++) {
         // A source in memory never suspends, so each call yields a row.
-        jpeg.jpeg_read_scanlines(info, row, 1);
+        jpeg_read_scanlines(info, row, 1);
         bored_canvas_put(
             canvas, 0, y, 1, row[0], layout.width, is_cmyk ? channels_adobe_cmyk : channels_rgb);
     }
-    jpeg.jpeg_finish_decompress(info);
+    jpeg_finish_decompress(info);
     return bored_image_decoded;
 }
 
@@ -107,22 +86,19 @@ static int decode_or_catch(
         decoder->errors.format_message((j_common_ptr)&decoder->info, text);
         return bored_image_reject(reason, text);
     }
-    jpeg.jpeg_CreateDecompress(&decoder->info, JPEG_LIB_VERSION, sizeof decoder->info);
-    jpeg.jpeg_mem_src(&decoder->info, decoder->bytes, count);
+    jpeg_CreateDecompress(&decoder->info, JPEG_LIB_VERSION, sizeof decoder->info);
+    jpeg_mem_src(&decoder->info, decoder->bytes, count);
     return decode(&decoder->info, layout, pixels, reason);
 }
 
 int bored_decode_jpeg(
     const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
     char *reason) {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, load);
-    if (!jpeg.is_loaded) return bored_image_missing_library;
     struct decoder decoder = {.bytes = bytes};
-    decoder.info.err = jpeg.jpeg_std_error(&decoder.errors);
+    decoder.info.err = jpeg_std_error(&decoder.errors);
     decoder.errors.error_exit = fail;
     decoder.errors.emit_message = warn;
     int status = decode_or_catch(&decoder, count, layout, pixels, reason);
-    jpeg.jpeg_destroy_decompress(&decoder.info);
+    jpeg_destroy_decompress(&decoder.info);
     return status;
 }

@@ -5,25 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FUNCTIONS(X) \
-    X(png_create_read_struct) X(png_create_info_struct) X(png_destroy_read_struct) \
-    X(png_get_error_ptr) X(png_set_read_fn) X(png_set_crc_action) X(png_set_chunk_malloc_max) \
-    X(png_set_keep_unknown_chunks) X(png_read_info) X(png_get_IHDR) X(png_set_expand) \
-    X(png_set_strip_16) X(png_set_gray_to_rgb) X(png_set_add_alpha) X(png_read_update_info) \
-    X(png_get_rowbytes) X(png_read_row)
-
-static struct {
-#define DECLARE(name) __typeof__(name) *name;
-    FUNCTIONS(DECLARE)
-    bool is_loaded;
-} png;
-
-static void load(void) {
-    void *library = dlopen("libpng16.so.16", RTLD_NOW | RTLD_LOCAL);
-#define AND_FIND(name) &&FIND(png, library, name)
-    png.is_loaded = library FUNCTIONS(AND_FIND);
-}
-
 struct decoder {
     png_structp reader;
     png_infop info;
@@ -36,7 +17,7 @@ struct decoder {
 };
 
 static void fail(png_structp reader, const char *text) {
-    struct decoder *decoder = png.png_get_error_ptr(reader);
+    struct decoder *decoder = png_get_error_ptr(reader);
     bored_image_reject(decoder->reason, text);
     longjmp(decoder->on_error, 1);
 }
@@ -45,7 +26,7 @@ static void fail(png_structp reader, const char *text) {
 static void ignore(png_structp reader, const char *text) {}
 
 static void read_bytes(png_structp reader, png_bytep bytes, size_t count) {
-    struct decoder *decoder = png.png_get_error_ptr(reader);
+    struct decoder *decoder = png_get_error_ptr(reader);
     if (count > decoder->count) fail(reader, "it ends early");
     if (count > decoder->allowance) fail(reader, "it has more data than pixels");
     memcpy(bytes, decoder->next, count);
@@ -79,7 +60,7 @@ static void read_passes(
             // With the last row, libpng inflates and discards the rest of the stream, which could
             // take minutes. A row has at most 8 bytes per pixel.
             if (pixels_left == 0) decoder->allowance = 10 * count + 65536;
-            png.png_read_row(decoder->reader, decoder->row, NULL);
+            png_read_row(decoder->reader, decoder->row, NULL);
             bored_canvas_put(canvas, pass->x, y, pass->x_step, decoder->row, count, channels_rgba);
         }
     }
@@ -88,28 +69,28 @@ static void read_passes(
 // `decoder` belongs to the caller, because `longjmp` may undo changes to local variables here.
 static int decode(struct decoder *decoder, struct bored_image_layout layout, uint8_t *pixels) {
     if (setjmp(decoder->on_error)) return bored_image_corrupt;
-    png_structp reader = png.png_create_read_struct(PNG_LIBPNG_VER_STRING, decoder, fail, ignore);
+    png_structp reader = png_create_read_struct(PNG_LIBPNG_VER_STRING, decoder, fail, ignore);
     decoder->reader = reader;
-    decoder->info = png.png_create_info_struct(reader);
+    decoder->info = png_create_info_struct(reader);
     decoder->row = malloc(4 * layout.width);
     if (!decoder->info || !decoder->row) return bored_image_out_of_memory;
-    png.png_set_read_fn(reader, decoder, read_bytes);
-    png.png_set_crc_action(reader, PNG_CRC_ERROR_QUIT, PNG_CRC_ERROR_QUIT);
+    png_set_read_fn(reader, decoder, read_bytes);
+    png_set_crc_action(reader, PNG_CRC_ERROR_QUIT, PNG_CRC_ERROR_QUIT);
     // Skips all chunks but IHDR, PLTE, tRNS and IDAT, so text and color profiles are never inflated
     // or stored, and may have any size.
-    png.png_set_keep_unknown_chunks(reader, PNG_HANDLE_CHUNK_NEVER, NULL, -1);
-    png.png_set_chunk_malloc_max(reader, decoder->count);
-    png.png_read_info(reader, decoder->info);
+    png_set_keep_unknown_chunks(reader, PNG_HANDLE_CHUNK_NEVER, NULL, -1);
+    png_set_chunk_malloc_max(reader, decoder->count);
+    png_read_info(reader, decoder->info);
     png_uint_32 width, height;
     int interlacing;
-    png.png_get_IHDR(reader, decoder->info, &width, &height, NULL, NULL, &interlacing, NULL, NULL);
+    png_get_IHDR(reader, decoder->info, &width, &height, NULL, NULL, &interlacing, NULL, NULL);
     if (width != layout.width || height != layout.height) fail(reader, OTHER_DIMENSIONS);
-    png.png_set_expand(reader);
-    png.png_set_strip_16(reader);
-    png.png_set_gray_to_rgb(reader);
-    png.png_set_add_alpha(reader, 0xFFFF, PNG_FILLER_AFTER);
-    png.png_read_update_info(reader, decoder->info);
-    if (png.png_get_rowbytes(reader, decoder->info) != 4 * layout.width)
+    png_set_expand(reader);
+    png_set_strip_16(reader);
+    png_set_gray_to_rgb(reader);
+    png_set_add_alpha(reader, 0xFFFF, PNG_FILLER_AFTER);
+    png_read_update_info(reader, decoder->info);
+    if (png_get_rowbytes(reader, decoder->info) != 4 * layout.width)
         fail(reader, "its pixel format is invalid");
     if (interlacing == PNG_INTERLACE_NONE) {
         read_passes(decoder, &(struct pass){0, 0, 1, 1}, 1, layout, pixels);
@@ -122,12 +103,9 @@ static int decode(struct decoder *decoder, struct bored_image_layout layout, uin
 int bored_decode_png(
     const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
     char *reason) {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, load);
-    if (!png.is_loaded) return bored_image_missing_library;
     struct decoder decoder = {.reason = reason, .next = bytes, .count = count, .allowance = count};
     int status = decode(&decoder, layout, pixels);
-    png.png_destroy_read_struct(&decoder.reader, &decoder.info, NULL);
+    png_destroy_read_struct(&decoder.reader, &decoder.info, NULL);
     free(decoder.row);
     return status;
 }

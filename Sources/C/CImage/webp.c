@@ -1,22 +1,8 @@
 #include "canvas.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <webp/decode.h>
-
-static struct {
-    __typeof__(WebPInitDecoderConfigInternal) *WebPInitDecoderConfigInternal;
-    __typeof__(WebPGetFeaturesInternal) *WebPGetFeaturesInternal;
-    __typeof__(WebPDecode) *WebPDecode;
-    __typeof__(WebPFreeDecBuffer) *WebPFreeDecBuffer;
-    bool is_loaded;
-} webp;
-
-static void load(void) {
-    void *library = dlopen("libwebp.so.7", RTLD_NOW | RTLD_LOCAL);
-    webp.is_loaded = library && FIND(webp, library, WebPInitDecoderConfigInternal)
-        && FIND(webp, library, WebPGetFeaturesInternal) && FIND(webp, library, WebPDecode)
-        && FIND(webp, library, WebPFreeDecBuffer);
-}
 
 static int failure(VP8StatusCode status, char *reason) {
     if (status == VP8_STATUS_OUT_OF_MEMORY) return bored_image_out_of_memory;
@@ -27,20 +13,17 @@ static int failure(VP8StatusCode status, char *reason) {
 int bored_decode_webp(
     const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
     char *reason) {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, load);
     WebPDecoderConfig config;
-    if (!webp.is_loaded || !webp.WebPInitDecoderConfigInternal(&config, WEBP_DECODER_ABI_VERSION))
-        return bored_image_missing_library;
-    VP8StatusCode status =
-        webp.WebPGetFeaturesInternal(bytes, count, &config.input, WEBP_DECODER_ABI_VERSION);
+    // This fails only with a library of another ABI, which the loader would have refused.
+    if (!WebPInitDecoderConfig(&config)) abort();
+    VP8StatusCode status = WebPGetFeatures(bytes, count, &config.input);
     if (status != VP8_STATUS_OK) return failure(status, reason);
     size_t width = layout.frame_width, height = layout.frame_height;
     if ((size_t)config.input.width != width || (size_t)config.input.height != height)
         return bored_image_reject(reason, OTHER_DIMENSIONS);
     config.output.colorspace = MODE_RGBA;
     // The library frees its output when it fails.
-    status = webp.WebPDecode(bytes, count, &config);
+    status = WebPDecode(bytes, count, &config);
     if (status != VP8_STATUS_OK) return failure(status, reason);
     if (width < layout.width || height < layout.height)
         memset(pixels, 255, 3 * layout.width * layout.height);
@@ -50,6 +33,6 @@ int bored_decode_webp(
         const uint8_t *row = frame->rgba + y * (size_t)frame->stride;
         bored_canvas_put(canvas, layout.left, layout.top + y, 1, row, width, channels_rgba);
     }
-    webp.WebPFreeDecBuffer(&config.output);
+    WebPFreeDecBuffer(&config.output);
     return bored_image_decoded;
 }

@@ -1,11 +1,11 @@
 // QR code generation with libqrencode.
 //
-// The library is loaded with dlopen on first use, because linking it would slow the startup of
-// every command. This module is header-only, so nothing is linked.
+// The library is loaded on first use (libraries.h).
 #ifndef BORED_CQRCODE_H
 #define BORED_CQRCODE_H
 
-#include <dlfcn.h>
+#include "../libraries.h"
+
 #include <qrencode.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -16,12 +16,10 @@ enum { bored_qr_code_width_limit = 177 };
 // width, or 0 if the text is too long or libqrencode is not installed. `modules` must have room
 // for the largest QR code.
 static inline int bored_qr_code(const char *text, uint8_t *modules) {
-    void *library = dlopen("libqrencode.so.4", RTLD_NOW | RTLD_LOCAL);
+    void *library = OPEN_LIBRARY("libqrencode.so.4");
     if (!library) return 0;
-    QRcode *(*encode)(const char *, int, QRecLevel, QRencodeMode, int) =
-        (QRcode * (*)(const char *, int, QRecLevel, QRencodeMode, int))
-            dlsym(library, "QRcode_encodeString");
-    void (*release)(QRcode *) = (void (*)(QRcode *))dlsym(library, "QRcode_free");
+    __auto_type encode = FUNCTION(library, QRcode_encodeString);
+    __auto_type release = FUNCTION(library, QRcode_free);
     // The last argument keeps the case of letters.
     QRcode *code = encode && release ? encode(text, 0, QR_ECLEVEL_L, QR_MODE_8, 1) : NULL;
     if (!code) return 0;

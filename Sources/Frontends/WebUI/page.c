@@ -2,9 +2,23 @@
 
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
-#if !__has_embed("/usr/share/javascript/markdown-it/markdown-it.js") || \
-    !__has_embed("/usr/share/javascript/highlight.js/highlight.min.js") || \
-    !__has_embed("/usr/share/javascript/katex/katex.js")
+#ifdef BORED_STATIC_LIBRARIES
+// A release takes them from its sysroot.
+#define MARKDOWN_IT <javascript/markdown-it/markdown-it.js>
+#define HIGHLIGHT <javascript/highlight.js/highlight.min.js>
+#define KATEX <javascript/katex/katex.js>
+#else
+// `make deps` creates the first file where the system has no version for browsers.
+#if __has_embed("../../../.build/web/markdown-it.js")
+#define MARKDOWN_IT "../../../.build/web/markdown-it.js"
+#else
+#define MARKDOWN_IT "/usr/share/javascript/markdown-it/markdown-it.js"
+#endif
+#define HIGHLIGHT "/usr/share/javascript/highlight.js/highlight.min.js"
+#define KATEX "/usr/share/javascript/katex/katex.js"
+#endif
+
+#if !__has_embed(MARKDOWN_IT) || !__has_embed(HIGHLIGHT) || !__has_embed(KATEX)
 #error "The web UI needs libjs-markdown-it, libjs-highlight.js and libjs-katex: make deps"
 #endif
 
@@ -97,19 +111,14 @@ static const unsigned char transfer_js[] = {
 #embed "page/transfer.js"
 };
 static const unsigned char markdown_it_js[] = {
-// `make deps` creates the first file where the system has no version for browsers.
-#if __has_embed("../../../.build/web/markdown-it.js")
-#embed "../../../.build/web/markdown-it.js"
-#else
-#embed "/usr/share/javascript/markdown-it/markdown-it.js"
-#endif
+#embed MARKDOWN_IT
 };
 _Static_assert(sizeof markdown_it_js >= 10000, "This markdown-it is not for browsers: make deps");
 static const unsigned char highlight_js[] = {
-#embed "/usr/share/javascript/highlight.js/highlight.min.js"
+#embed HIGHLIGHT
 };
 static const unsigned char katex_js[] = {
-#embed "/usr/share/javascript/katex/katex.js"
+#embed KATEX
 };
 
 #define SCRIPT(name, bytes) {name, "text/javascript; charset=utf-8", bytes, sizeof bytes}

@@ -1,7 +1,7 @@
 import CImage
 public import Images
 
-/// Decodes image files with the system's libjpeg-turbo, libpng and libwebp, on any thread.
+/// Decodes image files with libjpeg-turbo, libpng and libwebp, on any thread.
 public enum ImageDecoder {
     /// Decodes an image file, or the first frame of an animation. The result is upright, and
     /// transparent pixels are composited on white.
@@ -18,7 +18,6 @@ public enum ImageDecoder {
         }
         switch status {
         case bored_image_decoded: return Bitmap(size: file.size, pixels: pixels)
-        case bored_image_missing_library: throw .missingLibrary(file.format)
         case bored_image_out_of_memory: throw .outOfMemory(file.size)
         default:
             let text = reason.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }

@@ -20,8 +20,6 @@ public enum ImageError: Error, Hashable, Sendable, CustomStringConvertible {
     case tooManyPixels(ImageSize)
     /// A JPEG file has more scans than `Limits.jpegScanCount`.
     case tooManyScans
-    /// The system library that decodes an image format is not installed.
-    case missingLibrary(ImageFormat)
     /// The memory for decoding an image of this size could not be allocated.
     case outOfMemory(ImageSize)
 
@@ -47,22 +45,9 @@ public enum ImageError: Error, Hashable, Sendable, CustomStringConvertible {
         case .tooManyScans:
             "The JPEG image has more than \(Limits.jpegScanCount) scans. Save it again as a "
                 + "baseline JPEG or as PNG."
-        case .missingLibrary(let format):
-            "\(format) images need \(format.library.name), which is missing. Install it "
-                + "(\(format.library.package) on Debian)."
         case .outOfMemory(let size):
             "There is not enough memory to decode an image of \(size.width) x \(size.height) "
                 + "pixels. Scale it down."
-        }
-    }
-}
-
-extension ImageFormat {
-    fileprivate var library: (name: String, package: String) {
-        switch self {
-        case .jpeg: ("libjpeg-turbo", "libjpeg62-turbo")
-        case .png: ("libpng", "libpng16-16")
-        case .webP: ("libwebp", "libwebp7")
         }
     }
 }

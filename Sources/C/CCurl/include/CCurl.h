@@ -1,7 +1,7 @@
 // Concurrent HTTP requests with libcurl, and hashing with libcrypto, a dependency of libcurl.
 //
-// Both libraries are loaded with dlopen on first use. Linking libcurl would double the startup time
-// of every command.
+// Both are loaded on first use (libraries.h). Linking libcurl dynamically would double the startup
+// time of every command.
 #ifndef BORED_CCURL_H
 #define BORED_CCURL_H
 

@@ -1,7 +1,6 @@
 // Decompression of whole buffers with zlib and libzstd, for HTTP request bodies.
 //
-// Each library is loaded with dlopen on first use, because linking it would slow the startup of
-// every command. The functions may be called from any thread.
+// Each library is loaded on first use (libraries.h). The functions may be called from any thread.
 #ifndef BORED_CDECOMPRESS_H
 #define BORED_CDECOMPRESS_H
 

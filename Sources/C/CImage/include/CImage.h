@@ -1,8 +1,7 @@
 // Decodes JPEG, PNG and WebP files to upright, opaque 8-bit RGB with libjpeg-turbo, libpng and
 // libwebp. docs/specs/model-format.md specifies the pixels.
 //
-// Each library is loaded with dlopen on first use, because linking it would slow the startup of
-// every command. The functions print nothing, and may be called from any thread.
+// The functions print nothing, and may be called from any thread.
 #ifndef BORED_CIMAGE_H
 #define BORED_CIMAGE_H
 
@@ -13,7 +12,6 @@
 enum {
     bored_image_decoded,
     bored_image_corrupt,
-    bored_image_missing_library,
     bored_image_out_of_memory,
 };
 

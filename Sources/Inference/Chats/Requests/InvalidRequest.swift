@@ -66,10 +66,10 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension ImageError {
-    /// Whether decoding failed for lack of a library or memory, so that the image may be sound.
+    /// Whether decoding failed for lack of memory, so that the image may be sound.
     public var isOfThisComputer: Bool {
         switch self {
-        case .missingLibrary, .outOfMemory: true
+        case .outOfMemory: true
         default: false
         }
     }
