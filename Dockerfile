@@ -19,6 +19,14 @@ RUN swift build -c release --static-swift-stdlib -Xlinker -s --product bored \
  && cp "$(swift build -c release --static-swift-stdlib -Xlinker -s --show-bin-path)/bored" /bored
 
 FROM ${RUNTIME_IMAGE}
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends libsodium23 liblz4-1 libpcre2-8-0 libutf8proc2 libstdc++6 \
+    zlib1g libzstd1 libsqlite3-0 libjpeg62-turbo libpng16-16 libwebp7 \
+    libevent-2.1-7 libedit2 libqrencode4 libcurl4 libnatpmp1 libminiupnpc17 \
+ && rm -rf /var/lib/apt/lists/*
+COPY --from=build /bored /usr/local/bin/bored
+
+# A release's Dockerfile shares everything below.
 ARG VERSION=0.2.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="BoredMesh" \
@@ -26,20 +34,15 @@ LABEL org.opencontainers.image.title="BoredMesh" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-# `bored model get` needs libcurl and the CA certificates, `bored chat` needs libedit, and
-# `bored invite` needs libqrencode. `--device` needs the OpenCL loader. NVIDIA's container toolkit
-# mounts its driver, but older versions omit the file that points the loader to it.
+# `--device` needs the OpenCL loader. NVIDIA's container toolkit mounts its driver, but older
+# versions omit the file that points the loader to it.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libsodium23 liblz4-1 libpcre2-8-0 libutf8proc2 libstdc++6 \
-    zlib1g libzstd1 libsqlite3-0 libjpeg62-turbo libpng16-16 libwebp7 \
-    libevent-2.1-7 libedit2 libqrencode4 libcurl4 libnatpmp1 libminiupnpc17 ca-certificates \
-    ocl-icd-libopencl1 \
+ && apt-get install -y --no-install-recommends ca-certificates ocl-icd-libopencl1 \
  && rm -rf /var/lib/apt/lists/* \
  && mkdir -p /etc/OpenCL/vendors \
  && echo libnvidia-opencl.so.1 > /etc/OpenCL/vendors/nvidia.icd \
  && useradd --system --uid 10001 --home-dir /data --create-home --shell /usr/sbin/nologin node \
  && chmod 0700 /data
-COPY --from=build /bored /usr/local/bin/bored
 ENV BORED_DATA=/data
 USER node
 VOLUME /data

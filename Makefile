@@ -14,6 +14,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-arm64 ci-reference
+.PHONY: service-files release test-release ci-install
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -21,11 +22,12 @@ help:
 	@echo "make check    build and test one module, as in: make check MODULE=Gossip"
 	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
 	@echo "make package  build a .deb for Debian and Ubuntu in PACKAGES=.build/packages"
+	@echo "make release  build the installer, archives, packages and wheels in .build/dist"
 	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
 	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps build reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
-	@echo "              docs containers kubernetes clean"
+	@echo "              test-release docs containers kubernetes clean"
 
 deps:
 	@Scripts/deps.sh
@@ -79,7 +81,8 @@ MANUAL = $(ROOT)/share/man/man1
 COMPLETIONS = $(ROOT)/share/bash-completion/completions/bored \
 	$(DESTDIR)$(ZSH_COMPLETIONS)/_bored $(DESTDIR)$(FISH_COMPLETIONS)/bored.fish
 SERVICES = $(DESTDIR)$(UNITS)/bored-node.service $(DESTDIR)$(UNITS)/bored-serve.service \
-	$(ROOT)/lib/sysusers.d/bored.conf
+	$(DESTDIR)$(UNITS)/bored.slice $(ROOT)/lib/sysusers.d/bored.conf
+JOBS_RUNTIME ?= .build/jobs
 
 ifndef BORED
 BORED = .build/static-runtime/release/bored
@@ -95,28 +98,41 @@ install: program install-files
 # Checks that the destination is writable. Building never needs sudo.
 ALLOWED = @folder=$(ROOT); until [ -e "$$folder" ]; do folder=$$(dirname "$$folder"); done; \
 	[ -w "$$folder" ] && { [ ! -e $(ROOT)/bin ] || [ -w $(ROOT)/bin ]; } \
-		|| { echo "$(ROOT) is not yours to write. Type: sudo make $@ PREFIX=$(PREFIX)"; exit 1; }
+		|| { echo "$(ROOT) is not yours to write. Type: sudo make \
+$(@:service-files=install-services) PREFIX=$(PREFIX)"; exit 1; }
 
-# The program generates its own man pages and completions.
+# The program generates its own man pages and completions. HOST_BORED stands in for one that was
+# cross-compiled.
+HOST_BORED ?= $(BORED)
 install-files:
 	$(ALLOWED)
 	install -D -m 755 $(BORED) $(ROOT)/bin/bored
 	install -d $(MANUAL) $(dir $(COMPLETIONS))
-	$(BORED) help --manuals $(MANUAL)
-	$(BORED) help --completions bash > $(word 1,$(COMPLETIONS))
-	$(BORED) help --completions zsh > $(word 2,$(COMPLETIONS))
-	$(BORED) help --completions fish > $(word 3,$(COMPLETIONS))
+	$(HOST_BORED) help --manuals $(MANUAL)
+	$(HOST_BORED) help --completions bash > $(word 1,$(COMPLETIONS))
+	$(HOST_BORED) help --completions zsh > $(word 2,$(COMPLETIONS))
+	$(HOST_BORED) help --completions fish > $(word 3,$(COMPLETIONS))
+
+# Copies files of Packaging to a directory, and adapts the paths in them to PREFIX.
+copy = umask 022; for file in $(1); do \
+	sed 's|/usr/|$(PREFIX)/|' Packaging/$$file > $(2)/$$(basename $$file) || exit 1; done
+
+service-files:
+	$(ALLOWED)
+	install -d $(dir $(SERVICES)) $(ROOT)/share/bored $(ROOT)/share/doc/bored/examples
+	install -m 644 Packaging/systemd/sysusers.conf $(ROOT)/lib/sysusers.d/bored.conf
+	install -m 755 Packaging/services.sh $(ROOT)/share/bored
+	install -m 644 Packaging/grafana/boredmesh.json $(ROOT)/share/doc/bored/examples/grafana.json
+	$(call copy,$(addprefix systemd/bored,-node.service -serve.service .slice),$(DESTDIR)$(UNITS))
+	$(call copy,config/node.env config/serve.env,$(ROOT)/share/bored)
+	$(call copy,systemd/key.conf,$(ROOT)/share/doc/bored/examples)
 
 # For systemd, after `make install`. Existing configuration files are kept.
-install-services:
-	$(ALLOWED)
-	install -d $(dir $(SERVICES)) $(DESTDIR)/etc/bored
-	install -m 644 Packaging/systemd/sysusers.conf $(ROOT)/lib/sysusers.d/bored.conf
+install-services: service-files
+	install -d $(DESTDIR)/etc/bored
 	for name in node serve; do \
-		sed 's|/usr/bin/bored|$(PREFIX)/bin/bored|' Packaging/systemd/bored-$$name.service \
-			> $(DESTDIR)$(UNITS)/bored-$$name.service || exit 1; \
 		[ -e $(DESTDIR)/etc/bored/$$name.env ] \
-			|| install -m 644 Packaging/config/$$name.env $(DESTDIR)/etc/bored || exit 1; \
+			|| install -m 644 $(ROOT)/share/bored/$$name.env $(DESTDIR)/etc/bored || exit 1; \
 	done
 	chmod o= $(DESTDIR)/etc/bored/serve.env
 	@echo "sudo sh -c 'systemd-sysusers && systemctl enable --now bored-node bored-serve'" \
@@ -134,6 +150,7 @@ uninstall:
 		systemctl disable bored-job.socket || exit 1; \
 	fi
 	rm -rf $(ROOT)/lib/bored-jobs $(addprefix $(DESTDIR)$(UNITS)/bored-job,.socket @.service)
+	rm -rf $(ROOT)/share/bored $(ROOT)/share/doc/bored
 	rm -f $(ROOT)/bin/bored $(MANUAL)/bored.1 $(MANUAL)/bored-*.1 $(COMPLETIONS) $(SERVICES)
 	[ -n "$(DESTDIR)" ] || [ ! -d /run/systemd/system ] || systemctl daemon-reload
 	@[ -n "$(DESTDIR)" ] || [ ! -d /var/lib/bored ] \
@@ -141,6 +158,14 @@ uninstall:
 
 package: program
 	Packaging/deb.sh $(BORED) $(PACKAGES)
+
+release:
+	Packaging/release/release.sh
+
+# Tries the files of `make release` in fresh systems, and the arm64 program under QEMU. Needs root.
+test-release: reference-models
+	Scripts/test-release.py .build/dist
+	Scripts/test-arm64.py .build/dist
 
 # The sandbox for WebAssembly jobs. Programs that were built in this checkout find it in .build/jobs.
 jobs:
@@ -150,11 +175,9 @@ jobs:
 install-jobs:
 	$(ALLOWED)
 	install -d $(ROOT)/lib/bored-jobs $(DESTDIR)$(UNITS)
-	install -m 755 .build/jobs/bored-sandbox $(ROOT)/lib/bored-jobs
-	install -m 644 .build/jobs/libwasmtime.so $(ROOT)/lib/bored-jobs
-	install -m 644 Packaging/systemd/bored-job.socket $(DESTDIR)$(UNITS)
-	sed 's|/usr/lib/bored-jobs|$(PREFIX)/lib/bored-jobs|' Packaging/systemd/bored-job@.service \
-		> $(DESTDIR)$(UNITS)/bored-job@.service
+	install -m 755 $(JOBS_RUNTIME)/bored-sandbox $(ROOT)/lib/bored-jobs
+	install -m 644 $(JOBS_RUNTIME)/libwasmtime.so $(ROOT)/lib/bored-jobs
+	$(call copy,systemd/bored-job.socket systemd/bored-job@.service,$(DESTDIR)$(UNITS))
 	@echo "sudo systemctl enable --now bored-job.socket  lets the node's service run jobs"
 
 package-jobs: jobs
@@ -200,7 +223,7 @@ ci: lint python build-tests reference-models jobs
 	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test
-	$(MAKE) -j 4 ci-links ci-household ci-arm64 $(if $(FIXED_REFERENCE),ci-reference)
+	$(MAKE) -j 4 ci-links ci-household ci-arm64 ci-install $(if $(FIXED_REFERENCE),ci-reference)
 
 # The last checks of `make ci` run side by side. The first two mostly wait, and the one that measures
 # time gets the CPU first.
@@ -211,6 +234,9 @@ ci-household:
 	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
 ci-arm64:
 	nice -n 15 Scripts/fail-on-skip.sh Scripts/check-arm64.sh
+ci-install:
+	nice Scripts/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
+	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-services.py $(BIN)/bored
 ci-reference:
 	BORED_REFERENCE=$(FIXED_REFERENCE) nice $(MAKE) -o build-tests test-reference
 

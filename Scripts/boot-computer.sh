@@ -40,6 +40,8 @@ mount -t devpts -o newinstance,ptmxmode=666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 pivot_root . old
 umount --lazy /old
+# systemd mounts a service's credentials from another namespace.
+mount --make-shared /run
 
 boot() { exec env -i container=household /lib/systemd/systemd --unit=multi-user.target; }
 [ ! -d ~owner ] || boot

@@ -28,11 +28,7 @@ complete() {
 if ! complete; then
     if [ "$(id -u)" = 0 ] && command -v apt-get > /dev/null; then
         echo "Installing ${packages[*]}"
-        export DEBIAN_FRONTEND=noninteractive
-        apt=(apt-get -o DPkg::Lock::Timeout=300 -qq)
-        "${apt[@]}" install -y --no-install-recommends "${packages[@]}" > /dev/null 2>&1 \
-            || { "${apt[@]}" update \
-                && "${apt[@]}" install -y --no-install-recommends "${packages[@]}" > /dev/null; }
+        "$(dirname "$0")/need.sh" "${packages[@]}"
     fi
     if ! complete; then
         echo "These libraries are missing: libsodium, lz4, pcre2 (8 bit), utf8proc, curl, libevent, libedit, natpmp, miniupnpc, libqrencode, zlib, zstd, SQLite, libjpeg-turbo, libpng, libwebp, OpenCL's headers, markdown-it, highlight.js, katex, pkg-config." >&2
@@ -42,15 +38,7 @@ if ! complete; then
 fi
 
 if needs_bundle && [ ! -e "$bundle" ]; then
-    tools=(esbuild node-punycode)
-    if ! dpkg -s "${tools[@]}" > /dev/null 2>&1 && [ "$(id -u)" = 0 ]; then
-        DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq install -y \
-            --no-install-recommends "${tools[@]}" > /dev/null || true
-    fi
-    if ! dpkg -s "${tools[@]}" > /dev/null 2>&1; then
-        echo "The web UI needs more packages here: sudo apt-get install ${tools[*]}" >&2
-        exit 1
-    fi
+    "$(dirname "$0")/need.sh" esbuild node-punycode
     mkdir -p "$(dirname "$bundle")"
     echo 'window.markdownit = require("markdown-it");' | NODE_PATH=/usr/share/nodejs \
         esbuild --bundle --log-level=warning > "$bundle.part"

@@ -5,7 +5,9 @@ they vanish when it returns. Nothing leaves the bridge.
 """
 
 import contextlib
+import json
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -14,7 +16,7 @@ import tempfile
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 ROUTER = "192.168.77.1"
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
@@ -24,6 +26,7 @@ CONFINED = [
     "-sys_time,-sys_module,-sys_rawio,-sys_boot,-syslog,-audit_read,-audit_control,-wake_alarm",
 ]  # fmt: skip
 Value = TypeVar("Value")
+JSON = dict[str, Any]
 
 
 class Failure(Exception):
@@ -32,6 +35,31 @@ class Failure(Exception):
 
 class Unavailable(Exception):
     """Something that the lab needs and this machine lacks."""
+
+
+def expect(condition: object, complaint: str) -> None:
+    if not condition:
+        raise Failure(complaint)
+
+
+def last_json(output: str) -> JSON:
+    value: JSON = json.loads(output.splitlines()[-1])
+    return value
+
+
+def output_of(*command: str | Path) -> str:
+    """The standard output of a command that has to succeed."""
+    done = subprocess.run(
+        command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=1800, check=False
+    )
+    words = shlex.join(map(str, command))
+    expect(done.returncode == 0, f"$ {words}\n{done.stdout}{done.stderr}(code {done.returncode})")
+    return done.stdout
+
+
+def swift_runtime(program: Path) -> list[Path]:
+    """The directory of this machine's Swift runtime, unless the program has it built in."""
+    return list(map(Path, re.findall(r"=> (/.*)/libswiftCore\.so", output_of("ldd", program))))
 
 
 def until(what: str, probe: Callable[[], Value | None], seconds: float = 60) -> Value:
@@ -144,6 +172,24 @@ class Lab:
         os.kill(int(computer.pid), signal.SIGRTMIN + 3)
         until(f"{computer.name} is off", lambda: not os.path.exists(f"/proc/{computer.pid}/ns/net"))
         self.computers.remove(computer)
+
+
+def run_in_lab(prepare: Callable[[], None], test: Callable[[Lab], None]) -> None:
+    """A test script's main function. Prepares with internet access, and tests without."""
+    try:
+        if sys.argv[-3:-2] == ["--inside"]:
+            work, cgroup = map(Path, sys.argv[-2:])
+            del sys.argv[-3:]
+            test(Lab(work, cgroup))
+        elif os.geteuid() != 0:
+            raise Unavailable("root")
+        else:
+            prepare()
+            sys.exit(isolate([sys.executable, "-uB", *sys.argv, "--inside"]))
+    except Unavailable as error:
+        print(f"SKIPPED: {sys.argv[0]} needs {error}")
+    except Failure as error:
+        sys.exit(f"FAILED: {error}")
 
 
 class Computer:

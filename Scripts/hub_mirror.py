@@ -10,9 +10,10 @@ import hashlib
 import json
 import os
 import re
+import ssl
 import threading
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -23,7 +24,9 @@ FILES = (
     "tokenizer.json", "tokenizer_config.json",
 )  # fmt: skip
 EMBEDDER = "sentence-transformers/all-MiniLM-L6-v2"
+VISION = "HuggingFaceTB/SmolVLM-256M-Instruct"
 REPOSITORIES: dict[str, tuple[str, ...]] = {
+    VISION: (*FILES, "preprocessor_config.json", "processor_config.json", "chat_template.json"),
     LARGE: FILES,
     SMALL: FILES,
     EMBEDDER: (
@@ -34,14 +37,14 @@ REPOSITORIES: dict[str, tuple[str, ...]] = {
 CACHE = Path(__file__).resolve().parents[1] / ".build/hub-mirror"
 
 
-def download() -> None:
+def download(names: Sequence[str] = (LARGE, SMALL, EMBEDDER)) -> None:
     """Downloads the repositories that the cache lacks. Each one's listing is written last."""
     endpoint = os.environ.get("HF_ENDPOINT", "https://huggingface.co").rstrip("/")
     CACHE.mkdir(parents=True, exist_ok=True)
     with open(CACHE / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        for name, paths in REPOSITORIES.items():
-            folder = CACHE / name
+        for name in names:
+            folder, paths = CACHE / name, REPOSITORIES[name]
             if (folder / "listing").exists():
                 continue
             files = [save(f"{endpoint}/{name}/resolve/main/{path}", folder, path) for path in paths]
@@ -124,8 +127,11 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def serving(address: str) -> Iterator[Server]:
+def serving(address: str, tls: ssl.SSLContext | None = None) -> Iterator[Server]:
     with Server(address) as server:
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+            server.url = server.url.replace("http:", "https:")
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
             yield server

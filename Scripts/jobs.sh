@@ -1,18 +1,21 @@
 #!/bin/bash
 # Sets up the sandbox for WebAssembly jobs in .build/jobs: the bored-sandbox program, and Wasmtime's
 # library from its makers' Python wheel. `make jobs` runs it.
+#
+# usage: [JOBS_RUNTIME=DIRECTORY CROSS_CC=COMMAND] Scripts/jobs.sh [CPU]    (all three for a release)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # A new version has to pass SandboxTests, and to match Sources/Programs/bored-sandbox/wasmtime.h.
 version=51.0.0
-case $(uname -m) in
+cpu=${1:-$(uname -m)}
+case $cpu in
 x86_64) hash=cb4a48bae3de3c0ca99a67e05debbe4bfe48bea7f25ac71ee42fb3fd681ef93c ;;
 aarch64) hash=4c1ea115c98b1b0fe6dca5f7feb72691ec570fd153a6f9402920233118cacadb ;;
 *) echo "Jobs need an x86-64 or arm64 computer." >&2 && exit 1 ;;
 esac
 
-place=.build/jobs
+place=${JOBS_RUNTIME:-.build/jobs}
 sources=Sources/Programs/bored-sandbox
 mkdir -p $place
 exec 9> $place/lock
@@ -22,17 +25,7 @@ trap 'rm -rf "$work"' EXIT
 
 # Installs a Debian package if a command fails, or says how to.
 need() {
-    local package=$1
-    shift
-    "$@" > /dev/null 2>&1 && return
-    if [ "$(id -u)" = 0 ] && command -v apt-get > /dev/null; then
-        local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq)
-        local install=("${apt[@]}" install -y --no-install-recommends "$package")
-        "${install[@]}" > /dev/null 2>&1 || { "${apt[@]}" update && "${install[@]}" > /dev/null; }
-    fi
-    "$@" > /dev/null 2>&1 && return
-    echo "Jobs need $package. On Debian or Ubuntu: sudo apt-get install $package" >&2
-    exit 1
+    "${@:2}" > /dev/null 2>&1 || Scripts/need.sh "$1"
 }
 
 if [ "$(cat $place/wasmtime-version 2> /dev/null)" != $version ] || [ ! -e $place/libwasmtime.so ]
@@ -40,6 +33,7 @@ then
     need python3-pip python3 -m pip --version
     echo "wasmtime==$version --hash=sha256:$hash" > "$work/requirements.txt"
     python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: \
+        --platform={manylinux1,manylinux2014,manylinux_2_28}_"$cpu" \
         --require-hashes --requirement "$work/requirements.txt" --dest "$work"
     python3 -m zipfile --extract "$work"/*.whl "$work"
     mv "$work"/wasmtime-*.dist-info/licenses/LICENSE $place/LICENSE.wasmtime
@@ -50,10 +44,12 @@ fi
 digest=$(cat Scripts/jobs.sh $sources/* | sha256sum)
 if [ "$(cat $place/sources-digest 2> /dev/null)" != "$digest" ] || [ ! -e $place/bored-sandbox ]
 then
-    need gcc command -v cc
-    need libseccomp-dev cc -E -include seccomp.h -x c /dev/null
-    cc -O2 -Wall -Wextra -D_GNU_SOURCE -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE -pie \
-        -Wl,-z,relro,-z,now -s $sources/*.c -o "$work/bored-sandbox" -lseccomp -ldl
+    if [ -z "${CROSS_CC:-}" ]; then
+        need gcc command -v cc
+        need libseccomp-dev cc -E -include seccomp.h -x c /dev/null
+    fi
+    ${CROSS_CC:-cc} -O2 -Wall -Wextra -D_GNU_SOURCE -D_FORTIFY_SOURCE=2 -fstack-protector-strong \
+        -fPIE -pie -Wl,-z,relro,-z,now -s $sources/*.c -o "$work/bored-sandbox" -lseccomp -ldl
     mv "$work/bored-sandbox" $place
     echo "$digest" > $place/sources-digest
     echo "The job sandbox is in $place, with Wasmtime $version."

@@ -20,10 +20,21 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import hub_mirror
-from household_lab import ROUTER, Computer, Failure, Lab, Unavailable, isolate, until
+from household_lab import (
+    JSON,
+    ROUTER,
+    Computer,
+    Failure,
+    Lab,
+    Unavailable,
+    expect,
+    isolate,
+    last_json,
+    swift_runtime,
+    until,
+)
 from hub_mirror import EMBEDDER, LARGE, SMALL
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -35,17 +46,6 @@ QUESTION = "Describe the sea."
 TOKEN_COUNT = 8
 SAMPLING = f"--temperature 0 --max-tokens {TOKEN_COUNT}"
 LAYER_COUNT = 32
-JSON = dict[str, Any]
-
-
-def expect(condition: object, complaint: str) -> None:
-    if not condition:
-        raise Failure(complaint)
-
-
-def last_json(output: str) -> JSON:
-    value: JSON = json.loads(output.splitlines()[-1])
-    return value
 
 
 def prompt(model: str) -> str:
@@ -77,10 +77,7 @@ class Household:
         self.share = lab.work / "share"
         self.share.mkdir()
         shutil.copy(bored, self.share / "bored")
-        # A program that is not linked statically needs this machine's Swift runtime.
-        libraries = subprocess.run(["ldd", bored], capture_output=True, text=True, check=True)
-        runtime = re.findall(r"=> (/.*)/libswiftCore\.so", libraries.stdout)
-        self.shared = [self.share, *map(Path, runtime)]
+        self.shared = [self.share, *swift_runtime(bored)]
         self.desktop, self.laptop, self.server, self.stranger = (
             lab.boot(name, mirror.url, self.shared)
             for name in ("desktop", "laptop", "server", "stranger")

@@ -55,12 +55,11 @@ struct PackageTests {
             .map { $0.split(separator: " ") }.filter { $0[0].hasPrefix("-") }
         #expect(files.allSatisfy { $0[1] == "root/root" })
         let modes = Dictionary(uniqueKeysWithValues: files.map { (String($0[5]), String($0[0])) })
-        #expect(modes["./usr/bin/bored"] == "-rwxr-xr-x")
-        // This file can contain the gateway's API key.
-        #expect(modes["./etc/bored/serve.env"] == "-rw-r-----")
-        let others = modes.filter {
-            !["./usr/bin/bored", "./etc/bored/serve.env"].contains($0.key)
-        }
+        let programs = ["./usr/bin/bored", "./usr/share/bored/services.sh"]
+        for program in programs { #expect(modes[program] == "-rwxr-xr-x") }
+        // dpkg would ask about edited files there.
+        #expect(!modes.keys.contains { $0.hasPrefix("./etc/") })
+        let others = modes.filter { !programs.contains($0.key) }
         #expect(Set(others.values) == ["-rw-r--r--"])
         for name in [
             "man/man1/bored.1.gz", "bash-completion/completions/bored",
@@ -70,9 +69,6 @@ struct PackageTests {
             #expect(modes["./usr/share/" + name] != nil, "\(name)")
         }
         _ = try run("dpkg-deb", ["-R", package, folder + "/all"], in: folder)
-        #expect(
-            try text(folder + "/all/DEBIAN/conffiles")
-                == "/etc/bored/node.env\n/etc/bored/serve.env\n")
         #expect(try text(folder + "/all/DEBIAN/control").contains("libsodium23"))
         for service in ["node", "serve"] { try check(service, in: folder + "/all") }
     }
@@ -126,7 +122,7 @@ struct PackageTests {
         let known = Set(command.options.map(\.environmentName))
         let own = unit.filter { $0.hasPrefix("Environment=") }
             .flatMap { $0.dropFirst("Environment=".count).split(separator: " ") }
-        let settings = try text("\(root)/etc/bored/\(service).env").split(separator: "\n")
+        let settings = try text("\(root)/usr/share/bored/\(service).env").split(separator: "\n")
             .filter { $0.hasPrefix("#BORED_") }.map { $0.dropFirst() }
         #expect(settings.count > 3)
         var values: [String: String] = [:]

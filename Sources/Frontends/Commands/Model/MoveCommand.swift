@@ -13,7 +13,7 @@ enum MoveCommand: Command {
         notes: [
             "example: sudo bored model move /mnt/disk",
             "The models go to DIR/bored-models, and the old files are deleted once all are copied. "
-                + "With the package, this needs sudo. To resume after an interruption, run it "
+                + "With the services, this needs sudo. To resume after an interruption, run it "
                 + "again.",
         ])
 
