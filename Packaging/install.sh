@@ -97,6 +97,7 @@ $(readlink "$prefix/bin/bored"). Remove that first, or pass --prefix."
 
 choose_archive() {
     [ "$(uname -s)" = Linux ] || fail "BoredMesh runs on Linux. On $(uname -s), use a container."
+    [ -e /proc/self ] || fail "BoredMesh needs /proc. Mount it first: mount -t proc proc /proc"
     case $(uname -m) in
     x86_64 | amd64) archive=bored-linux-amd64 ;;
     aarch64 | arm64) archive=bored-linux-arm64 ;;

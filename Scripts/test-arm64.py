@@ -10,6 +10,7 @@ on x86 can't show memory-ordering bugs.
 import itertools
 import json
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -66,6 +67,7 @@ def cases(work: Path) -> Iterator[tuple[str, Command]]:
 def results(program: Command, case: Command, data: Path) -> list[JSON]:
     """All that a command prints but its timing. Each side imports the model for itself."""
     lines = output_of(*program, *case, "--alone", "--data", data).strip().split("\n")
+    shutil.rmtree(data / "models", ignore_errors=True)
     return [json.loads(line) | {"stats": None} for line in lines]
 
 

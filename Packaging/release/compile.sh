@@ -16,7 +16,7 @@ clang=("$toolchain/bin/clang" --target="$triple")
 libraries=(-l{sodium,lz4,pcre2-8,utf8proc,event,sqlite3,natpmp,miniupnpc,jpeg,png16,webp}
     -l{curl,ssl,crypto,z,zstd,qrencode,edit,tinfo,bsd,md})
 
-# Builds a library of the functions that a glibc 2.MINOR lacks.
+# Compiles the functions that a glibc 2.MINOR lacks.
 build_shims() {
     # shellcheck disable=SC2086
     "${clang[@]}" --sysroot="$debian" $hardening -O2 -Wall -Werror -DTARGET_GLIBC_MINOR="$1" \
@@ -48,7 +48,7 @@ compile() {
 # Links the objects with further options. Segments are aligned for pages of up to 64 KiB.
 link() {
     "${clang[@]}" -fuse-ld=lld -static-libgcc -s "$runtime/linux/$cpu/swiftrt.o" "@$place/objects" \
-        -L"$sysroot/archives" -L"$runtime/linux" "${libraries[@]}" \
+        "$scripts/arguments.c" -L"$sysroot/archives" -L"$runtime/linux" "${libraries[@]}" \
         -lswift{Core,Glibc,Synchronization,SwiftOnoneSupport,_Builtin_float,_Concurrency} \
         -lswift_{StringProcessing,RegexParser} -ldispatch -lBlocksRuntime -lstdc++ \
         -Wl,--as-needed -lm -ldl -lpthread -lrt -Wl,--defsym,main=bored_main \

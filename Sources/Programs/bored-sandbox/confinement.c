@@ -65,7 +65,7 @@ static bool apply_seccomp(void) {
         SCMP_A3(SCMP_CMP_MASKED_EQ, flags, MAP_ANONYMOUS));
     // abort(3) signals its own process.
     failures |= seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(tgkill), 1,
-        SCMP_A0(SCMP_CMP_EQ, getpid()));
+        SCMP_A0(SCMP_CMP_EQ, getpid(), 0));
     if (failures == 0) failures = seccomp_load(filter);
     seccomp_release(filter);
     return failures == 0;
