@@ -19,7 +19,7 @@ function open() {
   const local = fleet.computers.find(({ isLocal }) => isLocal)?.name || "this computer";
   const step = (text, line) => make("li", "", text, command(line));
   $("steps").replaceChildren(
-    step("Install BoredMesh on the new computer, from its package or with its installer.", "sudo sh install.sh --services"),
+    step("Copy the BoredMesh package to the new computer, and install it.", "sudo apt install ./bored_*.deb"),
     step(`On ${fleet.isPrivate ? "the computer that created the fleet" : isolated(local)}, get a code.`, "bored invite"),
     step("On the new computer, join with that code.", "bored join CODE"));
   for (const { id } of members()) known.add(id);
