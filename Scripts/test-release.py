@@ -8,6 +8,7 @@ which stands in for Alpine. Needs root and micromamba, and keeps 2 GB in .build/
 """
 
 import functools
+import os
 import shutil
 import ssl
 import subprocess
@@ -90,6 +91,17 @@ class System:
         expect(demo.returncode == 0 and times, "the demo failed")
         return times[0]
 
+    def chat(self) -> None:
+        """Types non-ASCII text on a terminal. Some of the systems have no locales."""
+        keyboard, terminal = os.openpty()
+        os.write(keyboard, "héllo 世\n/save /tmp/chat.json\n/exit\n".encode())
+        command = self.shell("TERM=xterm bored chat --alone --max-tokens 1")
+        subprocess.run(
+            command, stdin=terminal, stdout=terminal, stderr=terminal, timeout=120, check=True
+        )
+        saved = self.run("cat /tmp/chat.json")
+        expect("héllo 世" in saved, saved)
+
     def trust(self, hub: str, certificate: Path) -> None:
         """Checks that the hub is refused, and then adds its certificate where RHEL has them."""
         refusal = self.run(f"! HF_ENDPOINT={hub} bored pull {VISION} 2>&1")
@@ -143,6 +155,7 @@ def test(lab: Lab) -> None:
         for name in sys.argv[2:] or SYSTEMS:
             system = System(name, lab.work, mounts)
             seconds = system.install("http://127.0.0.1")
+            system.chat()
             system.trust(hub, share / "certificate")
             responses.add(system.use("bored", hub))
             print(f"{name}: the archive works, with the first token after {seconds:.1f} s")

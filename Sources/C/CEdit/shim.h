@@ -8,11 +8,13 @@
 
 #include <errno.h>
 #include <histedit.h>
+#include <langinfo.h>
 #include <locale.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #include <wchar.h>
 
@@ -210,19 +212,25 @@ static inline void bored_editor_close(bored_editor *e) {
     free(e);
 }
 
-// Opens an editor on stdin and stdout, or returns NULL if libedit is not installed. Only one editor
-// may be open at a time.
+// libedit gets the encoding and character widths from the locale.
+static inline int bored_editor_select_utf8(void) {
+    const char *names[] = {"C.UTF-8", "", "en_US.UTF-8", NULL};
+    for (const char **name = names; *name; name++)
+        if (setlocale(LC_CTYPE, *name) && strcmp(nl_langinfo(CODESET), "UTF-8") == 0) return 1;
+    return 0;
+}
+
+// Opens an editor on stdin and stdout, or returns NULL if libedit or a UTF-8 locale is missing.
+// Only one editor may be open at a time.
 static inline bored_editor *bored_editor_open(int signals, int capacity, int history_count) {
     bored_editor *e = calloc(1, sizeof *e);
     if (!e) return NULL;
-    if (!bored_editor_load(e)) {
+    if (!bored_editor_select_utf8() || !bored_editor_load(e)) {
         free(e);
         return NULL;
     }
     e->signals = signals;
     e->capacity = capacity;
-    // libedit gets the encoding and character widths from the C locale functions.
-    if (!setlocale(LC_CTYPE, "C.UTF-8")) setlocale(LC_CTYPE, "");
     e->editor = e->init("bored", stdin, stdout, stderr);
     e->history = e->history_init();
     if (!e->editor || !e->history) {

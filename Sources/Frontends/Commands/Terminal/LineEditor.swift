@@ -21,8 +21,8 @@ final class LineEditor {
     // Freed in deinit, and used only by the thread that created it.
     private let editor: UnsafeMutablePointer<bored_editor>
 
-    /// Creates the terminal's line editor; nil if libedit is not installed. Only one editor can
-    /// exist at a time.
+    /// Creates the terminal's line editor; nil if libedit or a UTF-8 locale is missing. Only one
+    /// editor can exist at a time.
     init?(signals: SignalPipe) {
         let editor = unsafe bored_editor_open(
             signals.output, CInt(Limits.typedCharacterCount), CInt(Limits.historyLineCount))
