@@ -14,6 +14,17 @@ import Testing
         try mesh.run(["doctor", "--data", mesh.data(0)] + extra)
     }
 
+    @Test func `failed starts do not make the clock look slow`() throws {
+        try mesh.start(1)
+        let taken = ["--listen", try mesh.address(1).description, "--data", mesh.data(0)]
+        for _ in 0..<5 {
+            let run = try mesh.run(["node", "--no-local-discovery", "--no-port-mapping"] + taken)
+            #expect(run.code == 1, "\(run.output)")
+        }
+        let next = try DataDirectory(mesh.data(0)).firstSequence(wallMilliseconds: 0)
+        #expect(next > 0 && next < (SystemClock.wallSeconds() + 60) * 1_000)
+    }
+
     @Test func `a healthy node has nothing in its way, and the words tell nothing of its owner`()
         throws
     {

@@ -84,6 +84,8 @@ static cl_mem slots[bored_device_slot_count];
 static uint8_t *area;
 
 static int load_library(void) {
+    // A statically linked program exports no symbols, and drivers crash in it.
+    if (!dlsym(RTLD_DEFAULT, "malloc")) return 0;
     void *library = dlopen("libOpenCL.so.1", RTLD_NOW);
     if (!library) return 0;
     FUNCTIONS(LOAD)

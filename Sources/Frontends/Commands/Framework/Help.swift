@@ -94,6 +94,11 @@ public enum Help {
         throws(UsageError) -> CommandSpecification
     {
         if let command = commands.first(where: { $0.name == name }) { return command }
+        guard !["update", "upgrade", "uninstall"].contains(name) else {
+            throw UsageError(
+                "Unknown command '\(name)'. To \(name) BoredMesh, use what installed it: "
+                    + "install.sh, apt, pipx or uv.")
+        }
         let near =
             synonyms[name] ?? commands.first { $0.name.hasSuffix(" " + name) }?.name
             ?? nearest(to: name, among: commands.map(\.name))
@@ -134,7 +139,7 @@ enum HelpCommand: Command {
             .init(
                 "model-names", .flag, "list available model names, for shell completion"),
         ],
-        notes: ["make install puts the man pages and completions in their standard locations."])
+        notes: ["The installer, the package and make install set up man pages and completions."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let commands = Program.specifications

@@ -12,6 +12,7 @@ import Primitives
 import Runtime
 import Store
 import Wire
+import Workloads
 
 /// Examines this computer and its view of the mesh, for `bored doctor` and `bored status`.
 struct Checkup {
@@ -60,8 +61,17 @@ struct Checkup {
         if fleet?.isShutOut != true { findings += Diagnosis.mesh(mesh) }
         if ServiceMembership.isLeftOut(by: settings), here.directory?.runningNode() == nil {
             findings += ["bored-node", "bored-serve"].compactMap(Diagnosis.service)
+            if let swarm = RunningNode.ofInstalledService()?.swarm, Fleet(swarm: swarm) == nil,
+                Fleet(swarm: try settings.swarmName()) != nil
+            {
+                findings.append(Diagnosis.servicesOutsideFleet)
+            }
         }
-        findings += (here.running?.warnings ?? []).map {
+        // The job sandbox may have been installed since the node started.
+        let warnings = (here.running?.warnings ?? []).filter {
+            $0.subject != "jobs" || WebAssemblyWorkload.missingRuntime != nil
+        }
+        findings += warnings.map {
             Finding($0.subject, .hint, $0.sentence, $0.remedy)
         }
         findings += storeFaults(here, own)

@@ -289,8 +289,14 @@ enum Diagnosis {
         }
         guard Systemd.isStopped(unit) else { return nil }
         return Finding(
-            "service", .fault, "\(unit) is stopped.", "Run sudo systemctl start \(unit).")
+            "service", .fault, "\(unit) is stopped.",
+            "Run sudo systemctl start \(unit). If it stops again, see \(log).")
     }
+
+    /// A user joined a fleet before the services were installed.
+    static let servicesOutsideFleet = Finding(
+        "service", .hint, "You are in a fleet, but this computer's services are not.",
+        "Run bored join CODE again, or bored invite if you created the fleet here.")
 
     /// Diagnoses whether the API server is listening on its default port.
     ///

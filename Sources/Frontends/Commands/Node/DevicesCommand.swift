@@ -1,5 +1,6 @@
 import Devices
 import Engine
+import Glibc
 import JSON
 import Platform
 import Primitives
@@ -18,9 +19,14 @@ enum DevicesCommand: Command {
 
     /// The path of the running executable, which stays valid after an upgrade replaces the file.
     fileprivate static let program = ChildProcess.ownPath
-    fileprivate static let advice =
-        "install ocl-icd-libopencl1 and your GPU's OpenCL driver (NVIDIA's driver, AMD's ROCm or "
-        + "Intel's compute runtime)"
+    fileprivate static var advice: String {
+        // Only a statically linked program exports no symbols. The address is not used.
+        guard unsafe dlsym(nil, "malloc") != nil else {
+            return "the static build can't load drivers, so use the one for glibc or a container"
+        }
+        return "install ocl-icd-libopencl1 and your GPU's OpenCL driver (NVIDIA's driver, AMD's "
+            + "ROCm or Intel's compute runtime)"
+    }
 
     /// Says which OpenCL driver failure hid some devices, and what to do about it.
     fileprivate static func explain(_ fault: DeviceError) -> String {

@@ -1,4 +1,5 @@
 import Primitives
+import Store
 import Workloads
 
 extension OptionSpecification {
@@ -27,5 +28,12 @@ extension Settings {
             }
         }
         return permission
+    }
+
+    /// A warning if `--jobs` allows jobs that this computer can't run.
+    func jobWarnings() throws(UsageError) -> [RunningNode.Warning] {
+        guard try jobPermission() != .nobody, let advice = WebAssemblyWorkload.missingRuntime
+        else { return [] }
+        return [RunningNode.Warning("jobs", "No job can run.", "--jobs is set, but \(advice).")]
     }
 }

@@ -15,7 +15,6 @@ import Runtime
 import Sensors
 import Store
 import Wire
-import Workloads
 
 /// `bored node`: runs a node of the mesh on this computer.
 enum NodeCommand: Command {
@@ -37,6 +36,11 @@ enum NodeCommand: Command {
         let startedAt = SystemClock.now()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         try directory.noteSequence(first)
+        // Also after a failed start, which a service manager may repeat for hours.
+        defer {
+            let last = first + SystemClock.now().since(startedAt).milliseconds
+            try? directory.noteSequence(last, isLast: true)
+        }
         var given = try loopSettings(settings, directory, firstSequence: first)
         try settings.addMembership(to: &given, for: keys.id)
         try settings.addCircle(to: &given, ofNodeIn: directory)
@@ -56,11 +60,8 @@ enum NodeCommand: Command {
         try directory.announce(running, holding: lock)
         try announce(loop, settings, in: log)
         if let metrics { announce(metrics, in: log) }
-        announce(given.jobs, in: log)
-        running.warnings = try settings.unmetLimits(store: store)
-        for warning in running.warnings {
-            log.write("warning", warning.sentence + " " + warning.remedy)
-        }
+        running.warnings = try settings.unmetLimits(store: store) + settings.jobWarnings()
+        for warning in running.warnings { announce(warning, in: log) }
         running.models = try addModels(
             settings, keys: keys, store: store, log: log, loop: &loop)
         loop.restoreCircle(directory.sharedModels(inSwarm: swarm, key: given.node.circle.key))
@@ -80,8 +81,6 @@ enum NodeCommand: Command {
             }
         }
         try leave(&loop, local, log: log)
-        let last = first + SystemClock.now().since(startedAt).milliseconds
-        try? directory.noteSequence(last, isLast: true)
         directory.withdraw(holding: lock)
         let isStopped = loop.isSignalled
         loop.finish()
@@ -123,9 +122,9 @@ enum NodeCommand: Command {
         if let warning = metrics.warning { log.write("metrics", warning) }
     }
 
-    private static func announce(_ jobs: JobPermission, in log: NodeLog) {
-        guard jobs != .nobody, let advice = WebAssemblyWorkload.missingRuntime else { return }
-        log.write("jobs", advice)
+    private static func announce(_ warning: RunningNode.Warning, in log: NodeLog) {
+        let kind = warning.subject == "jobs" ? "jobs" : "warning"
+        log.write(kind, warning.sentence + " " + warning.remedy)
     }
 
     /// Creates a node's event loop. If its port is taken, the error says by what, and what to do.

@@ -71,7 +71,8 @@ enum InstalledNodeOptions {
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())
         _ = try (settings.threadCount(), settings.kernelLevel(), settings.presence())
         _ = try (settings.group(), settings.watts(), settings.price(), settings.nodeName())
-        for warning in try settings.unmetLimits(store: Installation.store) {
+        for warning in try settings.unmetLimits(store: Installation.store) + settings.jobWarnings()
+        {
             Console.note("Warning: \(warning.sentence) \(warning.remedy)")
         }
     }

@@ -22,13 +22,16 @@ enum StatusCommand: Command {
             listing = (try? settings.fleetListing()) ?? listing
         }
         // Another user needs the API server, and no membership.
-        let needsServer = settings.isGuest && checkup.findings.contains { $0.subject == "service" }
+        let needsServer =
+            settings.isGuest
+            && checkup.findings.contains { $0.subject == "service" && $0.outcome == .fault }
         // What the listing says by name replaces these findings.
         let replaced =
             ["models in the mesh"] + (served != nil || needsServer ? ["fleet"] : [])
             + (listing.computers.count > 1 ? ["other nodes"] : [])
+        let warnings = ["limits", "local network", "web UI", "service", "jobs"]
         var findings = checkup.findings.filter { finding in
-            let isWarning = ["limits", "local network", "web UI"].contains(finding.subject)
+            let isWarning = warnings.contains(finding.subject)
             return (finding.outcome == .fault || isWarning) && !replaced.contains(finding.subject)
         }
         findings += self.findings(
