@@ -93,6 +93,8 @@ check_destination() {
     esac
     [ ! -L "$prefix/bin/bored" ] || fail "$prefix/bin/bored is a link to another installation, \
 $(readlink "$prefix/bin/bored"). Remove that first, or pass --prefix."
+    [ ! -e "$prefix/bin/bored" ] || [ -e "$installed" ] || grep -q BoredMesh "$prefix/bin/bored" \
+        || fail "$prefix/bin/bored is another program. Rename it, or pass --prefix."
 }
 
 choose_archive() {
@@ -117,7 +119,8 @@ fetch() {
     case $location in
     http://* | https://*)
         if has curl; then
-            curl --fail --silent --show-error --location --connect-timeout 20 --speed-limit 1 \
+            [ -t 2 ] && progress=--progress-bar || progress=--silent
+            curl --fail $progress --show-error --location --connect-timeout 20 --speed-limit 1 \
                 --speed-time 30 "$from"
         elif wget --version > /dev/null 2>&1; then
             wget --no-verbose --tries 1 --timeout 30 -O - "$from"
@@ -128,7 +131,11 @@ fetch() {
             fail "Downloads need curl or wget. Install one, or name a directory with the release."
         fi
         ;;
-    *) cat -- "$from" ;;
+    *)
+        [ -f "$from" ] || fail "Can't get $from. Name the directory with the release's files, or \
+its URL with http:// or https://."
+        cat -- "$from"
+        ;;
     esac > "$work/$1" || fail "Can't get $from. Check the location, the network and the free space \
 in ${work%/*}. Nothing was changed."
 }
@@ -164,8 +171,10 @@ each_file() { while IFS= read -r file; do "$1" "$file"; done < "$work/files"; }
 
 # Files are written beside their destinations and then renamed, which also works while bored runs.
 stage() {
+    # A run that was killed leaves its files.
+    rm -f "$prefix/$1".new-[0-9]* 2> /dev/null || true
     { mkdir -p "$prefix/${1%/*}" && cp "$work/bored/$1" "$prefix/$1$staged"; } \
-        || fail "Can't write to $prefix/${1%/*}. Check its owner and free space, or pass --prefix."
+        || fail "Can't write to $prefix/${1%/*}. If it is not full, use sudo or another --prefix."
 }
 commit() { mv -f "$prefix/$1$staged" "$prefix/$1"; }
 unstage() { rm -f "$prefix/$1$staged" 2> /dev/null || true; }
@@ -176,8 +185,8 @@ clean_up() {
 }
 
 install_files() {
-    tar -x -z -o -f "$work/$archive" -C "$work" \
-        || fail "Can't unpack in ${work%/*}. Free some space there, or set TMPDIR."
+    tar -x -z -o -f "$work/$archive" -C "$work" 2> /dev/null \
+        || fail "Can't unpack in ${work%/*}. Free 100 MB there, or set TMPDIR."
     $services || rm -r "$work/bored/lib"
     : > "$work/bored/share/bored/installed"
     # The program comes last, so that a run that is killed leaves the previous one.
@@ -192,7 +201,6 @@ $prefix/bin. If that is mounted noexec, pass another --prefix. Nothing was chang
     each_file commit
     while IFS= read -r file; do rm -f "$prefix/$file"; done < "$work/obsolete"
     rm "$work/files"
-    trap 'exit 130' HUP INT TERM
     echo "Installed $version in $prefix/bin."
 }
 
@@ -202,7 +210,9 @@ start_services() {
     started=''
     for unit in bored-node bored-serve; do
         if ! $had_services; then
-            # Removing the Debian package masks its units.
+            # A removed Debian package leaves its units masked, and remembers their links.
+            ! has deb-systemd-helper \
+                || DPKG_MAINTSCRIPT_PACKAGE=bored deb-systemd-helper purge $unit.service
             systemctl --quiet unmask $unit
             systemctl --quiet reenable $unit
         fi
@@ -217,6 +227,7 @@ start_services() {
     "$prefix/share/bored/services.sh" wait
     for unit in $started; do
         systemctl --quiet is-active "$unit" || fail "$unit did not start. See: journalctl -u $unit"
+        echo "$unit is running the new version."
     done
 }
 
@@ -225,6 +236,11 @@ suggest_next_step() {
     if ! [ "$found" -ef "$prefix/bin/bored" ]; then
         [ -z "$found" ] || echo "Your shell finds another copy first: $found"
         echo "Run this, and add it to your shell's profile: export PATH=\"$prefix/bin:\$PATH\""
+    fi
+    if [ "$(id -u)" = 0 ] && [ -n "${SUDO_USER:-}" ] && has getent; then
+        own=$(getent passwd "$SUDO_USER" | cut -d : -f 6)/.local/bin/bored
+        [ ! -e "$own" ] || [ "$own" -ef "$prefix/bin/bored" ] \
+            || echo "$own may hide this copy. To remove it, run without sudo: install.sh --uninstall"
     fi
     if $services; then
         echo "Next, run bored status. To pool computers, run bored invite on one."

@@ -15,6 +15,8 @@ add_owner() {
         && [ -z "$(getent group bored | cut -d : -f 4)" ] \
         && name=$(id -un "$installer" 2> /dev/null) && usermod --append --groups bored "$name"; then
         echo "$name is now in the group bored, and can manage this computer's models and fleet."
+    elif [ -z "$(getent group bored | cut -d : -f 4)" ]; then
+        echo "To let a user manage this computer's models and fleet: usermod -aG bored NAME"
     fi
 }
 

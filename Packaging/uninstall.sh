@@ -31,4 +31,5 @@ echo "Removed BoredMesh from $prefix. Your keys and models stay in ~/.bored."
 if $has_services; then
     systemctl daemon-reload
     echo "Those of the services stay in /var/lib/bored, and their settings in /etc/bored."
+    [ ! -L /var/lib/bored/models ] || echo "Their models stay in $(readlink /var/lib/bored/models)."
 fi

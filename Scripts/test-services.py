@@ -162,6 +162,22 @@ def use_the_installer(computer: Computer, release: Path, new: str, share: Path) 
     check_services(computer, before, "/usr/bin/bored")
     computer.run(f"sudo dpkg --remove bored && {install} --services && sudo dpkg --purge bored")
     check_services(computer, before, "/usr/local/bin/bored")
+    computer.run(f"{install} --uninstall && sudo dpkg --install {new}")
+    check_services(computer, before, "/usr/bin/bored")
+
+
+def add_services_later(computer: Computer, release: Path, share: Path) -> None:
+    """A user's own installation came first. The computer says what that leaves undone."""
+    computer.run(f"sh {release}/install.sh && .local/bin/bored fleet new home")
+    for command, advice in (
+        (f"sudo sh {release}/install.sh --services", "may hide this copy"),
+        ("bored status", "services are not"),
+        ("sudo bored service set --jobs any", "sandbox is not installed"),
+        ("bored invite && bored status", "sandbox is not installed"),
+        (f"bored model import {share}/boredling.gguf --name a --spread", "needs another computer"),
+    ):
+        output = " ".join(computer.attempt(f"exec 2>&1; {command}").stdout.split())
+        expect(advice in output, f"$ {command}\n{output}")
 
 
 def test(lab: Lab) -> None:
@@ -187,6 +203,7 @@ def test(lab: Lab) -> None:
     output_of("minisign", "-G", "-W", "-s", key, "-p", lab.work / "key.pub")
     output_of(scripts / "sign.sh", release, key)
     use_the_installer(lab.boot("installer", "", shared), release, new, share)
+    add_services_later(lab.boot("later", "", shared), release, share)
     print("install.sh installs, upgrades and removes the services")
 
 

@@ -106,6 +106,7 @@ class InstallerTests(unittest.TestCase):
         self.assertEqual(run(self.program), "bored 1 amd64\n")
         self.assertTrue((self.home / ".local/share/man/man1/bored.1").exists())
         self.program.with_name("other").write_text("mine")
+        self.program.with_suffix(".new-1").write_text("from a run that was killed")
         self.add("curl")
         self.add("minisign")
         self.install(self.serve(self.second))
@@ -182,6 +183,8 @@ class InstallerTests(unittest.TestCase):
         self.program.parent.mkdir(parents=True)
         self.program.symlink_to("/bin/true")
         self.refuse("another installation")
+        script(self.program, "echo mine")
+        self.refuse("another program")
 
     def test_packing_again_gives_the_same_bytes(self):
         self.addCleanup(os.umask, os.umask(0o077))
