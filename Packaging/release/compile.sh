@@ -51,7 +51,7 @@ link() {
         "$scripts/arguments.c" -L"$sysroot/archives" -L"$runtime/linux" "${libraries[@]}" \
         -lswift{Core,Glibc,Synchronization,SwiftOnoneSupport,_Builtin_float,_Concurrency} \
         -lswift_{StringProcessing,RegexParser} -ldispatch -lBlocksRuntime -lstdc++ \
-        -Wl,--as-needed -lm -ldl -lpthread -lrt -Wl,--defsym,main=bored_main \
+        -Wl,--as-needed -lm -ldl -lpthread -lrt -Wl,--defsym,main=bored_main -T "$scripts/discard.ld" \
         -Wl,--gc-sections,--build-id=sha1,-z,relro,-z,now,-z,max-page-size=65536 "$@"
 }
 
