@@ -588,16 +588,17 @@ class Proof:
                 f"lets in {self.filter()}", f"routers {self.router_count()}"]
 
     def mapping(self) -> str:
-        inside = self.inside()
-        seen = [self.ask(inside, self.witness(number)) for number in range(3)]
-        # Another port of a host that was asked already.
-        seen.append(self.ask(inside, self.witness(2)))
+        # The last is another port of the same host. They stay open, so that no port is used twice.
+        witnesses = [self.witness(number) for number in (0, 1, 2, 2)]
+        # Two random ports can be equal by chance. A shared mapping shows for every sender.
+        senders = [self.inside() for _ in range(3)]
+        seen = [tuple(self.ask(sender, witness) for sender in senders) for witness in witnesses]
         with entered(self.lab.full(self.place.machines[0])):
             itself = socket.socket(self.family, socket.SOCK_DGRAM)
             itself.connect((WITNESSES[self.family][0], 1))
         if len(set(seen)) == 1:
-            own = (itself.getsockname()[0], inside.getsockname()[1])
-            return "own address" if seen[0] == own else "one port for all"
+            own = (itself.getsockname()[0], senders[0].getsockname()[1])
+            return "own address" if seen[0][0] == own else "one port for all"
         return "a port for each" if len(set(seen)) == len(seen) else "some ports"
 
     def filter(self) -> str:
