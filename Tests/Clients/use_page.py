@@ -355,14 +355,25 @@ SEARCH_WHILE_LOADING = """IDBIndex.prototype.getAll = (original => function (...
   return original.apply(this, words);
 })(IDBIndex.prototype.getAll), true"""
 
+# Reports a change by another tab, and confirms the name being typed while that change is read.
+RENAME_WHILE_MERGING = """IDBIndex.prototype.getAll = (original => function (...words) {
+  IDBIndex.prototype.getAll = original;
+  document.activeElement.dispatchEvent(new KeyboardEvent("keydown", { key: "Enter" }));
+  return original.apply(this, words);
+})(IDBIndex.prototype.getAll), new BroadcastChannel("chats").postMessage(location.hash.slice(1))"""
+
 
 def chats_as_files(browser: Browser, tab: Tab) -> None:
     tab.press("Control", "k")
     tab.press("ArrowDown")
     number = tab.value(count("#list li"))
     tab.press("F2")
-    tab.type("A name of my own")
+    tab.type("A first name")
     tab.press("Enter")
+    tab.wait("document.activeElement.textContent === 'A first name'")
+    tab.press("F2")
+    tab.type("A name of my own")
+    tab.value(RENAME_WHILE_MERGING)
     tab.wait(f"{texts('#list li:first-child .name')}.startsWith('A name of my own')")
     say("renamed", tab.value("document.title"))
     tab_to(tab, '[aria-label="Save as Markdown"]')

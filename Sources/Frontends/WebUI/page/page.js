@@ -276,15 +276,18 @@ async function merge(id) {
   chats.refresh();
   const conversation = opened.get(id);
   if (!conversation) return;
+  // What this tab does during the reads is newer than what they return.
+  const { title } = conversation.chat, ownAnswers = new Set(running.keys());
   const stored = (await store.chats()).find(chat => chat.id === id);
   if (!stored) return forgetChat(id);
-  const { leaf } = conversation;
   for (const message of await store.messages(id)) {
     const known = conversation.messages.get(message.id);
-    if (running.has(message.id)) continue;
+    if (ownAnswers.has(message.id) || running.has(message.id)) continue;
     if (known) Object.assign(known, message); else conversation.messages.set(message.id, message);
   }
-  Object.assign(conversation.chat, stored, { leaf: leaf?.id });
+  const { leaf, chat } = conversation;
+  const renamed = chat.title === title ? {} : { title: chat.title, isNamed: chat.isNamed };
+  Object.assign(chat, stored, { leaf: leaf?.id }, renamed);
   if (leaf) conversation.show(leaf);
   if (conversation === open) draw();
 }
