@@ -104,7 +104,8 @@ import Testing
     }
 
     @Test func `a node takes no task beyond the memory that it lends`() throws {
-        let way = try startWorkers([["--memory", "1M"]])
+        // Without --model, the built-in model would take some of that memory a moment later.
+        let way = try startWorkers([["--memory", "1M", "--model", "tiny"]])
         let refused = try mesh.run(train(to: "out", steps: 2, way + ["--peers-only"]))
         #expect(refused.code == 1 && refused.output.contains("offers 1 MiB"), "\(refused.output)")
         let expected = try hash(mesh.run(train(to: "alone", steps: 2, ["--alone"])))
