@@ -12,7 +12,7 @@ shift
 slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
 waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
 # These take longest, so they start first.
-long='\.(Device|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
+long='\.(Device.*|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
 # A module or suite that takes this long has hung.
 limit=20m
 # Swift Testing would record a backtrace for every thrown error, even one that is caught at once.

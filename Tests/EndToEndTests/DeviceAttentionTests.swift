@@ -6,7 +6,7 @@ import Testing
 import Transformers
 
 /// Tests of the device's attention and single-token matmuls at the edges of their tiles.
-extension DeviceTests {
+extension DeviceLayerTests {
     @Test(arguments: [(80, 150), (48, 33)])
     func `attention over several tiles has the processor's bits`(headSize: Int, window: Int) throws
     {

@@ -5,7 +5,7 @@ import Tensors
 import Testing
 import Transformers
 
-extension DeviceTests {
+extension DeviceLayerTests {
     @Test func `image tokens have the processor's bits`() throws {
         var parts = UncheckedShape(
             architecture: .qwen3, layerCount: 3, hiddenSize: 64, vocabularySize: 64,

@@ -9,7 +9,7 @@ import Testing
 import Transformers
 
 /// Tests of whole layers and their KV caches on a device.
-extension DeviceTests {
+@Suite(.serialized, .device) struct DeviceLayerTests: DeviceSuite {
     private func model(_ format: WeightFormat) throws -> LocalModel {
         let shape = try ModelShape(
             .init(

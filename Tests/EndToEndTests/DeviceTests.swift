@@ -7,39 +7,8 @@ import TestModels
 import TestProcesses
 import Testing
 
-private let firstDevice = (try? BuiltProgram("bored").path).flatMap {
-    DeviceListing(program: $0).devices.first
-}
-
 /// Checks that an OpenCL device's results are bit-identical to the CPU's, even if the device fails.
-@Suite(
-    .serialized,
-    .enabled(
-        if: firstDevice != nil,
-        "needs an OpenCL device: sudo apt-get install pocl-opencl-icd ocl-icd-libopencl1"))
-struct DeviceTests {
-    func start(byteLimit: Int = 1 << 30) throws -> Device {
-        try Device(
-            try #require(firstDevice), byteLimit: byteLimit, takesAll: true, beside: .detected,
-            pool: SerialFor()
-        ) { _ in }
-    }
-
-    func product(
-        _ matrix: PanelMatrix, rowCount: Int = 2, on device: Device?
-    ) -> [UInt32] {
-        var random = SeededRandom(seed: UInt64(rowCount))
-        var x = FloatBuffer(count: rowCount * matrix.inputCount)
-        x.write((0..<x.count).map { _ in Float(random.below(20_001) - 10_000) / 777 })
-        var y = FloatBuffer(count: rowCount * matrix.outputCount)
-        var scratch = ProductScratch(
-            rowCount: rowCount, inputCount: matrix.inputCount,
-            twoTermOutputCount: rowCount == 9 ? matrix.outputCount : nil)
-        Kernels(level: .scalar, device: device).multiply(
-            matrix, by: x, rowCount: rowCount, into: &y, scratch: &scratch, pool: SerialFor())
-        return y.array().map(\.bitPattern)
-    }
-
+@Suite(.serialized, .device) struct DeviceTests: DeviceSuite {
     @Test func `products of every format and shape equal those of the scalar reference`() throws {
         let device = try start()
         let shapes = [(1, 256, 1), (33, 512, 8), (95, 1_024, 9), (64, 256, 300), (4_200, 1_024, 2)]

@@ -8,7 +8,7 @@ import TestProcesses
 import Testing
 
 /// Tests of drivers that hang, crash or return garbage, and of what they report about a device.
-extension DeviceTests {
+@Suite(.serialized, .device) struct DriverFaultTests: DeviceSuite {
     /// The warnings that a device has given.
     private final class Warnings: Sendable {
         let lines = Mutex<[String]>([])
