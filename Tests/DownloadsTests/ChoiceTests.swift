@@ -25,6 +25,25 @@ struct ChoiceTests {
         #expect(try names(.file("m-Q8_0-00002-of-00002.gguf"), files) == parts)
     }
 
+    @Test func `a draft head is not taken for the model`() throws {
+        let files = listing("m-UD-Q4_K_XL.gguf", "MTP/mtp-m-Q4_0.gguf", "eagle3-m-Q8_0.gguf")
+        #expect(try names(.any, files) == ["m-UD-Q4_K_XL.gguf"])
+        #expect(try names(.file("MTP/mtp-m-Q4_0.gguf"), files) == ["MTP/mtp-m-Q4_0.gguf"])
+    }
+
+    @Test func `an underscore may come before a quantization, but not split one`() throws {
+        let files = listing("m_Q4_K_M.gguf", "m_IQ4_XS.gguf", "m_F16.gguf", "m_BF16.gguf")
+        #expect(try names(.any, files) == ["m_Q4_K_M.gguf"])
+        #expect(try names(.quantisation("f16"), files) == ["m_F16.gguf"])
+        #expect(throws: DownloadError.self) { try names(.quantisation("K_M"), files) }
+    }
+
+    @Test func `the token stays at home if the environment says so`() throws {
+        let variables = ["HF_TOKEN": "secret", "HF_HUB_DISABLE_IMPLICIT_TOKEN": "1"]
+        #expect(
+            try HubSettings(environment: { variables[$0] }, readFile: { _ in nil }).token == nil)
+    }
+
     @Test func `of many quantisations the usual one is taken`() throws {
         let files = listing(
             "m-Q4_K_S.gguf", "m-Q4_K_M.gguf", "m-Q4_0.gguf", "m-UD-Q4_K_XL.gguf", "Q2_K/m-Q2_K.gguf"

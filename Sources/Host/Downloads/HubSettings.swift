@@ -41,8 +41,10 @@ public struct HubSettings: Hashable, Sendable {
         let folder = path("HF_HOME") ?? caches.map { $0 + "/huggingface" }
         cacheFolder =
             path("HF_HUB_CACHE") ?? path("HUGGINGFACE_HUB_CACHE") ?? folder.map { $0 + "/hub" }
-        let answer = value("HF_HUB_OFFLINE", "TRANSFORMERS_OFFLINE")?.uppercased()
-        isOffline = ["1", "ON", "YES", "TRUE"].contains(answer)
+        func isOn(_ text: String?) -> Bool {
+            ["1", "ON", "YES", "TRUE"].contains(text?.uppercased())
+        }
+        isOffline = isOn(value("HF_HUB_OFFLINE", "TRANSFORMERS_OFFLINE"))
         endpoint = value("HF_ENDPOINT") ?? Self.standardEndpoint
         while endpoint.hasSuffix("/") { endpoint.removeLast() }
         if !endpoint.hasPrefix("https://"), !endpoint.hasPrefix("http://") {
@@ -54,7 +56,7 @@ public struct HubSettings: Hashable, Sendable {
             token = readFile(file)?.trimmed
             tokenSource = file
         }
-        if token?.isEmpty == true { token = nil }
+        if token?.isEmpty == true || isOn(value("HF_HUB_DISABLE_IMPLICIT_TOKEN")) { token = nil }
         // The token goes into a header of every request.
         if let token, !token.utf8.allSatisfy({ (33...126).contains($0) }) {
             throw DownloadError(

@@ -185,14 +185,21 @@ struct GGUFModel: Hashable {
     /// A GGUF model's path in its repository, without the part number and extension.
     var stem: String
 
-    /// Groups a repository's GGUF files into models, skipping vision projectors and importance
-    /// matrices.
+    /// The first words in the names of heads for speculative decoding, which are no models.
+    private static let draftHeads = ["mtp", "eagle3", "dflash", "dspark"]
+
+    /// Groups a repository's GGUF files into models, skipping vision projectors, importance
+    /// matrices and, beside a model, its draft heads.
     static func all(in files: [RepositoryFile]) -> [GGUFModel] {
-        var models: [GGUFModel] = []
-        for file in files.sorted(by: { $0.path < $1.path }) {
+        let files = files.filter { file in
             let name = file.name.lowercased()
-            guard name.hasSuffix(".gguf"), !name.contains("mmproj"), !name.contains("imatrix")
-            else { continue }
+            return name.hasSuffix(".gguf") && !name.contains("mmproj") && !name.contains("imatrix")
+        }
+        let main = files.filter { file in
+            !draftHeads.contains { file.name.lowercased().hasPrefix($0 + "-") }
+        }
+        var models: [GGUFModel] = []
+        for file in (main.isEmpty ? files : main).sorted(by: { $0.path < $1.path }) {
             let stem =
                 SplitName.parse(file.path)?.stem ?? String(file.path.dropLast(".gguf".count))
             if let last = models.last, last.stem == stem {
@@ -211,10 +218,17 @@ struct GGUFModel: Hashable {
         let wanted = Array(word.lowercased().utf8)
         guard !wanted.isEmpty, text.count >= wanted.count else { return false }
         let isMark: (UInt8) -> Bool = { [UInt8(ascii: "-"), 46, 47].contains($0) }
+        // An underscore also joins the parts of a quantization's name, so only a whole one counts.
+        let isQuantization = ["q", "iq", "tq", "f", "bf", "mxfp", "nvfp"].contains { kind in
+            word.lowercased().hasPrefix(kind) && word.dropFirst(kind.count).first?.isNumber == true
+        }
+        func isAfterUnderscore(_ start: Int) -> Bool {
+            isQuantization && text[start - 1] == UInt8(ascii: "_")
+        }
         return (0...text.count - wanted.count).contains { start in
             let end = start + wanted.count
             return text[start..<end].elementsEqual(wanted)
-                && (start == 0 || isMark(text[start - 1]))
+                && (start == 0 || isMark(text[start - 1]) || isAfterUnderscore(start))
                 && (end == text.count || isMark(text[end]))
         }
     }
