@@ -7,7 +7,7 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends pkg-config libsodium-dev liblz4-dev libpcre2-dev \
     libutf8proc-dev libcurl4-openssl-dev libevent-dev libedit-dev libnatpmp-dev libminiupnpc-dev \
     libqrencode-dev zlib1g-dev libzstd-dev libsqlite3-dev opencl-c-headers \
-    libjpeg-dev libpng-dev libwebp-dev \
+    libjpeg-dev libpng-dev libwebp-dev libgif-dev \
     libjs-markdown-it libjs-highlight.js libjs-katex \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
@@ -21,7 +21,7 @@ RUN swift build -c release --static-swift-stdlib -Xlinker -s --product bored \
 FROM ${RUNTIME_IMAGE}
 RUN apt-get update \
  && apt-get install -y --no-install-recommends libsodium23 liblz4-1 libpcre2-8-0 libutf8proc2 libstdc++6 \
-    zlib1g libzstd1 libsqlite3-0 libjpeg62-turbo libpng16-16 libwebp7 \
+    zlib1g libzstd1 libsqlite3-0 libjpeg62-turbo libpng16-16 libwebp7 libgif7 \
     libevent-2.1-7 libedit2 libqrencode4 libcurl4 libnatpmp1 libminiupnpc17 \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /bored /usr/local/bin/bored

@@ -326,7 +326,7 @@ let package = Package(
         cModule("CDecompress"),
         cModule(
             "CImage", settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))],
-            links: ["jpeg", "png16", "z", "webp"]),
+            links: ["jpeg", "png16", "z", "webp", "gif"]),
         cModule(
             "CResample", ["CKernels"],
             settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))]),

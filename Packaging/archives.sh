@@ -7,7 +7,7 @@ set -euo pipefail
 
 folder=$1
 mkdir -p "$folder"
-for name in lib{miniupnpc,utf8proc,jpeg,png16,webp}.a; do
+for name in lib{miniupnpc,utf8proc,jpeg,png16,webp,gif}.a; do
     path=$(cc -print-file-name=$name)
     [ ! -e "$path" ] || ln -sf "$path" "$folder"
 done

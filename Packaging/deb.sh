@@ -26,7 +26,7 @@ if [ -n "${LICENSES:-}" ]; then
     install -m 644 "$LICENSES"/* "$documents/licenses"
 else
     # The libraries that archives.sh links in, and those of the web UI.
-    for notice in /usr/share/doc/lib{utf8proc,miniupnpc,jpeg*turbo*,png,webp}-dev \
+    for notice in /usr/share/doc/lib{utf8proc,miniupnpc,jpeg*turbo*,png,webp,gif}-dev \
         /usr/share/doc/libjs-{markdown-it,highlight.js,katex}; do
         [ ! -e "$notice/copyright" ] || cp "$notice/copyright" "$documents/licenses/${notice##*/}"
     done

@@ -5,11 +5,11 @@ set -euo pipefail
 packages=(libsodium-dev liblz4-dev libpcre2-dev libutf8proc-dev libcurl4-openssl-dev
     libevent-dev libedit-dev libnatpmp-dev libminiupnpc-dev libqrencode-dev opencl-c-headers
     libjs-markdown-it libjs-highlight.js libjs-katex zlib1g-dev libzstd-dev libsqlite3-dev pkg-config
-    libjpeg-dev libpng-dev libwebp-dev)
+    libjpeg-dev libpng-dev libwebp-dev libgif-dev)
 modules=(libsodium liblz4 libpcre2-8 libutf8proc libcurl libevent libedit miniupnpc libqrencode
     zlib libzstd sqlite3 libjpeg libpng libwebp)
 # Without a pkg-config file.
-headers=(natpmp.h CL/cl.h)
+headers=(natpmp.h CL/cl.h gif_lib.h)
 # Built into the gateway's page.
 scripts=(markdown-it/markdown-it.js highlight.js/highlight.min.js katex/katex.js)
 
@@ -31,7 +31,7 @@ if ! complete; then
         "$(dirname "$0")/need.sh" "${packages[@]}"
     fi
     if ! complete; then
-        echo "These libraries are missing: libsodium, lz4, pcre2 (8 bit), utf8proc, curl, libevent, libedit, natpmp, miniupnpc, libqrencode, zlib, zstd, SQLite, libjpeg-turbo, libpng, libwebp, OpenCL's headers, markdown-it, highlight.js, katex, pkg-config." >&2
+        echo "These libraries are missing: libsodium, lz4, pcre2 (8 bit), utf8proc, curl, libevent, libedit, natpmp, miniupnpc, libqrencode, zlib, zstd, SQLite, libjpeg-turbo, libpng, libwebp, giflib, OpenCL's headers, markdown-it, highlight.js, katex, pkg-config." >&2
         echo "On Debian or Ubuntu: sudo apt-get install ${packages[*]}" >&2
         exit 1
     fi

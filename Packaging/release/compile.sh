@@ -13,7 +13,7 @@ sysroot=$place/sysroot
 debian=$sysroot/debian
 runtime=$debian/usr/lib/swift_static
 clang=("$toolchain/bin/clang" --target="$triple")
-libraries=(-l{sodium,lz4,pcre2-8,utf8proc,event,sqlite3,natpmp,miniupnpc,jpeg,png16,webp}
+libraries=(-l{sodium,lz4,pcre2-8,utf8proc,event,sqlite3,natpmp,miniupnpc,jpeg,png16,webp,gif}
     -l{curl,ssl,crypto,z,zstd,qrencode,edit,tinfo,bsd,md})
 
 # Compiles the functions that a glibc 2.MINOR lacks.

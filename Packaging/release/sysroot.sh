@@ -18,7 +18,7 @@ cd "$2"
 
 linked=(libsodium-dev liblz4-dev libpcre2-dev libutf8proc-dev libevent-dev libsqlite3-dev
     libnatpmp-dev libminiupnpc-dev libedit-dev libncurses-dev libbsd-dev libmd-dev
-    libssl-dev zlib1g-dev libzstd-dev libjpeg62-turbo-dev libpng-dev libwebp-dev)
+    libssl-dev zlib1g-dev libzstd-dev libjpeg62-turbo-dev libpng-dev libwebp-dev libgif-dev)
 embedded=(ca-certificates libjs-markdown-it libjs-highlight.js libjs-katex)
 # Some of these hold only the copyright notice of a package above.
 others=(libc6 libc6-dev linux-libc-dev libcrypt-dev libgcc-12-dev libgcc-s1 gcc-12-base libtinfo6

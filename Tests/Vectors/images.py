@@ -82,6 +82,22 @@ def animation(kind: str, first: Image.Image, **options: Any) -> bytes:
                  **options)
 
 
+def logo(color: str) -> Image.Image:
+    image = Image.new("RGBA", (WIDTH, HEIGHT))
+    image.paste(color, (4, 2, 11, 7))
+    return image
+
+
+def bmp(depth: int, masks: tuple[int, ...] = (), height: int = HEIGHT) -> bytes:
+    """A BMP file of noise, since Pillow writes neither bit fields nor top-down rows."""
+    source = random.Random(depth)
+    extra = struct.pack(f"<{len(masks)}I", *masks) if depth > 8 else source.randbytes(4 << depth)
+    header = struct.pack("<IiiHHI20x", 56 if len(masks) == 4 else 40, WIDTH, height, 1, depth,
+                         3 if masks else 0)
+    rows = source.randbytes((WIDTH * depth + 31) // 32 * 4 * HEIGHT)
+    return b"BM" + struct.pack("<8xI", 54 + len(extra)) + header + extra + rows
+
+
 def jpeg_files() -> Iterator[tuple[str, bytes]]:
     for sampling in ("4:4:4", "4:2:2", "4:2:0"):
         yield sampling, jpeg(subsampling=sampling)
@@ -92,6 +108,9 @@ def jpeg_files() -> Iterator[tuple[str, bytes]]:
     yield "progressive", jpeg(progressive=True)
     yield "restart markers", jpeg(restart_marker_blocks=1)
     yield "padding after the scan", jpeg()[:-2] + bytes(300) + b"\xff\xff\xd9"
+    yield "stray bytes after the scan", jpeg()[:-2] + b"rest of a scan" * 9 + b"\xff\xd9"
+    yield "stray bytes before a restart", jpeg(restart_marker_blocks=1).replace(
+        b"\xff\xd0", bytes(range(1, 25)) + b"\xff\xd0", 1)
     yield "bytes between segments", jpeg().replace(b"\xff\xc0", b"stray" * 9 + b"\xff\xc0", 1)
     yield "a second image follows", jpeg() + jpeg("L")[:-9]
     yield "a thumbnail in EXIF", jpeg(exif=b"Exif\0\0" + exif(6) + saved(noise("L", 2, 2), "JPEG"))
@@ -116,6 +135,9 @@ def png_files() -> Iterator[tuple[str, bytes]]:
     yield "gamma", png(0, 8, before=chunk(b"gAMA", struct.pack(">I", 100_000)))
     yield "EXIF at the end", png(0, 8, after=chunk(b"eXIf", exif(6)))
     yield "animated", animation("PNG", noise("RGBA", 5, 3))
+    yield "no end chunk", png(2, 8)[:-12]
+    yield "white on transparent", saved(logo("white"), "PNG")
+    yield "black on transparent", saved(logo("black"), "PNG")
     yield "long screenshot", saved(Image.linear_gradient("L").resize((2, 100_000)), "PNG")
 
 
@@ -132,20 +154,45 @@ def webp_files() -> Iterator[tuple[str, bytes]]:
         animation("WEBP", inset, lossless=True), b"VP8X", 8, b"\x12")
 
 
+def gif_files() -> Iterator[tuple[str, bytes]]:
+    colors = noise("RGB", WIDTH, 23).quantize(37)
+    yield "plain", saved(colors, "GIF", interlace=False)
+    yield "interlaced", saved(colors, "GIF", interlace=True)
+    yield "transparent", saved(colors, "GIF", transparency=3, comment="a" * 300)
+    yield "animated", animation("GIF", noise("RGBA"))
+    yield "no trailer", saved(colors, "GIF")[:-1]
+    yield "white on transparent", saved(logo("white"), "GIF")
+    yield "a canvas that is too small", patched(saved(colors, "GIF"), b"GIF8", 6, b"\2\0\2\0")
+    yield "a small first frame", patched(saved(colors, "GIF", transparency=3), b"GIF8", 6, b"\x20")
+
+
+def bmp_files() -> Iterator[tuple[str, bytes]]:
+    for depth in (1, 4, 8, 16, 24, 32):
+        yield f"{depth} bits", bmp(depth)
+    yield "top-down", bmp(24, height=-HEIGHT)
+    yield "5, 6 and 5 bits", bmp(16, (0xF800, 0x7E0, 0x1F))
+    yield "alpha", bmp(32, (0xFF0000, 0xFF00, 0xFF, 0xFF000000))
+
+
 def decoded(name: str, file: bytes, like: bytes | None = None) -> dict[str, Any]:
     """Converts a file to RGB as transformers does, except that Pillow would clip 16-bit gray."""
     image = ImageOps.exif_transpose(Image.open(io.BytesIO(like or file)))
     if image.mode == "I;16":
         image = Image.frombytes("L", image.size, image.tobytes()[1::2])
-    image = Image.alpha_composite(Image.new("RGBA", image.size, "white"), image.convert("RGBA"))
+    backdrop = "black" if name.endswith("white on transparent") else "white"
+    image = Image.alpha_composite(Image.new("RGBA", image.size, backdrop), image.convert("RGBA"))
     return {"name": name, "file": base64.b64encode(file).decode(), "size": image.size,
             "hash": hashlib.sha256(image.convert("RGB").tobytes()).hexdigest()}
 
 
 def refused() -> Iterator[tuple[str, bytes]]:
     """Files that must be refused, each with a part of the error message."""
-    for kind in ("GIF", "BMP", "TIFF", "AVIF", "ICO", "QOI"):
+    for kind in ("TIFF", "AVIF", "ICO", "QOI"):
         yield f"{kind} files", saved(noise("RGB", 16, 16), kind)[:64]
+    yield "Compressed BMP files", patched(bmp(8), b"BM", 30, b"\1")
+    yield "BMP image is truncated", bmp(24)[:-1]
+    yield "GIF image is truncated", saved(noise("L"), "GIF")[:-2]
+    yield "65535 x 65535 pixels", patched(saved(noise("L"), "GIF"), b"GIF8", 6, b"\xff" * 4)
     yield "JPEG 2000 files", saved(noise("RGB"), "JPEG2000")[:64]
     yield "HEIC files", b"\0\0\0\x18ftypheic\0\0\0\0mif1heic"
     yield "Video files", b"\0\0\0\x14ftypqt  \0\0\0\0qt  "
@@ -167,7 +214,6 @@ def refused() -> Iterator[tuple[str, bytes]]:
     empty_scan = progressive[progressive.rindex(b"\xff\xda"):][:10]
     yield "more than 100 scans", progressive[:-2] + empty_scan * 100 + b"\xff\xd9"
     yield "premature end of data segment", jpeg()[:-30] + b"\xff\xd9"
-    yield "extraneous bytes", jpeg()[:-2] + b"rest of a scan" * 9 + b"\xff\xd9"
     gray = jpeg("L")
     start = gray.index(frame)
     yield "a color channel is missing", (
@@ -181,7 +227,8 @@ def refused() -> Iterator[tuple[str, bytes]]:
 
 def main() -> None:
     files = [decoded(f"{kind}, {name}", file)
-             for kind, made in [("JPEG", jpeg_files), ("PNG", png_files), ("WebP", webp_files)]
+             for kind, made in [("JPEG", jpeg_files), ("PNG", png_files), ("WebP", webp_files),
+                                ("GIF", gif_files), ("BMP", bmp_files)]
              for name, file in made()]
     # Chunks that don't affect the pixels are never inflated, so their contents don't matter.
     bomb = b"name\0\0" + zlib.compress(bytes(9_000_000), 9)[:200]

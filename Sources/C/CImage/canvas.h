@@ -8,12 +8,14 @@ struct canvas {
     uint8_t *origin;
     // The distances in bytes to the pixels that the file has to the right and below.
     ptrdiff_t right, down;
+    struct bored_image_output *output;
 };
 
 // The channels of a decoded row, with 8 bits each. In Adobe's CMYK, 255 is no ink.
 enum channels { channels_rgb, channels_rgba, channels_adobe_cmyk };
 
-struct canvas bored_canvas(struct bored_image_layout layout, uint8_t *pixels);
+// Also fills the part of the image that the layout's frame leaves out with the background.
+struct canvas bored_canvas(struct bored_image_layout layout, struct bored_image_output *output);
 
 // Converts `count` pixels to RGB, and stores them in row `y` at columns `x`, `x + step` and so on.
 void bored_canvas_put(

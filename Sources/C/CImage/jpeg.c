@@ -21,33 +21,22 @@ struct decoder {
 
 static void fail(j_common_ptr common) { longjmp(((struct decoder *)common)->on_error, 1); }
 
-// Whether the bytes that the library has just skipped before a marker are padding, which some
-// cameras write. Otherwise they are the rest of a scan that ended early because it is damaged.
-static bool skipped_padding(const struct decoder *decoder) {
-    // The library's count may include this many bytes that it had read ahead.
-    enum { slack = 8 };
-    if (decoder->info.input_scan_number == 0) return true;
-    const uint8_t *next = decoder->info.src->next_input_byte;
-    for (int left = decoder->errors.msg_parm.i[0]; left > slack && next > decoder->bytes; left--)
-        if (*--next != 0) return false;
-    return true;
-}
-
 // After most warnings the library would go on and make up pixels, so they count as errors.
 static void warn(j_common_ptr common, int level) {
     if (level >= 0) return;
     switch (common->err->msg_code) {
     case JWRN_JFIF_MAJOR:
     case JWRN_ADOBE_XFORM:
-    case JWRN_NOT_SEQUENTIAL: return;
-    case JWRN_EXTRANEOUS_DATA:
-        if (skipped_padding((struct decoder *)common)) return;
+    case JWRN_NOT_SEQUENTIAL:
+    // Webcams write stray bytes after data that has decoded completely.
+    case JWRN_EXTRANEOUS_DATA: return;
     }
     fail(common);
 }
 
 static int decode(
-    j_decompress_ptr info, struct bored_image_layout layout, uint8_t *pixels, char *reason) {
+    j_decompress_ptr info, struct bored_image_layout layout, struct bored_image_output *output,
+    char *reason) {
     jpeg_read_header(info, TRUE);
     if (info->image_width != layout.width || info->image_height != layout.height)
         return bored_image_reject(reason, OTHER_DIMENSIONS);
@@ -63,7 +52,7 @@ static int decode(
     for (int c = 0; c < info->num_components; c++)
         if (!info->comp_info[c].quant_table)
             return bored_image_reject(reason, "a color channel is missing");
-    struct canvas canvas = bored_canvas(layout, pixels);
+    struct canvas canvas = bored_canvas(layout, output);
     JSAMPARRAY row =
         info->mem->alloc_sarray((j_common_ptr)info, JPOOL_IMAGE, 4 * info->output_width, 1);
     for (size_t y = 0; y < layout.height; y++) {
@@ -78,8 +67,8 @@ static int decode(
 
 // `decoder` belongs to the caller, because `longjmp` may undo changes to local variables here.
 static int decode_or_catch(
-    struct decoder *decoder, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason) {
+    struct decoder *decoder, size_t count, struct bored_image_layout layout,
+    struct bored_image_output *output, char *reason) {
     if (setjmp(decoder->on_error)) {
         if (decoder->errors.msg_code == JERR_OUT_OF_MEMORY) return bored_image_out_of_memory;
         char text[JMSG_LENGTH_MAX];
@@ -88,17 +77,17 @@ static int decode_or_catch(
     }
     jpeg_CreateDecompress(&decoder->info, JPEG_LIB_VERSION, sizeof decoder->info);
     jpeg_mem_src(&decoder->info, decoder->bytes, count);
-    return decode(&decoder->info, layout, pixels, reason);
+    return decode(&decoder->info, layout, output, reason);
 }
 
 int bored_decode_jpeg(
-    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason) {
+    const uint8_t *bytes, size_t count, struct bored_image_layout layout,
+    struct bored_image_output *output, char *reason) {
     struct decoder decoder = {.bytes = bytes};
     decoder.info.err = jpeg_std_error(&decoder.errors);
     decoder.errors.error_exit = fail;
     decoder.errors.emit_message = warn;
-    int status = decode_or_catch(&decoder, count, layout, pixels, reason);
+    int status = decode_or_catch(&decoder, count, layout, output, reason);
     jpeg_destroy_decompress(&decoder.info);
     return status;
 }

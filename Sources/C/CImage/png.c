@@ -49,8 +49,8 @@ static const struct pass adam7[] = {
 // deinterlacing needs.
 static void read_passes(
     struct decoder *decoder, const struct pass *passes, int pass_count,
-    struct bored_image_layout layout, uint8_t *pixels) {
-    struct canvas canvas = bored_canvas(layout, pixels);
+    struct bored_image_layout layout, struct bored_image_output *output) {
+    struct canvas canvas = bored_canvas(layout, output);
     size_t pixels_left = layout.width * layout.height;
     for (const struct pass *pass = passes; pass < passes + pass_count; pass++) {
         if (pass->x >= layout.width) continue;
@@ -67,7 +67,8 @@ static void read_passes(
 }
 
 // `decoder` belongs to the caller, because `longjmp` may undo changes to local variables here.
-static int decode(struct decoder *decoder, struct bored_image_layout layout, uint8_t *pixels) {
+static int decode(
+    struct decoder *decoder, struct bored_image_layout layout, struct bored_image_output *output) {
     if (setjmp(decoder->on_error)) return bored_image_corrupt;
     png_structp reader = png_create_read_struct(PNG_LIBPNG_VER_STRING, decoder, fail, ignore);
     decoder->reader = reader;
@@ -93,18 +94,18 @@ static int decode(struct decoder *decoder, struct bored_image_layout layout, uin
     if (png_get_rowbytes(reader, decoder->info) != 4 * layout.width)
         fail(reader, "its pixel format is invalid");
     if (interlacing == PNG_INTERLACE_NONE) {
-        read_passes(decoder, &(struct pass){0, 0, 1, 1}, 1, layout, pixels);
+        read_passes(decoder, &(struct pass){0, 0, 1, 1}, 1, layout, output);
     } else {
-        read_passes(decoder, adam7, 7, layout, pixels);
+        read_passes(decoder, adam7, 7, layout, output);
     }
     return bored_image_decoded;
 }
 
 int bored_decode_png(
-    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason) {
+    const uint8_t *bytes, size_t count, struct bored_image_layout layout,
+    struct bored_image_output *output, char *reason) {
     struct decoder decoder = {.reason = reason, .next = bytes, .count = count, .allowance = count};
-    int status = decode(&decoder, layout, pixels);
+    int status = decode(&decoder, layout, output);
     png_destroy_read_struct(&decoder.reader, &decoder.info, NULL);
     free(decoder.row);
     return status;

@@ -1,7 +1,6 @@
 #include "canvas.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <webp/decode.h>
 
 static int failure(VP8StatusCode status, char *reason) {
@@ -11,8 +10,8 @@ static int failure(VP8StatusCode status, char *reason) {
 }
 
 int bored_decode_webp(
-    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason) {
+    const uint8_t *bytes, size_t count, struct bored_image_layout layout,
+    struct bored_image_output *output, char *reason) {
     WebPDecoderConfig config;
     // This fails only with a library of another ABI, which the loader would have refused.
     if (!WebPInitDecoderConfig(&config)) abort();
@@ -25,9 +24,7 @@ int bored_decode_webp(
     // The library frees its output when it fails.
     status = WebPDecode(bytes, count, &config);
     if (status != VP8_STATUS_OK) return failure(status, reason);
-    if (width < layout.width || height < layout.height)
-        memset(pixels, 255, 3 * layout.width * layout.height);
-    struct canvas canvas = bored_canvas(layout, pixels);
+    struct canvas canvas = bored_canvas(layout, output);
     const WebPRGBABuffer *frame = &config.output.u.RGBA;
     for (size_t y = 0; y < height; y++) {
         const uint8_t *row = frame->rgba + y * (size_t)frame->stride;

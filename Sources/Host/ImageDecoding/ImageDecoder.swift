@@ -1,10 +1,10 @@
 import CImage
 public import Images
 
-/// Decodes image files with libjpeg-turbo, libpng and libwebp, on any thread.
+/// Decodes image files with libjpeg-turbo, libpng, libwebp and giflib, on any thread.
 public enum ImageDecoder {
     /// Decodes an image file, or the first frame of an animation. The result is upright, and
-    /// transparent pixels are composited on white.
+    /// transparent pixels are composited on white, or on black if white would hide the rest.
     public static func decode(_ file: ImageFile) throws(ImageError) -> Bitmap {
         let byteCount = 3 * file.size.pixelCount
         guard bored_can_allocate(byteCount) else { throw .outOfMemory(file.size) }
@@ -13,7 +13,15 @@ public enum ImageDecoder {
         // Uninitialized pages take no memory, so a corrupt file costs only the rows that it has.
         // The decoders write every byte when they succeed.
         let pixels = unsafe [UInt8](unsafeUninitializedCapacity: byteCount) { buffer, count in
-            status = unsafe decode(file, into: buffer.baseAddress, reason: &reason)
+            var output = unsafe bored_image_output()
+            unsafe output.pixels = buffer.baseAddress
+            unsafe output.background = 255
+            status = unsafe decode(file, into: &output, reason: &reason)
+            let isHidden = unsafe output.has_transparent && output.has_light && !output.has_dark
+            if status == bored_image_decoded, isHidden {
+                unsafe output.background = 0
+                status = unsafe decode(file, into: &output, reason: &reason)
+            }
             count = status == bored_image_decoded ? byteCount : 0
         }
         switch status {
@@ -29,7 +37,7 @@ public enum ImageDecoder {
 
     /// Runs the C decoder for an image file's format, and returns its status.
     private static func decode(
-        _ file: ImageFile, into pixels: UnsafeMutablePointer<UInt8>?, reason: inout [CChar]
+        _ file: ImageFile, into output: inout bored_image_output, reason: inout [CChar]
     ) -> Int {
         let (size, frame) = (file.layout.storedSize, file.layout.firstFrame)
         let layout = bored_image_layout(
@@ -37,12 +45,14 @@ public enum ImageDecoder {
             left: frame?.left ?? 0, top: frame?.top ?? 0,
             frame_width: (frame?.size ?? size).width, frame_height: (frame?.size ?? size).height)
         let bytes = frame.map { Array(file.bytes[$0.byteRange]) } ?? file.bytes
-        // `pixels` has room for the layout's dimensions, which the decoders never exceed.
+        // The output has room for the layout's dimensions, which the decoders never exceed.
         let status =
             switch file.format {
-            case .jpeg: unsafe bored_decode_jpeg(bytes, bytes.count, layout, pixels, &reason)
-            case .png: unsafe bored_decode_png(bytes, bytes.count, layout, pixels, &reason)
-            case .webP: unsafe bored_decode_webp(bytes, bytes.count, layout, pixels, &reason)
+            case .jpeg: unsafe bored_decode_jpeg(bytes, bytes.count, layout, &output, &reason)
+            case .png: unsafe bored_decode_png(bytes, bytes.count, layout, &output, &reason)
+            case .webP: unsafe bored_decode_webp(bytes, bytes.count, layout, &output, &reason)
+            case .gif: unsafe bored_decode_gif(bytes, bytes.count, layout, &output, &reason)
+            case .bmp: unsafe bored_decode_bmp(bytes, bytes.count, layout, &output, &reason)
             }
         return Int(status)
     }

@@ -1,7 +1,7 @@
 import Primitives
 
-/// A JPEG, PNG or WebP file that is complete and within the limits, and whose pixels are not yet
-/// decoded. Decoding can still find that they are corrupt.
+/// An image file that is complete and within the limits, and whose pixels are not yet decoded.
+/// Decoding can still find that they are corrupt.
 public struct ImageFile: Hashable, Sendable {
     public let bytes: [UInt8]
     public let format: ImageFormat
@@ -18,6 +18,8 @@ public struct ImageFile: Hashable, Sendable {
         case .jpeg: layout = try ImageLayout(jpeg: bytes)
         case .png: layout = try ImageLayout(png: bytes)
         case .webP: layout = try ImageLayout(webP: bytes)
+        case .gif: layout = try ImageLayout(gif: bytes)
+        case .bmp: layout = try ImageLayout(bmp: bytes)
         }
         let stored = layout.storedSize
         size =
@@ -39,7 +41,7 @@ public struct ImageLayout: Hashable, Sendable {
     public let storedSize: ImageSize
     /// The image's EXIF orientation, from 1 (upright) to 8. Those from 5 swap width and height.
     public internal(set) var orientation = 1
-    /// The first frame of an animated WebP file; nil for any other image.
+    /// The first frame of a GIF or an animated WebP file; nil for any other image.
     public internal(set) var firstFrame: Frame?
 
     /// Checks an image's dimensions against the limits.

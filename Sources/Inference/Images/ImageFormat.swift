@@ -1,6 +1,6 @@
 /// An image file format that can be decoded.
 public enum ImageFormat: Hashable, Sendable, CustomStringConvertible {
-    case jpeg, png, webP
+    case jpeg, png, webP, gif, bmp
 
     /// Identifies an image's format from its first bytes, because file names and MIME types are
     /// often wrong. The error names the format if it is a known one that can't be decoded.
@@ -12,6 +12,10 @@ public enum ImageFormat: Hashable, Sendable, CustomStringConvertible {
             self = .png
         } else if bytes.has("RIFF", at: 0), bytes.has("WEBP", at: 8) {
             self = .webP
+        } else if bytes.has("GIF87a", at: 0) || bytes.has("GIF89a", at: 0) {
+            self = .gif
+        } else if bytes.has("BM", at: 0), bytes.has("\0\0\0", at: 15) {
+            self = .bmp
         } else {
             throw Self.refusal(of: bytes)
         }
@@ -22,12 +26,13 @@ public enum ImageFormat: Hashable, Sendable, CustomStringConvertible {
         case .jpeg: "JPEG"
         case .png: "PNG"
         case .webP: "WebP"
+        case .gif: "GIF"
+        case .bmp: "BMP"
         }
     }
 
     /// The file signatures of formats that people mistake for supported images, in Latin-1.
     private static let signatures: [(name: String, prefixes: [String])] = [
-        ("GIF", ["GIF87a", "GIF89a"]),
         ("Camera raw", ["FUJIFILMCCD-RAW", "IIRO", "IIU\0", "II*\0\u{10}\0\0\0CR"]),
         ("TIFF", ["II*\0", "MM\0*", "II+\0", "MM\0+"]),
         ("PDF", ["%PDF-"]),
@@ -61,7 +66,6 @@ public enum ImageFormat: Hashable, Sendable, CustomStringConvertible {
         {
             return .unsupported(name)
         }
-        if bytes.has("BM", at: 0), bytes.has("\0\0\0", at: 15) { return .unsupported("BMP") }
         if bytes.has("DICM", at: 128) { return .unsupported("DICOM") }
         // The first of these tags decides, because a web page may contain an SVG.
         let text = bytes.prefix(1_024).map { (65...90).contains($0) ? $0 + 32 : $0 }

@@ -73,11 +73,16 @@ extension ImageLayout {
         }
         try self.init(.png, width: width, height: height)
         var exif: ArraySlice<UInt8>?
-        var offset = 8
-        while true {
+        var (offset, hasData) = (8, false)
+        while !bytes.has("IEND", at: offset + 4) {
+            let isData = bytes.has("IDAT", at: offset + 4)
             guard let length = bytes.bigEndian(4, at: offset), offset + 12 + length <= bytes.count
-            else { throw .truncated(.png) }
-            if bytes.has("IEND", at: offset + 4) { break }
+            else {
+                // Browsers show a file that ends after its image data.
+                if hasData, !isData { break }
+                throw .truncated(.png)
+            }
+            hasData = hasData || isData
             if exif == nil, bytes.has("eXIf", at: offset + 4) {
                 exif = bytes[offset + 8..<offset + 8 + length]
             }
@@ -127,5 +132,68 @@ extension ImageLayout {
             offset = start + length + length % 2
         }
         orientation = exif.map(Self.orientation) ?? 1
+    }
+}
+
+// MARK: GIF (GIF89a)
+
+extension ImageLayout {
+    /// Walks the blocks of a GIF file up to the end of its first frame.
+    init(gif bytes: [UInt8]) throws(ImageError) {
+        func field(_ byteCount: Int, at offset: Int) throws(ImageError) -> Int {
+            guard let value = bytes.littleEndian(byteCount, at: offset) else {
+                throw .truncated(.gif)
+            }
+            return value
+        }
+        func paletteSize(flagsAt offset: Int) throws(ImageError) -> Int {
+            let flags = try field(1, at: offset)
+            return flags & 0x80 == 0 ? 0 : 6 << (flags & 7)
+        }
+        func end(ofDataAt start: Int) throws(ImageError) -> Int {
+            var offset = start
+            while case let length = try field(1, at: offset), length > 0 { offset += 1 + length }
+            return offset + 1
+        }
+        var offset = 13 + (try paletteSize(flagsAt: 10))
+        while try field(1, at: offset) == 0x21 { offset = try end(ofDataAt: offset + 2) }
+        guard bytes[offset] == 0x2C else { throw .corrupt(.gif, "it has no image data") }
+        let (left, top) = (try field(2, at: offset + 1), try field(2, at: offset + 3))
+        let size = ImageSize(
+            width: try field(2, at: offset + 5), height: try field(2, at: offset + 7))
+        guard size.pixelCount > 0 else { throw .corrupt(.gif, "its width or height is 0") }
+        // Browsers enlarge a canvas that is too small for its first frame.
+        try self.init(
+            .gif, width: max(try field(2, at: 6), left + size.width),
+            height: max(try field(2, at: 8), top + size.height))
+        let last = try end(ofDataAt: offset + 11 + (try paletteSize(flagsAt: offset + 9)))
+        firstFrame = Frame(byteRange: 0..<last, left: left, top: top, size: size)
+    }
+}
+
+// MARK: BMP (BITMAPINFOHEADER and its successors)
+
+extension ImageLayout {
+    /// Reads the header of an uncompressed BMP file, and checks that all its rows are there.
+    init(bmp bytes: [UInt8]) throws(ImageError) {
+        func field(_ byteCount: Int, at offset: Int) -> Int {
+            bytes.littleEndian(byteCount, at: offset) ?? 0
+        }
+        guard [40, 52, 56, 108, 124].contains(field(4, at: 14)) else {
+            throw .unsupported("OS/2 BMP")
+        }
+        guard bytes.count >= 54 else { throw .truncated(.bmp) }
+        let (depth, compression) = (field(2, at: 28), field(4, at: 30))
+        guard compression == 0 || compression == 3 else { throw .unsupported("Compressed BMP") }
+        guard (compression == 3 ? [16, 32] : [1, 2, 4, 8, 16, 24, 32]).contains(depth) else {
+            throw .corrupt(.bmp, "its bit depth is invalid")
+        }
+        // A negative height means that the top row comes first.
+        let height = abs(Int(Int32(truncatingIfNeeded: field(4, at: 22))))
+        try self.init(.bmp, width: field(4, at: 18), height: height)
+        let rowByteCount = (storedSize.width * depth + 31) / 32 * 4
+        guard field(4, at: 10) + height * rowByteCount <= bytes.count else {
+            throw .truncated(.bmp)
+        }
     }
 }

@@ -1,5 +1,5 @@
-// Decodes JPEG, PNG and WebP files to upright, opaque 8-bit RGB with libjpeg-turbo, libpng and
-// libwebp. docs/specs/model-format.md specifies the pixels.
+// Decodes image files to upright, opaque 8-bit RGB with libjpeg-turbo, libpng, libwebp and
+// giflib. docs/specs/model-format.md specifies the pixels.
 //
 // The functions print nothing, and may be called from any thread.
 #ifndef BORED_CIMAGE_H
@@ -24,22 +24,28 @@ struct bored_image_layout {
     // The dimensions before the EXIF orientation, 1 to 8, is applied.
     size_t width, height;
     int orientation;
-    // The rectangle that the compressed data covers. Only the frame of an animated WebP file can be
-    // smaller than the image, whose other pixels are then white.
+    // The rectangle that the compressed data covers. Only the frame of an animation can be smaller
+    // than the image, whose other pixels are then transparent.
     size_t left, top, frame_width, frame_height;
 };
 
-// Each of these writes `3 * width * height` bytes to `pixels`, and returns `bored_image_decoded` or
-// the kind of failure.
-int bored_decode_jpeg(
-    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason);
-int bored_decode_png(
-    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason);
-int bored_decode_webp(
-    const uint8_t *bytes, size_t count, struct bored_image_layout layout, uint8_t *pixels,
-    char *reason);
+// The image that a decoder fills.
+struct bored_image_output {
+    // Room for `3 * width * height` bytes.
+    uint8_t *pixels;
+    // The level on which transparent pixels are composited: 255 for white, or 0 for black.
+    uint8_t background;
+    // Set by the decoder if any pixel is less than opaque, if any is light and not fully
+    // transparent, and if any is dark once it is composited. The last one ends the search.
+    bool has_transparent, has_light, has_dark;
+};
+
+// Each of these fills `output`, and returns `bored_image_decoded` or the kind of failure.
+typedef int bored_image_decoder(
+    const uint8_t *bytes, size_t count, struct bored_image_layout layout,
+    struct bored_image_output *output, char *reason);
+bored_image_decoder bored_decode_jpeg, bored_decode_png, bored_decode_webp, bored_decode_gif,
+    bored_decode_bmp;
 
 // Whether `malloc` can supply this many bytes at the moment. Swift traps when it can't.
 bool bored_can_allocate(size_t count);

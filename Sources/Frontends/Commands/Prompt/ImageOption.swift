@@ -12,7 +12,25 @@ extension OptionSpecification {
 extension ChatImage {
     /// Reads an image file that the user named, and checks its headers.
     init(path: String) throws {
-        let bytes = try FileBytes.read(path, limit: Limits.imageFileByteCount)
+        guard !Files.isDirectory(path) else {
+            throw CommandError("\(path) is a directory. Name an image file in it.")
+        }
+        try self.init(FileBytes.read(path, limit: Limits.imageFileByteCount), path: path)
+    }
+
+    /// Reads the image that a value of `--image` names; `-` means standard input.
+    init(option: String) throws {
+        guard option == "-" else {
+            try self.init(path: option)
+            return
+        }
+        guard let bytes = Console.readBytes(limit: Limits.imageFileByteCount) else {
+            throw CommandError(ImageError.tooManyBytes.description)
+        }
+        try self.init(bytes, path: "standard input")
+    }
+
+    private init(_ bytes: [UInt8], path: String) throws {
         do throws(ImageError) { self.init(try ImageFile(bytes), name: path) } catch {
             throw CommandError(InvalidRequest.image(error, name: path).description)
         }

@@ -26,7 +26,7 @@ enum PromptCommand: Command {
                 .init(
                     "messages", .value("FILE"),
                     "continue the chat in this JSON file; TEXT, if given, is the next message"),
-                .init("image", .list("FILE"), "ask about this JPEG, PNG or WebP image"),
+                .init("image", .list("FILE"), "ask about this image; - is standard input"),
                 .imageTokens,
                 .init("raw", .flag, "continue TEXT verbatim, without the chat template"),
                 .likelihood,

@@ -15,6 +15,7 @@ enum PromptText {
     /// Builds the input of `bored prompt` from its text operand, `--image`, `--messages`,
     /// `--system` and `--raw`.
     init(_ settings: Settings) throws {
+        try Self.checkImageOptions(settings)
         let text = try settings.operands.first.map(Self.read)
         let (path, system) = (settings.string("messages"), settings.string("system"))
         if settings.flag("raw") {
@@ -36,12 +37,26 @@ enum PromptText {
         if let system {
             chat.messages.insert(ChatMessage(role: "system", content: system).json, at: 0)
         }
-        let images = try settings.list("image").map(ChatImage.init(path:))
+        let images = try settings.list("image").map(ChatImage.init(option:))
         if text != nil || !images.isEmpty { chat.ask(text ?? "", about: images) }
         guard !chat.messages.isEmpty else {
             throw CommandError("There are no messages in \(path ?? "the chat").")
         }
         self = .chat(chat, tools: file.tools, documents: file.documents)
+    }
+
+    /// Rejects uses of `--image` that would ask something else than the user meant.
+    private static func checkImageOptions(_ settings: Settings) throws(UsageError) {
+        let (images, operand) = (settings.list("image"), settings.operands.first)
+        guard !images.isEmpty else { return }
+        guard (images + [operand, settings.string("messages")]).count(where: { $0 == "-" }) < 2
+        else { throw UsageError("Only one input can come from standard input.") }
+        // The shell expands `--image *.png` to one option and an operand.
+        if let operand, (try? ChatImage(path: operand)) != nil {
+            throw UsageError(
+                "The prompt '\(operand)' is an image file. Give each image its own --image, and "
+                    + "add a question.")
+        }
     }
 
     static func read(_ operand: String) throws -> String {

@@ -10,10 +10,13 @@ export const mostBytes = 45e6;
 const mostPixels = 70e6;
 const previewPixels = 400 * 400;
 
-const signatures = { "image/jpeg": /^\xFF\xD8\xFF/, "image/png": /^\x89PNG/, "image/webp": /^RIFF[^]{4}WEBP/ };
+const signatures = {
+  "image/jpeg": /^\xFF\xD8\xFF/, "image/png": /^\x89PNG/, "image/webp": /^RIFF[^]{4}WEBP/, "image/gif": /^GIF8[79]a/,
+  "image/bmp": /^BM[^]{13}\0\0\0/,
+};
 const otherFormats = {
-  HEIC: /^[^]{4}ftyp(hei|hev|mif1|msf1)/, AVIF: /^[^]{4}ftypavi/, GIF: /^GIF8[79]a/, TIFF: /^(II\*\0|MM\0\*)/,
-  BMP: /^BM[^]{13}\0\0\0/, "JPEG XL": /^(\xFF\n|\0\0\0\fJXL )/,
+  HEIC: /^[^]{4}ftyp(hei|hev|mif1|msf1)/, AVIF: /^[^]{4}ftypavi/, TIFF: /^(II\*\0|MM\0\*)/,
+  "JPEG XL": /^(\xFF\n|\0\0\0\fJXL )/,
 };
 
 /// An image file's MIME type, judged by its bytes, or null if the file is not an image. Throws an
@@ -48,7 +51,6 @@ export async function readImage(file, type) {
   const canvas = make("canvas");
   canvas.width = Math.ceil(width * scale);
   canvas.height = Math.ceil(height * scale);
-  // The model sees transparent areas as white too.
   const context = Object.assign(canvas.getContext("2d"), { fillStyle: "#fff", imageSmoothingQuality: "high" });
   context.fillRect(0, 0, canvas.width, canvas.height);
   context.drawImage(picture, 0, 0, canvas.width, canvas.height);
@@ -56,7 +58,7 @@ export async function readImage(file, type) {
   return { id: newID(), name: file.name, preview, byteCount: file.size, url: reader.result };
 }
 
-export const isImageURL = url => typeof url === "string" && /^data:image\/(jpeg|png|webp);base64,[\w+/=]+$/.test(url);
+export const isImageURL = url => typeof url === "string" && /^data:image\/(jpeg|png|webp|gif|bmp);base64,[\w+/=]+$/.test(url);
 
 export const previewOf = ({ name, preview }) => Object.assign(make("img", "preview"), { src: preview, alt: name, title: name });
 
