@@ -213,6 +213,7 @@ let package = Package(
             [
                 "Grammars", "JSON", "Mailboxes", "MeshNode", "Pipelines", "Primitives", "Templates",
                 "Tensors", "Tokenizers", "Transformers", "Wire", "Platform", "Store", "Engine",
+                "Chats",
                 "Runtime",
             ]),
         module(
@@ -388,7 +389,10 @@ let package = Package(
         tests("Grammars", ["Primitives", "JSON", "Grammars"]),
         tests(
             "Gateway",
-            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Chats", "Gateway"]),
+            [
+                "Primitives", "Identity", "JSON", "Templates", "Tokenizers", "Grammars",
+                "Transformers", "Images", "Chats", "Gateway", "TestModels",
+            ]),
         tests("HTTP", ["Primitives", "Mailboxes", "HTTP"]),
         tests(
             "APIServer",

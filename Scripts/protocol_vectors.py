@@ -182,7 +182,7 @@ def pipelines(name, reader):
             check(reader.u8() <= 4, "phase")
             reader.varint()
             reader.varint()
-        elif kind == 0x56:
+        elif kind in (0x56, 0x5B):
             reader.varint()
         else:
             check(kind in (0x46, 0x48, 0x4B), "an unknown kind")
@@ -322,7 +322,7 @@ if __name__ == "__main__":
         "gossip": messages("gossip.json", range(0x20, 0x2D), gossip),
         "kademlia": messages("kademlia.json", range(0x10, 0x16), kademlia),
         "pieces": messages("pieces.json", range(0x30, 0x37), pieces),
-        "pipelines": messages("pipelines.json", [*range(0x40, 0x50), 0x56], pipelines),
+        "pipelines": messages("pipelines.json", [*range(0x40, 0x50), 0x56, 0x5B], pipelines),
         "parts": parts(),
         "tokenizer": tokenizers(),
         "noise": noise(),

@@ -32,7 +32,9 @@ import Transformers
         var (output, answerCount) = ([UInt8]?.none, 0)
         while stage.engine.runRound({ answer in
             answerCount += 1
-            if case .computed(step, let bytes, _) = answer {
+            if case .computed(var done, let bytes, _) = answer {
+                done.cachedRowCount = 0
+                #expect(done == step)
                 output = bytes
                 #expect(bytes != nil)
             } else if case .rowsNotKnown(step) = answer {

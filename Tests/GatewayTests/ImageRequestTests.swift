@@ -118,6 +118,14 @@ import Testing
         }
     }
 
+    @Test func `a chat with too many images loses its oldest, fifty at a time`() throws {
+        for (count, first) in [(200, "<0>"), (201, "<50>"), (250, "<50>"), (251, "<100>")] {
+            let messages = repeatElement(Self.user(Self.chatPart), count: count)
+            let texts = try shown(Self.path, #""messages":[\#(messages.joined(separator: ","))]"#)
+            #expect(texts.first { !$0.contains("too many images") } == first)
+        }
+    }
+
     @Test func `old messages take their images with them, and a saved chat keeps them`() throws {
         let image = try call(url: Self.png).request().images[0]
         var chat = Chat(messages: [])

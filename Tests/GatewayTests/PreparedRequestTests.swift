@@ -191,7 +191,8 @@ import Testing
         let messages = try messages(request)
         let roles = messages.map { $0.at("role")?.string }
         #expect(roles == ["system", "user", "assistant", "tool", "tool", "assistant", "user"])
-        #expect(messages[0].at("content")?.string == "S\n\nT")
+        #expect(messages[0].at("content")?.string == "S")
+        #expect(messages[4].at("content")?.string == "one\n\n<system>\nT\n</system>")
         #expect(messages[2].at("tool_calls.0.function.arguments.x")?.integer == 1)
         #expect(messages[2].at("tool_calls.0.id")?.string == "000000001")
         #expect(messages[3].at("tool_call_id")?.string == "000000002")

@@ -9,7 +9,7 @@ import Testing
         [{"type":"function","name":"run"},
          {"type":"namespace","name":"mcp__notes","description":"Notes.","tools":[
            {"type":"function","name":"count","description":"Counts."},
-           {"type":"custom","name":"patch"},{"type":"function","name":"add"}]},
+           {"type":"web_search","name":"search"},{"type":"function","name":"add"}]},
          {"type":"namespace","name":"mcp__mail__","tools":[{"type":"function","name":"count"}]},
          {"type":"namespace","name":"functions","tools":[{"type":"function","name":"wait"}]}]
         """#

@@ -176,6 +176,7 @@ extension Liar {
                 .step, .stepDone, .stepFailed, .closeStage, .stageReceipt, .cancel, .relinkStage,
                 .stageRelinked, .askStage, .stageStatus, .replay, .replayTaken, .hashedStep,
                 .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
+                .rowsCached,
             ] as [MessageKind])
         if isOne(in: 3), let part = parts.randomElement(using: &random) {
             let entry = faces.firstIndex { part.request.starts(with: $0.keys.id.bytes) }
@@ -211,7 +212,8 @@ extension Liar {
             writer.write(UInt8(random.below(5)))
             writer.writeVarint(number(6))
             writer.writeVarint(number(12))
-        case .stageRelinked, .replayTaken, .cacheTaken, .rowsWanted: writer.writeVarint(number(12))
+        case .stageRelinked, .replayTaken, .cacheTaken, .rowsWanted, .rowsCached:
+            writer.writeVarint(number(12))
         case .stageLeaving: writer.writeVarint(number(60_000))
         case .beginMigration:
             writer.writeBlob(pick(faces).record.encoded)

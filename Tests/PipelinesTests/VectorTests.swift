@@ -126,6 +126,30 @@ import Wire
         }
     }
 
+    @Test func `a stage reports the rows that came from its prefix cache`() throws {
+        var core = try stage()
+        var outgoing = MessageQueue()
+        let entry = NodeID(Bytes32(try vector("entryID")))
+        for name in ["openStage", "step"] {
+            core.receive(try vector(name), from: entry, at: .origin, into: &outgoing)
+        }
+        while let event = core.nextEvent() {
+            if case .stage(.openCache(let offer)) = event {
+                core.finish(
+                    .cacheOpened(offer.request, refusal: nil, hasCachedRows: false), at: .origin,
+                    into: &outgoing)
+            }
+            guard case .stage(.compute(_, var step)) = event else { continue }
+            step.cachedRowCount = 2
+            core.finish(
+                .computed(step, output: try vector("madeBytes"), microseconds: 250), at: .origin,
+                into: &outgoing)
+        }
+        var sent: [[UInt8]] = []
+        while let message = outgoing.next() { sent.append(message.bytes) }
+        #expect(try sent == ["stageOpened", "rowsCached", "passedStep"].map(vector))
+    }
+
     @Test func `a call for layers is handed to the node`() throws {
         var core = try stage()
         var outgoing = MessageQueue()
@@ -146,7 +170,7 @@ import Wire
         let entry = NodeID(Bytes32(try vector("entryID")))
         for name in [
             "openStage", "askStage", "relinkStage", "closeStage", "cancel", "layersWanted",
-            "hashedStep", "rowsWanted",
+            "hashedStep", "rowsWanted", "rowsCached",
         ] {
             let bytes = try vector(name)
             for count in 1..<bytes.count {

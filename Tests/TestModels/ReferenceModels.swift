@@ -22,6 +22,13 @@ public enum ReferenceModels {
         return names.sorted().map { path + "/" + $0 }
     }()
 
+    /// The paths of the published chat templates that come with llama.cpp's source.
+    public static let chatTemplates: [String] = {
+        let path: String = generated.dropLast("models".count) + "tools/llama.cpp/models/templates"
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        return names.filter { $0.hasSuffix(".jinja") }.sorted().map { path + "/" + $0 }
+    }()
+
     /// Whether a file or directory exists among the reference models.
     public static func contains(_ path: String) -> Bool {
         FileManager.default.fileExists(atPath: folder + "/" + path)

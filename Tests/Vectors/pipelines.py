@@ -86,6 +86,7 @@ def vectors():
         "hashedStep": step(0x4F, 0, 0, 0, 2, [], given_names, 32),
         "passedHashedStep": step(0x4F, 1, 0, 0, 2, [250], made_names, 32),
         "rowsWanted": b"\x56" + REQUEST + varint(0) + varint(0),
+        "rowsCached": b"\x5b" + REQUEST + varint(1) + varint(2),
         "stageOpenedKeeping": answer(0x41, opened, 1, last=b"\x01"),
         "askStage": b"\x4b" + REQUEST + varint(1),
         "stageStatus": b"\x4c" + REQUEST + varint(1) + b"\x03" + varint(1) + varint(3),

@@ -60,6 +60,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case testimony = 0x58
     case packedStep = 0x59
     case hopReport = 0x5A
+    case rowsCached = 0x5B
 
     // Reachability
     case openChannel = 0x60
@@ -132,7 +133,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .stageReceipt, .cancel, .relinkStage, .stageRelinked, .askStage, .stageStatus, .replay,
             .replayTaken, .hashedStep, .stageLeaving, .beginMigration, .cachePart, .cacheTaken,
             .endMigration, .layersWanted, .rowsWanted, .askTestimony, .testimony, .packedStep,
-            .hopReport:
+            .hopReport, .rowsCached:
             .pipelines
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
             .certificates:

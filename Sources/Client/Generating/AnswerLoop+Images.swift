@@ -1,5 +1,6 @@
 import Chats
 import Engine
+import Images
 import Mailboxes
 import MeshSession
 import Platform
@@ -23,8 +24,8 @@ extension AnswerLoop {
         for (id, outcome) in encoders.take(result, of: model, &session.loop) { read(id, outcome) }
     }
 
-    /// Starts loading the vision encoder for a request with images. A text-only model rejects a
-    /// user's images, and gets notes in place of a tool's.
+    /// Starts loading the vision encoder for a request with images. A text-only model rejects the
+    /// images of the latest message, and gets notes in place of the others.
     mutating func wantEncoder(for request: RunningRequest, _ model: OpenedModel) {
         guard let index = model.text.manifest.visionIndex else {
             guard request.asked?.needsVision ?? true else { return use(model, request) }
@@ -68,7 +69,7 @@ extension AnswerLoop {
     ) throws(RequestError) {
         guard let prompt = prompts.first, let vision = model.vision else { return }
         request.unencoded = (prompts, try model.imagePositions(in: prompt), residence)
-        request.imageByteCount += 4 * vision.encoder.outputWidth * prompt.imageTokenCount
+        request.imageByteCount += model.embeddingByteCount(of: prompt)
         guard hasRoomForImages(of: request) else { throw .overloaded(.requests) }
         images?.add(prompt.images, of: request, vision)
     }
@@ -77,6 +78,17 @@ extension AnswerLoop {
         guard let request = requests[id], let model = request.model else { return }
         switch outcome {
         case .progress(let progress): request.reportProgress(progress)
+        case .failure(.invalid(.image(let error, let name))) where !error.isOfThisComputer:
+            // A request can have one file twice, and must fail if either use is required.
+            let images = request.asked?.images ?? []
+            let digest = images.first { $0.name == name }?.digest
+            guard let digest, images.allSatisfy({ $0.digest != digest || $0.isOptional }),
+                let prompt = request.unencoded.take()?.prompts.first
+            else { return fail(id, .invalid(.image(error, name: name))) }
+            request.damagedImages[digest] = error
+            request.imageByteCount -= model.embeddingByteCount(of: prompt)
+            request.account?.settle()
+            use(model, request)
         case .failure(let error): fail(id, error)
         case .success(let embeddings):
             guard let (unencoded, positions, residence) = request.unencoded.take() else { return }

@@ -68,6 +68,7 @@ extension AnswerLoop {
     ) {
         var completed = asked
         completed.activations = completed.activations ?? settings.activations
+        completed.leaveOut(damagedImages: request.damagedImages)
         let (asked, id) = (completed, request.id)
         let job: @Sendable () -> Void = { [messages, settings] in
             let residence = Residence(of: model.text.manifest, settings.session)
@@ -134,13 +135,7 @@ extension AnswerLoop {
                     model, prompt, draftedBy: drafter, timeout: settings.session.timeout)
                 added.generation.allowedPeers = residence?.allowedPeers
                 added.generation.customer = request.customer
-                if let asked = request.asked, case .chat = asked.prompts.first,
-                    !asked.stopStrings.isEmpty
-                {
-                    added.generation.stops = ResponseStops(
-                        asked.stopStrings, model.traits,
-                        promptEnd: model.text.end(ofPrompt: prompt.ids))
-                }
+                if let asked = request.asked { added.follow(asked, model, promptIDs: prompt.ids) }
                 request.answers.append(added)
             } catch {
                 return fail(id, error)

@@ -14,6 +14,7 @@ public struct AnswerSettings: Sendable {
     /// The most tokens that an image may take in a prompt, or nil for each model's default.
     public var imageTokenLimit: Int?
     public var draft = DraftSource.automatic
+    public var chatTemplates = ChatTemplates()
     /// How long peers are queried for a model before its name counts as unknown.
     public var modelSearchTime = Interval.seconds(3)
     /// How long a download of model pieces from peers may make no progress. A node gives up sooner

@@ -48,6 +48,18 @@ final class RunningAnswer: @unchecked Sendable {
             onText: collector.add)
     }
 
+    /// Applies an API request's stop strings and reasoning budget to the response to its chat.
+    func follow(_ request: AnswerRequest, _ opened: OpenedModel, promptIDs: [Int]) {
+        guard case .chat = request.prompts.first else { return }
+        let end = model.end(ofPrompt: promptIDs)
+        if !request.stopStrings.isEmpty {
+            generation.stops = ResponseStops(request.stopStrings, opened.traits, promptEnd: end)
+        }
+        generation.forcing = ReasoningBudget(request, opened.traits, promptEnd: end) {
+            model.tokenizer.encode($0, addSpecial: false, parseSpecial: true)
+        }
+    }
+
     var promptReports: [TokenReport] {
         let first = generation.answer.promptIDs.prefix(1).map { id in
             TokenReport(

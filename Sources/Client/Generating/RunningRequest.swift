@@ -34,6 +34,8 @@ final class RunningRequest: @unchecked Sendable {
     /// A request's prompts while their images are being encoded, and the positions of each image's
     /// tokens, which are the same in all of them.
     var unencoded: (prompts: [TokenPrompt], positions: [[Int]], residence: Residence?)?
+    /// The optional images of a request that could not be decoded, by their digests.
+    var damagedImages: [Digest: ImageError] = [:]
     /// The memory that a request holds in image files and, once its prompt is known, embeddings.
     var imageByteCount = 0
 
@@ -203,6 +205,7 @@ final class RunningRequest: @unchecked Sendable {
                     reason: reason, tokenCount: wantsText ? answer.ids.count : 0,
                     firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
                     decodeMicroseconds: answer.stats.decodeMicroseconds,
-                    computers: answers[index].computers)))
+                    computers: answers[index].computers,
+                    cachedTokenCount: answer.stats.cachedTokenCount)))
     }
 }

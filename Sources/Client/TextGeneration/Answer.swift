@@ -58,6 +58,8 @@ public struct AnswerStats: Hashable, Sendable {
     /// request.
     /// Recorded only on a mesh.
     public var tokenMicroseconds: [UInt64] = []
+    /// The number of the prompt's tokens that no stage had to compute, thanks to its prefix cache.
+    public var cachedTokenCount = 0
     /// The number of failovers during a response: how often lost stages were replaced.
     public var repairCount = 0
     /// The number of tokens that speculative decoding drafted for a response, and how many of them
@@ -107,6 +109,7 @@ struct AnswerText {
     /// A heap box for the conditions, such as stop strings, that end a response's text.
     private final class Box {
         var stops: any TextStops
+        var forcing: (any TokenForcing)?
 
         init(_ stops: any TextStops) { self.stops = stops }
     }
@@ -121,6 +124,12 @@ struct AnswerText {
         get { box.stops }
         nonmutating set { box.stops = newValue }
     }
+    var forcing: (any TokenForcing)? {
+        get { box.forcing }
+        nonmutating set { box.forcing = newValue }
+    }
+    /// Returns the token that the response has to continue with, if any.
+    var nextForcedToken: () -> Int? { { [box] in box.forcing?.nextToken() } }
     /// Whether a response's text contains a stop string, perhaps only in the part that was flushed
     /// after the last token.
     var isStopped: Bool { stops.found != nil }
@@ -143,7 +152,9 @@ struct AnswerText {
     /// Decodes a generated token and streams the text that it adds. Returns false if a stop string
     /// was found.
     mutating func append(_ id: Int) -> Bool {
-        show(box.stops.append(decoder.append(id)))
+        let more = decoder.append(id)
+        box.forcing?.read(more)
+        show(box.stops.append(more))
         return !isStopped
     }
 

@@ -160,6 +160,11 @@ public struct DistributedGeneration {
         get { writer.stops }
         set { writer.stops = newValue }
     }
+    /// Chooses some of a response's tokens in the model's place. Set before `begin`.
+    public var forcing: (any TokenForcing)? {
+        get { writer.forcing }
+        set { writer.forcing = newValue }
+    }
     /// The stop string that ended a response, if any.
     public var stopString: String? { writer.stopString }
 
@@ -302,7 +307,8 @@ public struct DistributedGeneration {
         drafter?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
         generation.accept(
             returned.rows, logits: logits,
-            microseconds: SystemClock.now().since(returned.begunAt).microseconds
+            microseconds: SystemClock.now().since(returned.begunAt).microseconds,
+            forced: writer.nextForcedToken
         ) { id in
             let tokenAt = SystemClock.now()
             firstAt = firstAt ?? tokenAt
@@ -400,6 +406,9 @@ public struct DistributedGeneration {
             answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
         }
         if let request {
+            // The last token of a prompt never counts, because its logits are always computed.
+            answer.stats.cachedTokenCount = min(
+                loop.node.cachedTokenCount(of: request), generation.promptCount - 1)
             answer.stats.uploadTime = loop.node.promptUploadTime(of: request, at: end)
             loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
         }

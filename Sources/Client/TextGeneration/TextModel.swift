@@ -29,12 +29,17 @@ public struct TextModel: Sendable {
 
     /// Loads a stored model's embedding and output head. Throws if they are missing or do not match
     /// the manifest.
-    public init(_ manifest: ModelManifest, store: ModelStore) throws(DataError) {
+    ///
+    /// - Parameter chatTemplate: Jinja source that replaces the model's own chat templates.
+    public init(
+        _ manifest: ModelManifest, store: ModelStore, chatTemplate: String? = nil
+    ) throws(DataError) {
         let bytes = try store.readPiece(manifest.pieces[0])
         do {
             let shape = try ModelShape(decoding: manifest.shape)
             ends = try EmbeddingAndHead(bytes, shape: shape)
-            let model = try TokenizerModel(decoding: ends.tokenizerBytes)
+            var model = try TokenizerModel(decoding: ends.tokenizerBytes)
+            if let chatTemplate { (model.chatTemplate, model.toolTemplate) = (chatTemplate, nil) }
             tokenizer = try Tokenizer(model)
             template = ChatTemplate(model)
             needsTypedParts =

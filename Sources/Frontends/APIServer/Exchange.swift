@@ -14,7 +14,7 @@ struct Exchange {
     private(set) var hasBegun = false
     private(set) var hasFailed = false
     var isHeld = false
-    var spokeAt: Instant
+    private var spokeAt: Instant
     private var openCount = 0
 
     init(path: String, client: String, at now: Instant) {
@@ -32,7 +32,6 @@ struct Exchange {
     var isAnswered: Bool { writer != nil }
     var isStream: Bool { writer?.isStream ?? false }
     var contentType: String { writer?.contentType ?? "application/json" }
-    var isEventStream: Bool { contentType.hasPrefix("text/event-stream") }
     var hasEnded: Bool { openCount == 0 || hasFailed }
 
     /// When a streaming HTTP response must next send something: its headers, or a keepalive.
@@ -70,7 +69,14 @@ struct Exchange {
         default: break
         }
         let text = writer?.write(event) ?? ""
-        if !text.isEmpty { spokeAt = now }
+        // A comment does not count, because clients' parsers discard it.
+        if !text.isEmpty, !text.hasPrefix(":") { spokeAt = now }
         return text
+    }
+
+    /// Returns what to send on a stream that has been silent for too long.
+    mutating func keepalive(at now: Instant) -> String {
+        spokeAt = now
+        return writer?.keepalive() ?? ""
     }
 }

@@ -347,9 +347,9 @@ public struct GatewayServer: ~Copyable {
                     Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
             }
         case .models(let name?, let reply):
-            service.look { [reader, store = settings.service.session.store] view in
+            service.look { [reader, inner = settings.service] view in
                 let isTaken = reader.submit(id, of: client, byteCount: 0) {
-                    let models = view.models(for: customer).map { store.described($0, if: name) }
+                    let models = view.models(for: customer).map { inner.described($0, if: name) }
                     complete(Result { () throws(GatewayError) in try reply(models) })
                 }
                 if !isTaken { complete(.failure(.tooManyRequests)) }
@@ -451,14 +451,14 @@ public struct GatewayServer: ~Copyable {
             body: reply.body)
     }
 
-    /// Sends a keepalive comment on idle server-sent event streams, so that proxies don't close
-    /// them. Also sends the HTTP headers of streams whose chain is slow to form.
+    /// Sends an empty event on idle streams, so that neither clients nor proxies close them. Also
+    /// sends the HTTP headers of streams whose chain is slow to form.
     private mutating func keepAlive(at now: Instant) {
         for id in Array(exchanges.keys) {
             guard var exchange = exchanges[id], exchange.nextDeadline <= now else { continue }
             if !exchange.hasBegun { exchange.begin(id, on: &http) }
-            if exchange.isEventStream { http.send(Array(": waiting\n\n".utf8), to: id) }
-            exchange.spokeAt = now
+            let text = exchange.keepalive(at: now)
+            if !text.isEmpty { http.send(Array(text.utf8), to: id) }
             exchanges[id] = exchange
         }
     }
@@ -511,17 +511,20 @@ extension HTTPHead {
     }
 }
 
-extension ModelStore {
+extension AnswerSettings {
     /// Adds the chat template and recommended sampling settings to a model's description, if it is
     /// the named model and its tokenizer is in the store.
     fileprivate func described(_ model: ModelTraits, if name: String) -> ModelTraits {
+        let store = session.store
         guard !ModelName.find(name, among: [model], by: \.name, origin: \.origin).isEmpty,
-            let stored = models(matching: model.digest).first(where: { $0.isComplete[0] }),
-            let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: self)
+            let stored = store.models(matching: model.digest).first(where: { $0.isComplete[0] }),
+            let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: store)
         else { return model }
-        var traits = ModelTraits(stored.manifest, chatTemplate: tokens.chatTemplate)
+        let template = chatTemplates.source(for: stored.manifest, in: store) ?? tokens.chatTemplate
+        var traits = ModelTraits(stored.manifest, chatTemplate: template)
         traits.origin = model.origin
-        traits.advisedSampling = SamplingOverrides(advisedSampling(of: stored.manifest.digest))
+        traits.advisedSampling = SamplingOverrides(
+            store.advisedSampling(of: stored.manifest.digest))
         return traits
     }
 }

@@ -46,8 +46,8 @@ extension GatewaySettings {
     /// How long a streaming HTTP response holds back its headers while its chain opens, so that an
     /// early failure still gets an error status.
     static let streamHeaderTime = Interval.seconds(10)
-    /// The idle time after which a server-sent event stream gets a keepalive comment, so that
-    /// proxies don't close it.
+    /// The idle time after which a stream gets an empty event, so that neither its client nor a
+    /// proxy closes it.
     static let streamSilenceTime = Interval.seconds(15)
     /// How long the API server lets running responses continue after SIGTERM or SIGINT.
     static let stopTime = Interval.seconds(20)

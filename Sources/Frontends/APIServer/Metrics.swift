@@ -27,6 +27,7 @@ public struct ServiceMetrics: Sendable {
     private struct Model {
         var runningCount: UInt64 = 0
         var promptTokenCount: UInt64 = 0
+        var cachedTokenCount: UInt64 = 0
         var tokenCount: UInt64 = 0
         /// The number of a model's finished responses for each finish reason: stop, length, abort
         /// and error.
@@ -71,6 +72,7 @@ public struct ServiceMetrics: Sendable {
         case .ended(let answer, let end):
             let reason = if case .length = end.reason { 1 } else { 0 }
             ended(&request, answer, reason, tokenCount: end.tokenCount, at: now)
+            models.update(request.model) { $0.cachedTokenCount += UInt64(end.cachedTokenCount) }
         case .failed: endAll(&request, 3, at: now)
         case .prompt, .notice, .encoding: break
         }
@@ -173,6 +175,9 @@ public struct ServiceMetrics: Sendable {
             [.init(Double(refusedCount))])
         text.add(
             "prompt_tokens_total", .counter, "Prompt tokens processed.", of { $0.promptTokenCount })
+        text.add(
+            "prompt_tokens_cached_total", .counter, "Prompt tokens served from the prefix cache.",
+            of { $0.cachedTokenCount })
         text.add("generation_tokens_total", .counter, "Tokens generated.", of { $0.tokenCount })
         text.add(
             "request_success_total", .counter, "Finished responses, by finish reason.",

@@ -5,6 +5,7 @@ public enum Gateway {
         Route("POST", "/v1/chat/completions", .openAI, parse: OpenAI.chat),
         Route("POST", "/v1/completions", .openAI, parse: OpenAI.completions),
         Route("POST", "/v1/responses", .openAI, parse: Responses.create),
+        Route("POST", "/v1/responses/input_tokens", .openAI, parse: Responses.countTokens),
         Route("POST", "/v1/embeddings", .openAI, parse: OpenAI.embeddings),
         Route("POST", "/v1/rerank", .openAI, parse: Rerank.rerank),
         Route("POST", "/v1/reranking", .openAI, parse: Rerank.rerank),

@@ -38,7 +38,7 @@ extension StageEngine {
         }
         // These steps took no time, so they would skew the scheduler's estimates.
         for entry in complete { state.scheduler.remove(entry.step.request) }
-        return complete.map(answer)
+        return complete.map { answer($0, caches[$0.step.request]) }
     }
 
     /// Adds the KV cache pages that a batch has just filled to the prefix cache.

@@ -95,6 +95,9 @@ public final class StageEngine: Sendable {
         /// Whether the recurrent layers' state at the end of the request's prompt has been saved in
         /// the prefix cache, or does not need to be.
         var hasKeptPrompt = false
+        /// The position of the first token that was computed for the request, if any. Those before
+        /// it came from the prefix cache.
+        var firstComputedPosition: Int?
         /// Whether this node runs the last stage of the request's chain, whose output goes to the
         /// client.
         var isLast = false
@@ -457,9 +460,9 @@ extension StageEngine {
         var isDone = false
         while !isDone {
             let round = runRound(mayDelay: false) { answer in
-                guard case .computed(step, let output, let time) = answer else {
-                    return
-                }
+                guard case .computed(var done, let output, let time) = answer else { return }
+                done.cachedRowCount = step.cachedRowCount
+                guard done == step else { return }
                 isDone = true
                 result = output.map { ($0, time) }
             }
@@ -519,10 +522,11 @@ extension StageEngine {
         return nil
     }
 
-    func answer(_ entry: StepQueue.Entry) -> StageResult {
-        .computed(
-            entry.step, output: entry.output,
-            microseconds: UInt32(clamping: entry.microseconds))
+    func answer(_ entry: StepQueue.Entry, _ cache: RequestCache?) -> StageResult {
+        var step = entry.step
+        step.cachedRowCount = cache?.firstComputedPosition ?? step.position + step.rowCount
+        return .computed(
+            step, output: entry.output, microseconds: UInt32(clamping: entry.microseconds))
     }
 
     private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {
@@ -539,6 +543,7 @@ extension StageEngine {
         for (part, cache) in zip(parts, caches) {
             let entry = state.queue.entries[part.index]
             let bytes = entry.nextRows(part.rowCount, rowByteCount: cache.rowByteCount)
+            cache.firstComputedPosition = cache.firstComputedPosition ?? cache.kvCache.positionCount
             var segment = Segment(
                 cache: cache.kvCache, rowCount: part.rowCount,
                 outputRowCount: entry.nextOutputCount(part.rowCount))
@@ -584,7 +589,7 @@ extension StageEngine {
         if isShort { state.scheduler.took(end.since(start), rowCount: rowCount, of: group) }
         let complete = state.queue.takeComplete()
         state.scheduler.ran(complete.map(\.step.request), in: end.since(start), at: end)
-        return complete.map(answer)
+        return complete.map { answer($0, state.caches[$0.step.request]) }
     }
 
     /// Abandons a stage's waiting steps: completes them without output, and rolls back the KV cache

@@ -5,7 +5,7 @@ extension Limits {
     /// The maximum number of available models that the API's error for an unknown model lists. The
     /// error mentions that there are more.
     public static let namedModelCount = 20
-    /// The maximum number of images in one chat request. More are rejected.
+    /// The maximum number of images in one prompt. Notes replace the oldest of a longer chat.
     public static let imageCount = 200
     /// A chat request that could fit the model's context only at more than this many bytes per
     /// token is too long, and is not tokenized. Typical text has four, and runs of spaces somewhat

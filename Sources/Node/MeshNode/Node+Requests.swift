@@ -124,6 +124,11 @@ extension Node {
             of: request, on: stages, rowsPerSecond: pipelines.client.rowsPerSecond(of: id))
     }
 
+    /// The number of a request's leading tokens that came from the prefix caches of its chain.
+    public func cachedTokenCount(of id: RequestID) -> Int {
+        verifier.replicas(of: id).map { pipelines.client.cachedRowCount(of: $0) }.max() ?? 0
+    }
+
     /// Estimates how long the slowest measured uplink in a request's chain takes to send the
     /// activations of the prompt.
     public func promptUploadTime(of id: RequestID, at now: Instant) -> Interval {

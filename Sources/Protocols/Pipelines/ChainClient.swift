@@ -111,6 +111,11 @@ public struct ChainClient: ~Copyable {
         senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
     }
 
+    /// The number of a request's leading tokens that every stage took from its prefix cache.
+    public func cachedRowCount(of id: RequestID) -> Int {
+        requests[id.number]?.stages.map(\.cachedRowCount).min() ?? 0
+    }
+
     /// The latest measured throughput of a request's chain in tokens per second; 0 before its first
     /// step completes.
     public func rowsPerSecond(of id: RequestID) -> Int { requests[id.number]?.rowsPerSecond ?? 0 }
@@ -187,6 +192,7 @@ public struct ChainClient: ~Copyable {
             receiveRelinked(message, from: peer, at: now, into: &outgoing)
         case .stageLeaving: receiveLeaving(try StageLeaving(from: &reader), from: peer, at: now)
         case .stageReceipt: try receiveReceipt(&reader, bytes, from: peer)
+        case .rowsCached: receiveRowsCached(try SeatMessage(from: &reader, kind), from: peer)
         case .hopReport: receiveReport(try HopReport(from: &reader, sender: peer))
         default: throw .invalid
         }
@@ -219,6 +225,19 @@ public struct ChainClient: ~Copyable {
         let steps = try request.unpacker.take(packed, width: request.hiddenSize)
         if packed.half != nil { requests[number] = request }
         for step in steps { receiveDone(step, from: peer, at: now) }
+    }
+
+    private mutating func receiveRowsCached(_ message: SeatMessage, from peer: NodeID) {
+        let number = message.request.number
+        guard message.request.entry == keys.id,
+            let place = requests[number]?.stages.firstIndex(where: {
+                $0.seat == message.seat && $0.node == peer
+            })
+        else {
+            counters.unknownRequests += 1
+            return
+        }
+        requests.update(number) { $0.stages[place].cachedRowCount = message.number }
     }
 
     private mutating func receiveReport(_ report: HopReport) {
@@ -397,6 +416,8 @@ struct AssignedStage: Sendable {
     var isRebuilt: Bool
     /// Whether a stage has prefix cache data from earlier requests of the same entry node.
     var hasCachedRows = false
+    /// The number of the request's leading tokens that a stage says it took from its prefix cache.
+    var cachedRowCount = 0
     /// The bytes that a first stage has granted for caching token embeddings, so that the entry
     /// sends each only once; nil if the stage has not announced support for packed activations.
     var tableByteCount: Int?

@@ -367,11 +367,11 @@ struct SeatMessage: Hashable, Sendable {
     var request: RequestID
     /// The number of the stage that a pipeline control message concerns: the recipient
     /// (`closeStage`, `cancel`, `askStage`, `replayTaken`, `rowsWanted`) or the sender
-    /// (`stageRelinked`).
+    /// (`stageRelinked`, `rowsCached`).
     var seat: Int
     /// The value in a pipeline control message: the new previous stage's number for
     /// `stageRelinked`, the token position reached for `replayTaken` and `cacheTaken`, the step
-    /// index for `rowsWanted`, and 0 otherwise.
+    /// index for `rowsWanted`, the number of tokens for `rowsCached`, and 0 otherwise.
     var number = 0
 
     func encode(_ kind: MessageKind) -> [UInt8] {
@@ -380,7 +380,8 @@ struct SeatMessage: Hashable, Sendable {
         request.write(into: &writer)
         writer.writeVarint(seat)
         switch kind {
-        case .stageRelinked, .replayTaken, .cacheTaken, .rowsWanted: writer.writeVarint(number)
+        case .stageRelinked, .replayTaken, .cacheTaken, .rowsWanted, .rowsCached:
+            writer.writeVarint(number)
         default: break
         }
         return writer.bytes
@@ -397,7 +398,7 @@ struct SeatMessage: Hashable, Sendable {
         seat = try reader.readCount(limit: Limits.seatNumber)
         switch kind {
         case .stageRelinked: number = try reader.readCount(limit: Limits.seatNumber)
-        case .replayTaken: number = try reader.readCount(limit: Limits.positionCount)
+        case .replayTaken, .rowsCached: number = try reader.readCount(limit: Limits.positionCount)
         case .cacheTaken: number = try reader.readCount(limit: Limits.cachePartPosition)
         case .rowsWanted: number = try reader.readCount(limit: Limits.stepIndex)
         default: break

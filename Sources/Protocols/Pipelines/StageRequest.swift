@@ -49,6 +49,8 @@ struct StageRequest: Sendable {
     /// position. Messages can arrive out of order.
     var waiting = OrderedTable<Int, Step>()
     var waitingReplays = OrderedTable<Int, Step>()
+    /// Whether the stage has run a step that yields results, which marks the end of the prompt.
+    var hasRunPrompt = false
     var receipt: StageReceipt
     var transcript = Transcript()
     var unpacker: RowUnpacker

@@ -429,10 +429,15 @@ public struct StageServer: ~Copyable {
             if !step.isReplay { request.nextStepIndex = step.index + 1 }
             // The step's activations may have arrived while its hashes were being looked up.
             if step.isHashed { request.waiting[step.index] = nil }
+            if step.resultCount > 0 { request.hasRunPrompt = true }
             request.begin(at: request.followingPosition)
             request.deadline = now + PipelineSettings.stageIdleTimeout
         }
         if step.isReplay { confirmReplay(step, of: request, into: &outgoing) }
+        if !request.hasRunPrompt, step.resultCount > 0, step.cachedRowCount > 0 {
+            let report = SeatMessage(id, seat: request.seat, number: step.cachedRowCount)
+            outgoing.send(report.encode(.rowsCached), to: id.entry)
+        }
         sendOn(
             step.result(output, microseconds: microseconds), mayBeCached: step.isHashed, of: id,
             into: &outgoing)

@@ -37,6 +37,9 @@ public struct Step: Hashable, Sendable {
     /// Whether the stage that computes a step is the last, so that its output goes to the entry.
     /// Set when the step is handed to the driver.
     public var isLast = false
+    /// The number of the request's leading tokens that a stage took from its prefix cache. Set by
+    /// the driver when it has run the step.
+    public var cachedRowCount = 0
 
     /// Whether a step carries prefix cache hashes instead of activations.
     public var isHashed: Bool { !hashes.isEmpty }
@@ -124,6 +127,7 @@ public struct Step: Hashable, Sendable {
         var result = self
         result.rows = output
         result.hashes = []
+        result.cachedRowCount = 0
         result.stageMicroseconds.append(microseconds)
         guard outputCount > 0 else { return result }
         result.position = end - outputCount

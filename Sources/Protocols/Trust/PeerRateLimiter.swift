@@ -86,7 +86,7 @@ extension MessageKind {
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
-            .askBlob, .blobPart, .sharesBlobs, .blobProgress:
+            .askBlob, .blobPart, .sharesBlobs, .blobProgress, .rowsCached:
             nil
         }
     }

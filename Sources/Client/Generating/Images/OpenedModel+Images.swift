@@ -72,6 +72,11 @@ extension OpenedModel {
             others: chat.variables)
     }
 
+    /// The memory that the embeddings of a prompt's images take.
+    func embeddingByteCount(of prompt: TokenPrompt) -> Int {
+        4 * (vision?.encoder.outputWidth ?? 0) * prompt.imageTokenCount
+    }
+
     /// Finds the positions of each image's tokens in a prompt. Throws if the prompt leaves no room
     /// for a response, so that no time is spent on encoding its images.
     func imagePositions(in prompt: TokenPrompt) throws(RequestError) -> [[Int]] {

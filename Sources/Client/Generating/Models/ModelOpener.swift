@@ -20,7 +20,8 @@ struct ModelOpener: Sendable {
                 try EmbeddedModel.add(to: settings.session.store, keys: settings.session.storeKeys)
             }
         }
-        var model = try settings.session.store.open(name, keys: settings.session.storeKeys)
+        var model = try settings.session.store.open(
+            name, keys: settings.session.storeKeys, templates: settings.chatTemplates)
         model.draft = try draft(for: model.text)
         model.localLayers = try localLayers(of: model)
         model.residence = Residence(of: model.text.manifest, settings.session)

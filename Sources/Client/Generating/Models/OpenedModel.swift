@@ -30,14 +30,16 @@ public struct OpenedModel: Sendable {
 
     var digest: Digest { text.manifest.digest }
 
-    init(_ stored: StoredModel, named name: String, _ store: ModelStore) throws(DataError) {
+    init(
+        _ stored: StoredModel, named name: String, _ store: ModelStore, templates: ChatTemplates
+    ) throws(DataError) {
         requestedName = name
         signed = stored.signed
         pieces = store.statuses(of: stored.manifest)
-        text = try TextModel(stored.manifest, store: store)
-        var traits = ModelTraits(stored.manifest, chatTemplate: text.tokenizer.model.chatTemplate)
-        traits.advisedSampling = SamplingOverrides(text.advisedSampling)
-        self.traits = traits
+        text = try TextModel(
+            stored.manifest, store: store,
+            chatTemplate: templates.source(for: stored.manifest, in: store))
+        traits = ModelTraits(text)
         grammars = ModelGrammars(text)
     }
 }
@@ -61,7 +63,9 @@ public enum OpenFailure: Error, Hashable, Sendable {
 extension ModelStore {
     /// Opens a stored model for text generation, by its name, its digest or the file it was
     /// imported from.
-    func open(_ name: String, keys: NodeKeys) throws(OpenFailure) -> OpenedModel {
+    func open(
+        _ name: String, keys: NodeKeys, templates: ChatTemplates
+    ) throws(OpenFailure) -> OpenedModel {
         var found = models(meantBy: name)
         guard found.count < 2 else {
             throw .unusable(
@@ -78,7 +82,7 @@ extension ModelStore {
                 found = models(matching: EmbeddedModel.name)
             }
             if let stored = found.first, stored.isComplete[0] {
-                return try OpenedModel(stored, named: name, self)
+                return try OpenedModel(stored, named: name, self, templates: templates)
             }
         } catch {
             throw .unusable("\(error)")

@@ -7,7 +7,7 @@ import Transformers
 extension DatasetModel {
     /// Tokenizes training data for a model as the server tokenizes its requests.
     public init(_ model: TextModel) {
-        let traits = ModelTraits(model.manifest, chatTemplate: model.tokenizer.model.chatTemplate)
+        let traits = ModelTraits(model)
         self.init(tokenizer: model.tokenizer, contextLength: model.shape.contextLength) {
             traits.templateInput(messages: $0, tools: $1)
         }

@@ -29,8 +29,14 @@ struct BatchAnswer {
 
     /// Handles an event of a batch request. Returns the result once all its responses are complete.
     mutating func add(_ event: AnswerEvent) -> BatchResult? {
+        var event = event
+        if case .ended(let answer, var end) = event {
+            endCount += 1
+            // Cache hits depend on timing, and a file must give the same responses in every run.
+            end.cachedTokenCount = 0
+            event = .ended(answer: answer, end)
+        }
         _ = writer.write(event)
-        if case .ended = event { endCount += 1 }
         guard endCount == asked.prompts.count * asked.answerCount else { return nil }
         return request.result(200, writer.finish())
     }

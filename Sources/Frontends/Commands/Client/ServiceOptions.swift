@@ -61,6 +61,8 @@ enum ServiceOptions {
         answering.imageTokenLimit = try settings.integer(
             "image-tokens", in: 1...Limits.positionCount)
         answering.draft = try draft(settings, session.store)
+        answering.chatTemplates = try settings.chatTemplates(
+            for: answering.modelName, in: session.store)
         return answering
     }
 

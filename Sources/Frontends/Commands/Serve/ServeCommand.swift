@@ -34,7 +34,7 @@ enum ServeCommand: Command {
                 .init(
                     "origin", .list("URL"),
                     "allow browser requests from this origin, such as https://chat.example"),
-            ], ServiceOptions.all, [.imageTokens, .watts, .price, .json]),
+            ], ServiceOptions.all, [.chatTemplate, .imageTokens, .watts, .price, .json]),
         notes: [
             "The API base URL is http://127.0.0.1:7777/v1, and the web UI is at",
             "http://127.0.0.1:7777/. After SIGTERM or SIGINT, running responses get 20 seconds to",

@@ -11,8 +11,17 @@ enum Anthropic {
         let isStream = try fields.bool("stream") ?? false
         let thinking = try fields.object("thinking")?.string("type") ?? "disabled"
         let writer = AnthropicWriter(
-            call, chat, request.form, tellsThoughts: thinking != "disabled", isStream: isStream)
+            call, chat, request, tellsThoughts: thinking != "disabled",
+            usesCaching: hasCacheControl(fields), isStream: isStream)
         return .answer(request, writer)
+    }
+
+    /// Whether a request opts in to prompt caching, as a whole or with one of its blocks.
+    private static func hasCacheControl(_ fields: RequestFields) -> Bool {
+        let messages = fields["messages"]?.array ?? []
+        let lists = [fields["system"], fields["tools"]] + messages.map { $0["content"] }
+        return fields["cache_control"] != nil
+            || lists.contains { $0?.array?.contains { $0["cache_control"]?.object != nil } == true }
     }
 
     static func countTokens(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
@@ -58,7 +67,7 @@ enum Anthropic {
             ("container", "this server has no containers"),
             ("mcp_servers", "connect to them from the client and pass their tools in 'tools'"),
         ]
-        for (name, advice) in refused where fields[name] != nil {
+        for (name, advice) in refused where fields[name] != nil && fields[name] != .array([]) {
             throw .unsupported(name, advice)
         }
         var chat = try AnthropicMessages.read(fields)
@@ -67,7 +76,7 @@ enum Anthropic {
         try readThinking(fields, into: &chat)
         var request = try fields.request(
             model: try fields.string("model") ?? "", [.chat(chat)], drawnSeed: call.drawnSeed)
-        request.maximumTokenCount = try fields.ceiling("max_tokens")
+        request.maximumTokenCount = try fields.ceiling("max_tokens", least: 0)
         request.stopStrings = try fields.stopStrings("stop_sequences")
         request.form = try form(fields)
         return (request, chat)

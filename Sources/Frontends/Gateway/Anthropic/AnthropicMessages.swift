@@ -13,7 +13,11 @@ enum AnthropicMessages {
         guard !messages.isEmpty else {
             throw fields.wrong("messages", "'messages' must not be empty.")
         }
-        for message in messages { try read(message: message, into: &turns) }
+        let latest = RequestFields.latestIndex(in: messages)
+        for (index, message) in messages.enumerated() {
+            turns.reader.isInHistory = index < latest
+            try read(message: message, into: &turns)
+        }
         return turns.chat
     }
 
@@ -55,23 +59,12 @@ enum AnthropicMessages {
             turns.add(
                 resultOf: try block.required("tool_use_id", block.string("tool_use_id")),
                 MessageContent([.text(isError ? "Error: " : "")] + (output?.parts ?? [])))
-        case "document" where turns.author(of: role) == .tool, "image":
-            turns.add(try turns.reader.content(part: block, by: turns.author(of: role)), by: role)
-        case "document": turns.add(try text(document: block), by: role)
+        // The summary that stands for a compacted history.
+        case "compaction": turns.add(try block.string("content") ?? "", by: role)
+        // Another server's own tool calls and their results. Its text tells what they found.
+        case _ where role == "assistant" && type != "image": break
         default:
-            throw block.wrong(
-                "type", "'\(block.fullName("type"))' is '\(type)', which is not supported.")
+            turns.add(try turns.reader.content(part: block, by: turns.author(of: role)), by: role)
         }
-    }
-
-    private static func text(document: RequestFields) throws(GatewayError) -> String {
-        let source = try document.required("source", document.object("source"))
-        guard try source.string("type") == "text", let text = try source.string("data") else {
-            throw source.wrong(
-                "type",
-                "'\(source.fullName("type"))' must be 'text'. Send other documents as text or "
-                    + "images.")
-        }
-        return [try document.string("title"), text].compactMap { $0 }.joined(separator: "\n")
     }
 }

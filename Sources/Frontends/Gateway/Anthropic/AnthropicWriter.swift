@@ -6,6 +6,10 @@ struct AnthropicWriter: AnswerWriter {
     let isStream: Bool
     private let chat: Chat
     private let form: ResponseFormat
+    private let maximumTokenCount: Int?
+    /// Whether the client asked for prompt caching, and so expects `input_tokens` to exclude cached
+    /// tokens.
+    private let usesCaching: Bool
     /// Whether the client asked for the model's reasoning. If not, reasoning is omitted, because
     /// such clients treat the first content block as the response.
     private let tellsThoughts: Bool
@@ -13,6 +17,7 @@ struct AnthropicWriter: AnswerWriter {
     private var reader: AnswerReader?
     private var model = ""
     private var promptTokenCount = 0
+    private var contextLength = Int.max
     private var blocks: [Block] = []
     private var end: AnswerEnd?
     private var hasFailed = false
@@ -27,12 +32,14 @@ struct AnthropicWriter: AnswerWriter {
     }
 
     init(
-        _ call: GatewayCall, _ chat: Chat, _ form: ResponseFormat, tellsThoughts: Bool,
-        isStream: Bool
+        _ call: GatewayCall, _ chat: Chat, _ request: AnswerRequest, tellsThoughts: Bool,
+        usesCaching: Bool, isStream: Bool
     ) {
         self.isStream = isStream
         self.chat = chat
-        self.form = form
+        form = request.form
+        maximumTokenCount = request.maximumTokenCount
+        self.usesCaching = usesCaching
         self.tellsThoughts = tellsThoughts
         identifier = call.identifier
     }
@@ -52,6 +59,7 @@ struct AnthropicWriter: AnswerWriter {
             reader = AnswerReader(chat, form, beginning)
             model = beginning.model.name
             promptTokenCount = beginning.promptTokenCount
+            contextLength = beginning.model.contextLength
             return Self.event("message_start") { $0.add("message", message(content: [])) }
         case .prompt, .repaired, .notice: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
@@ -64,6 +72,8 @@ struct AnthropicWriter: AnswerWriter {
             return "event: error\ndata: \(Anthropic.body(of: error))\n\n"
         }
     }
+
+    func keepalive() -> String { Self.event("ping") }
 
     mutating func finish() -> String {
         // Clients read the first text block unconditionally, even if the response is empty.
@@ -178,7 +188,10 @@ struct AnthropicWriter: AnswerWriter {
         let reason: String?
         switch end?.reason {
         case nil: reason = nil
-        case .length: reason = "max_tokens"
+        case .length:
+            let count = end?.tokenCount ?? 0
+            let isFull = promptTokenCount + count >= contextLength && count != maximumTokenCount
+            reason = isFull ? "model_context_window_exceeded" : "max_tokens"
         case .stop: reason = blocks.contains { $0.toolName != nil } ? "tool_use" : "end_turn"
         case .stopString(let text):
             reason = "stop_sequence"
@@ -190,7 +203,12 @@ struct AnthropicWriter: AnswerWriter {
 
     private var usage: JSONLine {
         var line = JSONLine()
-        line.add("input_tokens", promptTokenCount)
+        let cachedCount = end?.cachedTokenCount ?? 0
+        let readCount = usesCaching ? cachedCount : 0
+        line.add("input_tokens", promptTokenCount - readCount)
+        line.add("cache_read_input_tokens", readCount)
+        line.add("cache_creation_input_tokens", 0)
+        line.add("cached_tokens", cachedCount)
         line.add("output_tokens", end?.tokenCount ?? 0)
         return line
     }

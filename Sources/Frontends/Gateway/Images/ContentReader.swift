@@ -7,7 +7,8 @@ struct ContentReader {
     enum Author {
         /// The content is a system message, which can have only text.
         case system
-        /// The content is from the user or the assistant. Parts that can't be used are errors.
+        /// The content is from the user or the assistant. Parts that can't be used are errors
+        /// in the latest message.
         case participant
         /// The content is a tool's output. Parts that can't be used become notes for the model.
         case tool
@@ -18,6 +19,14 @@ struct ContentReader {
     }
 
     private(set) var images: [ChatImage] = []
+    /// Whether the message being read comes before a chat's latest. Clients resend such a message
+    /// with every request, so an error about it would end the chat for good.
+    var isInHistory = false
+
+    /// Whether a part that can't be used becomes a note for the model, instead of an error.
+    func takesNotes(from author: Author) -> Bool {
+        author == .tool || author == .participant && isInHistory
+    }
 
     /// Reads a message's content field: a string, or a list of parts, whose texts are joined by
     /// newlines. Returns nil if the field is absent.
@@ -51,7 +60,8 @@ struct ContentReader {
             return try add(name, by: author, parameter: part.fullName("type")) {
                 () throws(ChatImage.Problem) in try ChatImage(part: part, name: name)
             }
-        case _ where author == .tool: return try content(fromTool: part, type: type)
+        case _ where takesNotes(from: author) || Self.isText(part, type: type):
+            return try content(other: part, type: type, by: author)
         default:
             throw part.wrong(
                 "type",
@@ -90,11 +100,11 @@ struct ContentReader {
         }
         do throws(ChatImage.Problem) {
             var image = try read()
-            image.isFromTool = author == .tool
+            image.isOptional = takesNotes(from: author)
             images.append(image)
             return MessageContent([.image(index: images.count - 1)])
         } catch {
-            guard author == .tool else {
+            guard takesNotes(from: author) else {
                 throw .unusableImage(name, error.sentence, parameter: parameter)
             }
             return MessageContent([.unusableImage(error.sentence)])

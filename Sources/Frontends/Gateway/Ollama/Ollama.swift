@@ -28,7 +28,7 @@ enum Ollama {
             ("suffix", "this route can't fill in the middle of a text"),
             (
                 "template",
-                "the model's own template is always used; send a formatted prompt with 'raw': true"
+                "use bored serve --chat-template, or send a formatted prompt with 'raw': true"
             ),
             ("context", "send the conversation to /api/chat"),
         ]
@@ -47,7 +47,7 @@ enum Ollama {
             return .answer(
                 request,
                 OllamaWriter(
-                    call, nil, request.form, .completion,
+                    call, nil, request, .completion,
                     isStream: try fields.bool("stream") ?? true))
         }
         if let system = try fields.string("system"), !system.isEmpty {
@@ -64,7 +64,7 @@ enum Ollama {
         chat.variables = OllamaRequest.variables(fields)
         let request = try OllamaRequest.read(fields, .chat(chat), call)
         let isStream = try fields.bool("stream") ?? true
-        return .answer(request, OllamaWriter(call, chat, request.form, kind, isStream: isStream))
+        return .answer(request, OllamaWriter(call, chat, request, kind, isStream: isStream))
     }
 
     /// In Ollama, a request without a prompt loads the model, or unloads it if `keep_alive` is 0.

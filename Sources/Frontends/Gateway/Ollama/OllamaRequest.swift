@@ -59,7 +59,10 @@ enum OllamaRequest {
 
     static func turns(_ fields: RequestFields) throws(GatewayError) -> Turns {
         var turns = Turns()
-        for message in try fields.messages("messages") ?? [] {
+        let messages = try fields.messages("messages") ?? []
+        let latest = RequestFields.latestIndex(in: messages)
+        for (index, message) in messages.enumerated() {
+            turns.reader.isInHistory = index < latest
             let role = try message.required("role", message.string("role"))
             let content = try content(of: message, by: turns.author(of: role), &turns.reader)
             switch role {

@@ -21,7 +21,7 @@ struct OllamaWriter: AnswerWriter {
     private let identifier: String
     private let createdAt: String
     private var reader: AnswerReader?
-    private var model = ""
+    private var model: String
     private var promptTokenCount = 0
     private var thoughts = ""
     private var text = ""
@@ -42,10 +42,11 @@ struct OllamaWriter: AnswerWriter {
     /// Creates a writer for one response in Ollama's format. `chat` is nil for a raw prompt, whose
     /// output is not parsed for reasoning or tool calls.
     init(
-        _ call: GatewayCall, _ chat: Chat?, _ form: ResponseFormat, _ kind: Kind, isStream: Bool
+        _ call: GatewayCall, _ chat: Chat?, _ request: AnswerRequest, _ kind: Kind, isStream: Bool
     ) {
         self.isStream = isStream
-        self.form = form
+        form = request.form
+        model = request.model
         self.kind = kind
         self.chat = chat
         identifier = call.identifier
@@ -63,9 +64,9 @@ struct OllamaWriter: AnswerWriter {
             return ""
         case .prompt, .repaired, .notice: return ""
         case .encoding(let progress):
-            // This format has no comments, so a chunk without text is the keepalive.
+            // This format has no comments.
             model = progress.model
-            return isStream ? line(text: "", calls: [], isDone: false) + "\n" : ""
+            return isStream ? keepalive() : ""
         case .text(_, let new, let reports):
             self.reports += reports
             return add(reader?.read(new) ?? [.text(new)])
@@ -95,6 +96,8 @@ struct OllamaWriter: AnswerWriter {
         guard isStream, !new.isEmpty || !newThoughts.isEmpty || !ready.isEmpty else { return "" }
         return line(newThoughts, text: new, calls: ready, isDone: false) + "\n"
     }
+
+    mutating func keepalive() -> String { line(text: "", calls: [], isDone: false) + "\n" }
 
     mutating func finish() -> String {
         guard !hasFailed else { return "" }
@@ -190,6 +193,7 @@ struct OllamaWriter: AnswerWriter {
         line.add("total_duration", prompt + answer)
         line.add("load_duration", 0)
         line.add("prompt_eval_count", promptTokenCount)
+        line.add("prompt_eval_cached_count", end.cachedTokenCount)
         line.add("prompt_eval_duration", prompt)
         line.add("eval_count", end.tokenCount)
         line.add("eval_duration", answer)

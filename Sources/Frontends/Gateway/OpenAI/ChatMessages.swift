@@ -11,7 +11,9 @@ enum ChatMessages {
         var messages: [JSONValue] = []
         var followsResult = false
         var reader = ContentReader()
-        for message in all {
+        let latest = RequestFields.latestIndex(in: all)
+        for (index, message) in all.enumerated() {
+            reader.isInHistory = index < latest
             // A tool message can't hold images, so agents send them in a user message after it.
             let role = message["role"]?.string.flatMap { roles[$0] }
             followsResult = role == "tool" || role == "user" && followsResult
@@ -36,7 +38,7 @@ enum ChatMessages {
             message, "content", by: .init(role: role, isFromTool: isFromTool))
         let calls = role == "assistant" ? try calls(message) : []
         // Only user and system messages require content: a tool may return nothing.
-        guard content != nil || role != "user" && role != "system" else {
+        guard content != nil || role != "user" && role != "system" || reader.isInHistory else {
             throw message.wrong("content", "'\(message.fullName("content"))' is missing.")
         }
         result.add(content?.json ?? (calls.isEmpty ? .string("") : .null), for: "content")
@@ -62,10 +64,12 @@ enum ChatMessages {
     private static func calls(_ message: RequestFields) throws(GatewayError) -> [JSONValue] {
         var calls: [JSONValue] = []
         for call in try message.objects("tool_calls") ?? [] {
-            let function = try call.required("function", call.object("function"))
+            let custom = try call.object("custom")
+            let function = try call.required("function", call.object("function") ?? custom)
             var named = JSONObject()
             named.add(.string(try function.required("name", function.string("name"))), for: "name")
-            named.add(function["arguments"] ?? .string("{}"), for: "arguments")
+            let input = custom?["input"].map(Tool.arguments(freeform:))
+            named.add(function["arguments"] ?? input ?? .string("{}"), for: "arguments")
             var result = JSONObject()
             if let id = try call.string("id") { result.add(.string(id), for: "id") }
             result.add(.string("function"), for: "type")

@@ -34,6 +34,7 @@ struct CompletionWriter: AnswerWriter {
         body = OpenAIBody(
             call, idPrefix: "cmpl-", object: "text_completion", isStream: isStream,
             includesUsage: includesUsage)
+        body.requestedName = request.model
         self.echoes = echoes
         self.hasAnswer = hasAnswer
         self.hasLikelihoods = hasLikelihoods
@@ -66,9 +67,14 @@ struct CompletionWriter: AnswerWriter {
         case .ended(let answer, let end):
             answers[answer].end = end
             if hasAnswer { body.answerTokenCount += end.tokenCount }
+            if answer % answersPerPrompt == 0 { body.cachedTokenCount += end.cachedTokenCount }
             return isStream ? chunk(answer, reason: reason(of: answer)) : ""
         case .failed(let error): return body.failure(error)
         }
+    }
+
+    mutating func keepalive() -> String {
+        answers.firstIndex { $0.end == nil }.map { chunk($0) } ?? ""
     }
 
     mutating func finish() -> String {

@@ -14,7 +14,10 @@ struct OpenAIBody: Sendable {
     let secondsSince1970: Int
     /// The model that generates the response. Nil until generation begins.
     var model: ModelTraits?
+    /// The name by which the client asked for the model.
+    var requestedName = ""
     var promptTokenCount = 0
+    var cachedTokenCount = 0
     var answerTokenCount = 0
     private var hasFailed = false
 
@@ -64,6 +67,7 @@ struct OpenAIBody: Sendable {
         usage.add("prompt_tokens", promptTokenCount)
         usage.add("completion_tokens", answerTokenCount)
         usage.add("total_tokens", promptTokenCount + answerTokenCount)
+        usage.add("prompt_tokens_details", raw: #"{"cached_tokens":\#(cachedTokenCount)}"#)
         var line = heading
         line.add("choices", choices)
         line.add("usage", usage)
@@ -75,7 +79,7 @@ struct OpenAIBody: Sendable {
         line.add("id", id)
         line.add("object", object)
         line.add("created", secondsSince1970)
-        line.add("model", model?.name ?? "")
+        line.add("model", model?.name ?? requestedName)
         // The same digest and seed give the same output.
         line.add("system_fingerprint", "fp_" + (model?.digest.prefix(16) ?? ""))
         return line

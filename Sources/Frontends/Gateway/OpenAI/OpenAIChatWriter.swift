@@ -34,6 +34,7 @@ struct OpenAIChatWriter: AnswerWriter {
             call, idPrefix: "chatcmpl-",
             object: isStream ? "chat.completion.chunk" : "chat.completion", isStream: isStream,
             includesUsage: includesUsage)
+        body.requestedName = request.model
         self.chat = chat
         form = request.form
         identifier = call.identifier
@@ -59,11 +60,17 @@ struct OpenAIChatWriter: AnswerWriter {
         case .ended(let answer, let end):
             answers[answer].end = end
             body.answerTokenCount += end.tokenCount
+            if answer == 0 { body.cachedTokenCount = end.cachedTokenCount }
             let pieces = answers[answer].reader?.finish() ?? []
             let rest = write(pieces, of: answer)
             return isStream ? rest + lastChunk(of: answer) : ""
         case .failed(let error): return body.failure(error)
         }
+    }
+
+    mutating func keepalive() -> String {
+        guard let answer = answers.firstIndex(where: { $0.end == nil }) else { return "" }
+        return chunk(answer, delta(.text(""), of: answer))
     }
 
     mutating func finish() -> String { isStream ? body.end : whole }

@@ -7,7 +7,7 @@ extension OpenAI {
     static func models(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let created = call.secondsSince1970
         let wanted: String? = Gateway.match(call.path)?.id
-        return .models { models throws(GatewayError) in
+        return .models(describing: wanted) { models throws(GatewayError) in
             guard let wanted else {
                 var list = JSONLine()
                 list.add("object", "list")
@@ -44,8 +44,40 @@ extension OpenAI {
         line.add("meta", meta)
         line.add("kind", model.kind)
         line.add("accepts_images", model.acceptsImages)
-        // Anthropic's equivalent.
-        line.add("capabilities", raw: #"{"image_input":{"supported":\#(model.acceptsImages)}}"#)
+        // Anthropic's equivalents.
+        line.add("max_input_tokens", model.contextLength)
+        line.add("max_tokens", model.contextLength)
+        line.add("lifecycle", "active")
+        line.add("capabilities", capabilities(of: model))
+        return line
+    }
+
+    /// A model's capabilities in Anthropic's format, whose client libraries require every one.
+    /// Reasoning is known only once the chat template has been loaded, which lists don't do.
+    private static func capabilities(of model: ModelTraits) -> JSONLine {
+        func support(_ isSupported: Bool, parts: [String] = []) -> JSONLine {
+            var line = JSONLine()
+            line.add("supported", isSupported)
+            for part in parts { line.add(part, support(isSupported)) }
+            return line
+        }
+        var types = JSONLine()
+        for type in ["enabled", "adaptive"] { types.add(type, support(model.thinks)) }
+        types.add("disabled", support(true))
+        types.add("between_tools", support(false))
+        var thinking = support(model.thinks)
+        thinking.add("types", types)
+        var line = JSONLine()
+        line.add("image_input", support(model.acceptsImages))
+        line.add("structured_outputs", support(model.generatesText))
+        line.add("thinking", thinking)
+        line.add("effort", support(model.thinks, parts: ["low", "medium", "high", "xhigh", "max"]))
+        line.add("server_tools", support(false, parts: ["code_execution", "web_search"]))
+        let lacking = [
+            "async_tools", "batch", "citations", "code_execution", "context_management",
+            "pdf_input",
+        ]
+        for name in lacking { line.add(name, support(false)) }
         return line
     }
 }

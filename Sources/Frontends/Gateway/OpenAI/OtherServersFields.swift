@@ -22,10 +22,8 @@ enum OtherServersFields {
         ("allowed_token_ids", "constrain the output with 'response_format'"),
         ("bad_words", "ban their tokens with 'logit_bias'"),
         ("truncate_prompt_tokens", "shorten the prompt"),
-        ("chat_template", "the model's own template is always used"),
+        ("chat_template", "set it with bored serve --chat-template"),
         ("documents", "put them in a message"),
-        ("thinking_token_budget", "use 'reasoning_effort' instead"),
-        ("thinking_budget_tokens", "use 'reasoning_effort' instead"),
     ]
 
     static func refuse(in fields: RequestFields) throws(GatewayError) {

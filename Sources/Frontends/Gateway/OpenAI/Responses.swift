@@ -6,6 +6,27 @@ import Primitives
 enum Responses {
     static func create(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
+        let (request, chat) = try request(fields, call)
+        let isStream = try fields.bool("stream") ?? false
+        let writer = ResponsesWriter(
+            call, chat, request, settings: settings(fields, request, chat),
+            isStream: isStream)
+        return .answer(request, writer)
+    }
+
+    static func countTokens(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
+        let (request, _) = try request(try RequestFields(call.body), call)
+        return .countTokens(request) { count in
+            var line = JSONLine()
+            line.add("object", "response.input_tokens")
+            line.add("input_tokens", count)
+            return GatewayReply(body: line.text)
+        }
+    }
+
+    private static func request(
+        _ fields: RequestFields, _ call: GatewayCall
+    ) throws(GatewayError) -> (AnswerRequest, Chat) {
         try refuseUnsupported(fields)
         var chat = try ResponsesInput.read(fields)
         try ResponsesTools.read(fields, into: &chat)
@@ -16,11 +37,13 @@ enum Responses {
         request.stopStrings = try fields.stopStrings("stop")
         request.form = try form(fields)
         request.likelihoodCount = try likelihoodCount(fields)
-        let isStream = try fields.bool("stream") ?? false
-        let writer = ResponsesWriter(
-            call, chat, request, settings: settings(fields, request, chat),
-            isStream: isStream)
-        return .answer(request, writer)
+        let truncation = try fields.string("truncation") ?? "disabled"
+        guard truncation == "auto" || truncation == "disabled" else {
+            throw fields.wrong(
+                "truncation", "'truncation' must be 'auto' or 'disabled', not '\(truncation)'.")
+        }
+        request.cutsLongChats = truncation == "auto"
+        return (request, chat)
     }
 
     private static func refuseUnsupported(_ fields: RequestFields) throws(GatewayError) {
@@ -98,7 +121,7 @@ enum Responses {
             ("text", format.text),
             ("tool_choice", (fields["tool_choice"] ?? .string("auto")).text),
             ("tools", ResponsesTools.json(chat.tools).text),
-            ("truncation", "\"disabled\""),
+            ("truncation", JSONText.quoted(request.cutsLongChats ? "auto" : "disabled")),
         ]
     }
 }

@@ -12,7 +12,10 @@ enum ResponsesInput {
         if let text = fields["input"]?.string {
             turns.add(text, by: "user")
         } else {
-            for item in try fields.required("input", fields.messages("input")) {
+            let items = try fields.required("input", fields.messages("input"))
+            let latest = RequestFields.latestIndex(in: items)
+            for (index, item) in items.enumerated() {
+                turns.reader.isInHistory = index < latest
                 try read(item: item, into: &turns)
             }
         }
@@ -37,16 +40,29 @@ enum ResponsesInput {
             }
             let content = try turns.reader.content(item, "content", by: turns.author(of: speaker))
             turns.add(try item.required("content", content), by: speaker)
-        case "function_call":
+        case "agent_message":
+            let author = try item.string("author") ?? "another agent"
+            let content = try turns.reader.content(item, "content", by: .tool)
+            let heading = MessageContent("Message from \(author):")
+            turns.add([heading, content].compactMap { $0 }.lines, by: "user")
+        case "function_call", "custom_tool_call":
             let name = try item.required("name", item.string("name"))
+            let input = item["input"].map(Tool.arguments(freeform:))
             turns.add(
                 callOf: ToolNamespace.qualified(name, in: try item.string("namespace")),
                 id: try item.required("call_id", item.string("call_id")),
-                arguments: item["arguments"] ?? .string("{}"))
-        case "function_call_output":
+                arguments: item["arguments"] ?? input ?? .string("{}"))
+        case "function_call_output", "custom_tool_call_output":
             let id = try item.required("call_id", item.string("call_id"))
             let output = try turns.reader.content(item, "output", by: .tool)
-            turns.add(resultOf: id, try item.required("output", output))
+            turns.add(resultOf: id, output ?? MessageContent(""))
+        case "local_shell_call", "shell_call", "apply_patch_call":
+            turns.add(
+                callOf: String(type.dropLast("_call".count)), id: callID(of: item),
+                arguments: item["action"] ?? item["operation"] ?? .null)
+        case "local_shell_call_output", "shell_call_output", "apply_patch_call_output":
+            let output = item["output"].map { $0.string ?? $0.text } ?? ""
+            turns.add(resultOf: callID(of: item), MessageContent(output))
         case "reasoning":
             let parts = try item.objects("content") ?? []
             for part in parts { turns.add(thoughts: try part.string("text")) }
@@ -55,12 +71,17 @@ enum ResponsesInput {
                 "type",
                 "'\(item.fullName("type"))' refers to an earlier item, but this server is "
                     + "stateless. Send the item itself.")
-        default:
+        case _ where item["role"] != nil && item["content"] != nil:
             throw item.wrong(
-                "type",
-                "'\(item.fullName("type"))' is '\(type)', but only messages, function calls and "
-                    + "their outputs are supported.")
+                "type", "'\(item.fullName("type"))' must be 'message', not '\(type)'.")
+        // The records of another server's own tools, and its encrypted summaries. An agent keeps
+        // them in its history, so an error would end the thread.
+        default: break
         }
+    }
+
+    private static func callID(of item: RequestFields) -> String {
+        (item["call_id"] ?? item["id"])?.string ?? ""
     }
 
     /// Maps the roles that clients send to the roles that chat templates use.

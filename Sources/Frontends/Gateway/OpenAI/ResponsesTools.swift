@@ -12,7 +12,7 @@ enum ResponsesTools {
         for tool in try fields.objects("tools") ?? [] {
             let type = try tool.required("type", tool.string("type"))
             switch type {
-            case "function": chat.tools.append(try function(tool))
+            case "function", "custom": chat.tools.append(try function(tool))
             case "namespace": chat.tools += try functions(in: tool)
             case _ where passedOver.contains(type): continue
             default:
@@ -22,17 +22,47 @@ enum ResponsesTools {
                         + "function tool instead.")
             }
         }
+        chat.tools += try added(in: fields, to: chat.tools)
         try ToolFields.check(chat.tools, fields, "tools")
         chat.allowsSeveralCalls = try fields.bool("parallel_tool_calls") ?? true
         try readChoice(fields, into: &chat)
     }
 
+    /// The tools that items of the conversation add to those that are `known`.
+    private static func added(
+        in fields: RequestFields, to known: [Tool]
+    ) throws(GatewayError) -> [Tool] {
+        guard fields["input"]?.array != nil else { return [] }
+        var (names, tools) = (Set(known.map(\.name)), [Tool]())
+        for item in try fields.objects("input") ?? []
+        where ["additional_tools", "tool_search_output"].contains(item["type"]?.string) {
+            for tool in try item.objects("tools") ?? [] {
+                switch try tool.string("type") {
+                case "function", "custom": tools.append(try function(tool))
+                case "namespace": tools += try functions(in: tool)
+                default: continue
+                }
+            }
+        }
+        return tools.filter { names.insert($0.name).inserted }
+    }
+
+    /// Reads a function tool, or a custom tool, whose input is plain text.
     private static func function(_ tool: RequestFields) throws(GatewayError) -> Tool {
-        Tool(
-            name: try tool.required("name", tool.string("name")),
-            description: try tool.string("description"),
-            parameters: try tool.object("parameters").map { .object($0.object) }
-                ?? Tool.noParameters)
+        let name = try tool.required("name", tool.string("name"))
+        let description = try tool.string("description")
+        guard try tool.string("type") == "custom" else {
+            return Tool(
+                name: name, description: description,
+                parameters: try tool.object("parameters").map { .object($0.object) }
+                    ?? Tool.noParameters)
+        }
+        let grammar = try tool.object("format")?.string("definition").map {
+            "The input follows this grammar:\n" + $0
+        }
+        let texts = [description, grammar].compactMap { $0 }
+        return Tool(
+            freeform: name, description: texts.isEmpty ? nil : texts.joined(separator: "\n\n"))
     }
 
     /// Flattens a `namespace` tool into its functions, because chat templates have no namespaces.
@@ -43,7 +73,7 @@ enum ResponsesTools {
             description: try group.string("description") ?? "")
         var tools: [Tool] = []
         for member in try group.objects("tools") ?? []
-        where try member.string("type") ?? "function" == "function" {
+        where ["function", "custom"].contains(try member.string("type") ?? "function") {
             var tool = try function(member)
             tool.origin = .init(
                 namespace: namespace, name: tool.name, description: tool.description)
@@ -65,7 +95,7 @@ enum ResponsesTools {
             chat.toolChoice = try mode(word, fields)
         } else if let choice = try fields.object("tool_choice") {
             switch try choice.string("type") {
-            case "function":
+            case "function", "custom":
                 let name = try choice.required("name", choice.string("name"))
                 let meant = try names(meantBy: choice, among: chat.tools)
                 guard meant.count <= 1 else {
@@ -85,7 +115,7 @@ enum ResponsesTools {
                 chat.toolChoice = try mode(try choice.string("mode") ?? "auto", fields)
             default:
                 throw choice.wrong(
-                    "type", "'tool_choice.type' must be 'function' or 'allowed_tools'.")
+                    "type", "'tool_choice.type' must be 'function', 'custom' or 'allowed_tools'.")
             }
         }
         try ToolFields.checkChoice(chat, fields)
@@ -146,10 +176,12 @@ enum ResponsesTools {
     private static func json(function tool: Tool) -> JSONValue {
         let description =
             if let origin = tool.origin { origin.description } else { tool.description }
-        return .members([
-            "type": .string("function"), "name": .string(tool.origin?.name ?? tool.name),
+        let named = JSONValue.members([
+            "type": .string(tool.isFreeform ? "custom" : "function"),
+            "name": .string(tool.origin?.name ?? tool.name),
             "description": description.map(JSONValue.string) ?? .null,
-            "parameters": tool.parameters, "strict": .null,
         ])
+        return tool.isFreeform
+            ? named : named.with("parameters", tool.parameters).with("strict", .null)
     }
 }

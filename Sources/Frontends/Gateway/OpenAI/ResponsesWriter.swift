@@ -26,6 +26,8 @@ struct ResponsesWriter: AnswerWriter {
         var functionName: String?
         /// The tool namespace of the function that an output item calls, or nil if it has none.
         var namespace: String?
+        /// Whether an output item calls a custom tool, whose input is plain text.
+        var isFreeform = false
         /// Whether a Responses API output item holds the model's reasoning rather than a message.
         var isThoughts = false
         /// An output item's text or reasoning so far, or for a function call, its arguments as
@@ -33,6 +35,11 @@ struct ResponsesWriter: AnswerWriter {
         var text = ""
         var reports: [TokenReport] = []
         var status = "in_progress"
+
+        /// The text for a custom tool. Arguments that were truncated are passed on as they are.
+        var input: String {
+            (try? JSONValue(parsingRequest: Array(text.utf8)))?["input"]?.string ?? text
+        }
     }
 
     init(
@@ -61,7 +68,7 @@ struct ResponsesWriter: AnswerWriter {
         case .began(_, let beginning):
             reader = AnswerReader(chat, request.form, beginning)
             self.beginning = beginning
-            return lifecycle("created", "in_progress") + lifecycle("in_progress", "in_progress")
+            return keepalive()
         case .prompt, .repaired, .notice: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(_, let text, let reports):
@@ -74,6 +81,11 @@ struct ResponsesWriter: AnswerWriter {
             self.error = error
             return lifecycle("failed", "failed")
         }
+    }
+
+    mutating func keepalive() -> String {
+        let created = eventCount == 0 ? lifecycle("created", "in_progress") : ""
+        return created + lifecycle("in_progress", "in_progress")
     }
 
     mutating func finish() -> String {
@@ -101,9 +113,14 @@ struct ResponsesWriter: AnswerWriter {
                 }
                 body += add(text, "output_text.delta", isText: true)
             case .call(_, let name):
-                let origin = chat.tools.first { $0.name == name }?.origin
+                let tool = chat.tools.first { $0.name == name }
                 body += begin(
-                    Item(functionName: origin?.name ?? name, namespace: origin?.namespace.name))
+                    Item(
+                        functionName: tool?.origin?.name ?? name,
+                        namespace: tool?.origin?.namespace.name,
+                        isFreeform: tool?.isFreeform ?? false))
+            case .arguments(_, let text) where items.last?.isFreeform == true:
+                items[items.count - 1].text += text
             case .arguments(_, let text):
                 body += add(text, "function_call_arguments.delta", isText: false)
             }
@@ -153,6 +170,12 @@ struct ResponsesWriter: AnswerWriter {
             }
             let part = part(item)
             body += eventOfItem("content_part.done", isText: true) { $0.add("part", part) }
+        } else if item.isFreeform {
+            for (name, key) in [("delta", "delta"), ("done", "input")] {
+                body += eventOfItem("custom_tool_call_input." + name, isText: false) {
+                    $0.add(key, item.input)
+                }
+            }
         } else {
             body += eventOfItem("function_call_arguments.done", isText: false) { line in
                 line.add("name", item.functionName ?? "")
@@ -169,7 +192,8 @@ struct ResponsesWriter: AnswerWriter {
 
     private func id(of index: Int) -> String {
         let item = items[index]
-        let kind = item.functionName != nil ? "fc" : item.isThoughts ? "rs" : "msg"
+        let call = item.isFreeform ? "ctc" : "fc"
+        let kind = item.functionName != nil ? call : item.isThoughts ? "rs" : "msg"
         return "\(kind)_\(identifier)_\(index)"
     }
 
@@ -177,15 +201,19 @@ struct ResponsesWriter: AnswerWriter {
         let item = items[index]
         var line = JSONLine()
         line.add("id", id(of: index))
-        let type =
-            item.functionName != nil ? "function_call" : item.isThoughts ? "reasoning" : "message"
+        let call = item.isFreeform ? "custom_tool_call" : "function_call"
+        let type = item.functionName != nil ? call : item.isThoughts ? "reasoning" : "message"
         line.add("type", type)
         line.add("status", item.status)
         if let name = item.functionName {
             line.add("call_id", "call_\(identifier)_\(index)")
             line.add("name", name)
             if let namespace = item.namespace { line.add("namespace", namespace) }
-            line.add("arguments", item.text)
+            if item.isFreeform {
+                line.add("input", item.input)
+            } else {
+                line.add("arguments", item.text)
+            }
         } else {
             if item.isThoughts {
                 line.add("summary", raw: "[]")
@@ -251,7 +279,7 @@ struct ResponsesWriter: AnswerWriter {
         line.add("error", raw: failure?.text ?? "null")
         let isCut = status == "incomplete"
         line.add("incomplete_details", raw: isCut ? #"{"reason":"max_output_tokens"}"# : "null")
-        line.add("model", beginning?.model.name ?? "")
+        line.add("model", beginning?.model.name ?? request.model)
         line.add("output", items.indices.map(json))
         for setting in settings { line.add(setting.name, raw: setting.json) }
         let sampling = beginning.map { request.sampling(for: $0.model) } ?? request.sampling
@@ -269,13 +297,14 @@ struct ResponsesWriter: AnswerWriter {
         return line
     }
 
-    /// Token usage, available once the response ends. Cached and reasoning tokens are always
-    /// reported as zero.
+    /// Token usage, available once the response ends. Reasoning tokens are always reported as zero.
     private var usage: JSONLine? {
         guard let end, let beginning else { return nil }
         var line = JSONLine()
         line.add("input_tokens", beginning.promptTokenCount)
-        line.add("input_tokens_details", raw: #"{"cached_tokens":0,"cache_write_tokens":0}"#)
+        line.add(
+            "input_tokens_details",
+            raw: #"{"cached_tokens":\#(end.cachedTokenCount),"cache_write_tokens":0}"#)
         line.add("output_tokens", end.tokenCount)
         line.add("output_tokens_details", raw: #"{"reasoning_tokens":0}"#)
         line.add("total_tokens", beginning.promptTokenCount + end.tokenCount)

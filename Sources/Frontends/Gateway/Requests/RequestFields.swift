@@ -74,6 +74,15 @@ struct RequestFields {
         return try objects(name)
     }
 
+    /// The index of a chat's latest message, before which its history lies. System messages and a
+    /// partial response at the end don't count.
+    static func latestIndex(in messages: [RequestFields]) -> Int {
+        let roles = messages.map { $0["role"]?.string ?? "" }
+        let spoken = roles.indices.filter { !["system", "developer"].contains(roles[$0]) }
+        let isPrefilled = spoken.count > 1 && spoken.last.map { roles[$0] } == "assistant"
+        return spoken.dropLast(isPrefilled ? 1 : 0).last ?? 0
+    }
+
     func integer(_ name: String, in range: ClosedRange<Int>) throws(GatewayError) -> Int? {
         let wanted =
             switch (range.lowerBound, range.upperBound) {
@@ -128,16 +137,36 @@ extension RequestFields {
         try OtherServersFields.refuse(in: self)
         let (overrides, format) = (try samplingOverrides(), try activations())
         let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
+        let budget = try reasoningBudget(for: prompts)
         do throws(GenerationError) {
             let settings = try overrides.settings(
                 advised: SamplingOverrides(), biases: biases, seed: seed)
             var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
             request.overrides = overrides
             request.activations = format
+            request.reasoningTokenCount = budget
             return request
         } catch {
             throw GatewayError(.invalidRequest, "\(error)")
         }
+    }
+
+    /// Parses the limit on reasoning tokens, under its names in the APIs of Anthropic, OpenRouter,
+    /// vLLM, llama.cpp and Qwen.
+    private func reasoningBudget(for prompts: [AnswerRequest.Prompt]) throws(GatewayError) -> Int? {
+        var places: [(fields: RequestFields?, name: String)] = [
+            (try? object("thinking"), "budget_tokens"), (try? object("reasoning"), "max_tokens"),
+        ]
+        places += ["thinking_token_budget", "thinking_budget_tokens", "thinking_budget"].map {
+            (self, $0)
+        }
+        for case (let fields?, let name) in places {
+            guard let count = try fields.ceiling(name, least: 0) else { continue }
+            if case .chat = prompts.first { return count }
+            guard count > 0 else { continue }
+            throw .unsupported(fields.fullName(name), "only a chat has reasoning")
+        }
+        return nil
     }
 
     private func samplingOverrides() throws(GatewayError) -> SamplingOverrides {

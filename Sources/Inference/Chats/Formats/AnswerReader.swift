@@ -23,16 +23,23 @@ public struct AnswerReader: Sendable {
     ///   - beginning: provides the model's output format and the end of the prompt.
     public init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
         let traits = beginning.model.template
-        let toolForm = chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged
         isHeld = form != .text || chat.mustCall
-        let isOpen = traits.thoughts?.isOpen(behind: beginning.promptEnd) ?? false
-        let canCall = !chat.tools.isEmpty && chat.toolChoice != .never
+        thoughts = Self.reasoningParser(chat, form, traits, beginning.promptEnd)
+        tools = ToolReader(chat, form: chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged)
+    }
+
+    /// The parser that finds the reasoning in the response to a prompt that ends with `promptEnd`.
+    static func reasoningParser(
+        _ chat: Chat, _ form: ResponseFormat, _ traits: ChatTemplateTraits, _ promptEnd: String
+    ) -> ReasoningParser {
+        let isHeld = form != .text || chat.mustCall
+        let isOpen = traits.thoughts?.isOpen(behind: promptEnd) ?? false
+        let canCall = !chat.tools.isEmpty && chat.toolChoice != .never && !isHeld
         // A continued message starts with neither a header nor reasoning.
-        thoughts = ReasoningParser(
+        return ReasoningParser(
             chat.continuesAnswer ? nil : traits.thoughts,
-            isOpen: isOpen && (!isHeld || chat.asksForThoughts),
-            callOpenings: canCall && !isHeld ? toolForm.openingsInThoughts : [])
-        tools = ToolReader(chat, form: toolForm)
+            isOpen: isOpen && (!isHeld || chat.asksForThoughts) && !chat.continuesAnswer,
+            callOpenings: canCall ? (traits.toolForm ?? .tagged).openingsInThoughts : [])
     }
 
     public mutating func read(_ text: String) -> [Piece] {

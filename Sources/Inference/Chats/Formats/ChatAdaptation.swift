@@ -1,22 +1,38 @@
-public import JSON
+import JSON
 
 /// Rewrites a chat's messages into a form that the model's chat template accepts.
+///
+/// A message's form does not depend on later turns, so a chat that grows keeps its cached prefix.
 struct ChatAdaptation {
     let traits: ChatTemplateTraits
+
+    /// Stands in for a missing user message.
+    private static let opening = JSONValue.message("user", "Go ahead.")
 
     func adapted(_ messages: [JSONValue]) -> [JSONValue] {
         let hasResults = messages.contains { $0.role == "tool" }
         var messages = messages.map(withArgumentsAsObjects)
+        if traits.misplacesLateSystem { messages = withLateSystemAsText(messages) }
+        if traits.wantsCallsForResults { messages = withoutOrphanResults(messages) }
         if !traits.writesCallIDs { messages = withResultsInOrder(messages) }
         if traits.toolForm == nil { messages = messages.map(withoutTools) }
         if traits.leavesOutCalls { messages = messages.map(withCallsAsText) }
         if traits.wantsSingleCalls { messages = withSingleCalls(messages) }
         if traits.wantsThoughtsAlone { messages = messages.map(withThoughtsAlone) }
         if traits.wantsShortIDs { messages = withShortIDs(messages) }
-        if traits.hasSystemOnlyFirst { messages = withSystemFirst(messages) }
-        if traits.refusesSystem { messages = withoutSystem(messages) }
-        if traits.wantsAlternation { return alternating(messages) }
-        return traits.toolForm == nil && hasResults ? joined(messages) : messages
+        if traits.wantsArgumentsAsText { messages = messages.map(withArgumentsAsText) }
+        if traits.wantsOneSystem { messages = withOneSystem(messages) }
+        if traits.refusesSystem || traits.losesSystemAfterResults && hasResults {
+            messages = withoutSystem(messages)
+        }
+        if traits.wantsUserFirst { messages = withUserFirst(messages) }
+        if traits.wantsAlternation {
+            messages = alternating(messages)
+        } else if traits.toolForm == nil, hasResults {
+            messages = joined(messages)
+        }
+        guard traits.wantsThoughtsAlways else { return messages }
+        return messages.map { $0.role == "assistant" ? $0.withThoughts : $0 }
     }
 
     /// Appends `text` to a chat's leading system message, creating one if needed.
@@ -27,20 +43,24 @@ struct ChatAdaptation {
         return [first.adding(text, after: "\n\n")] + messages.dropFirst()
     }
 
-    /// Parses tool arguments: clients send a string, but templates expect an object.
+    /// Parses tool arguments: clients send a string, but templates expect an object. Agents also
+    /// keep calls that were truncated or encoded twice.
     private func withArgumentsAsObjects(_ message: JSONValue) -> JSONValue {
-        guard let calls = message["tool_calls"]?.array else { return message }
-        let changed = calls.map { call in
-            guard let function = call["function"], let text = function["arguments"]?.string else {
-                return call
+        message.mappingArguments { arguments in
+            var value = arguments
+            for _ in 0..<2 {
+                guard let text = value.string else { break }
+                let parsed = try? JSONValue(parsingRequest: Array(text.utf8))
+                value = text.trimmed.isEmpty ? .null : parsed ?? value
             }
-            let parsed =
-                text.trimmed.isEmpty
-                ? .object(JSONObject()) : try? JSONValue(parsingRequest: Array(text.utf8))
-            guard let parsed, parsed.object != nil else { return call }
-            return call.with("function", function.with("arguments", parsed))
+            if value.object != nil { return value }
+            guard value != .null else { return .members([:]) }
+            return .members(["invalid_arguments": .string(value.string ?? value.text)])
         }
-        return message.with("tool_calls", .array(changed))
+    }
+
+    private func withArgumentsAsText(_ message: JSONValue) -> JSONValue {
+        message.mappingArguments { .string($0.text) }
     }
 
     /// Sorts a chat's tool results into the order of their calls, for chat templates that match
@@ -67,10 +87,7 @@ struct ChatAdaptation {
     /// Rewrites a message's tool calls or tool result as plain text in `<tool_call>` or
     /// `<tool_response>` tags, for chat templates without tool support.
     private func withoutTools(_ message: JSONValue) -> JSONValue {
-        if message.role == "tool" {
-            let tags = ["<tool_response>", "</tool_response>"].map { MessageContent($0) }
-            return .message("user", [tags[0], message.content, tags[1]].merged(with: "\n"))
-        }
+        if message.role == "tool" { return .message("user", message.tagged("tool_response")) }
         guard let calls = message["tool_calls"]?.array else { return message }
         let texts = calls.map { call in
             var object = JSONObject()
@@ -156,14 +173,73 @@ struct ChatAdaptation {
         }
     }
 
-    /// Merges all system messages into one at the start.
-    private func withSystemFirst(_ messages: [JSONValue]) -> [JSONValue] {
-        let texts = messages.filter { $0.role == "system" }.map(\.content)
-        guard texts.count > 1 || !texts.isEmpty && messages.first?.role != "system" else {
-            return messages
+    /// Merges the system messages at the start of a chat into one.
+    private func withOneSystem(_ messages: [JSONValue]) -> [JSONValue] {
+        let texts = messages.prefix { $0.role == "system" }.map(\.content)
+        guard texts.count > 1 else { return messages }
+        return [.message("system", texts.merged(with: "\n\n"))] + messages.dropFirst(texts.count)
+    }
+
+    /// Keeps each system message in the middle of a chat in its place, as text in `<system>` tags.
+    ///
+    /// It joins the user message or tool result before it. As a user message of its own, it would
+    /// start a new turn, and templates then drop the reasoning of the current one.
+    private func withLateSystemAsText(_ messages: [JSONValue]) -> [JSONValue] {
+        var result = Array(messages.prefix { $0.role == "system" })
+        var notes: [MessageContent] = []
+        func place() {
+            guard !notes.isEmpty, let last = result.last else { return }
+            if last.role == "assistant" {
+                result.append(.message("user", notes.merged(with: "\n\n")))
+            } else {
+                let content = ([last.content] + notes).merged(with: "\n\n")
+                result[result.count - 1] = last.with("content", content.json)
+            }
+            notes = []
         }
-        return [.message("system", texts.merged(with: "\n\n"))]
-            + messages.filter { $0.role != "system" }
+        for message in messages.dropFirst(result.count) {
+            guard message.role != "system" else {
+                if !message.content.isEmpty { notes.append(message.tagged("system")) }
+                continue
+            }
+            // No message may come between a call and its result.
+            if message.role != "tool" || result.last?.role != "assistant" { place() }
+            result.append(message)
+        }
+        place()
+        return result
+    }
+
+    /// Turns each tool result that answers no call just before it into user text. Agents that trim
+    /// their history leave such results behind.
+    private func withoutOrphanResults(_ messages: [JSONValue]) -> [JSONValue] {
+        var (result, orphans): ([JSONValue], [JSONValue]) = ([], [])
+        var calls: [JSONValue] = []
+        for message in messages {
+            guard message.role == "tool" else {
+                result += exchange(&orphans, with: []) + [message]
+                calls = message["tool_calls"]?.array ?? []
+                continue
+            }
+            let id = message["tool_call_id"]
+            if calls.contains(where: { id == nil || $0["id"] == nil || $0["id"] == id }) {
+                result.append(message)
+            } else {
+                orphans.append(withoutTools(message))
+            }
+        }
+        return result + orphans
+    }
+
+    /// Inserts the user message that a compacted chat has lost. A chat that opens with the
+    /// assistant's greeting and the user's reply needs none.
+    private func withUserFirst(_ messages: [JSONValue]) -> [JSONValue] {
+        let turns = messages.drop { $0.role == "system" }
+        let isGreeting =
+            turns.prefix(2).map(\.role) == ["assistant", "user"]
+            && turns.first?["tool_calls"] == nil
+        guard turns.first?.role != "user", !isGreeting else { return messages }
+        return messages[..<turns.startIndex] + [Self.opening] + turns
     }
 
     /// Turns system messages into user messages.
@@ -192,7 +268,7 @@ struct ChatAdaptation {
                 if isAssistantsTurn { result.append(.message("assistant", "Understood.")) }
                 isAssistantsTurn = true
             } else if message.role == "assistant" {
-                if !isAssistantsTurn { result.append(.message("user", "Go ahead.")) }
+                if !isAssistantsTurn { result.append(Self.opening) }
                 isAssistantsTurn = isCall
             }
             result.append(message)
@@ -218,48 +294,19 @@ struct ChatAdaptation {
 }
 
 extension JSONValue {
-    /// Builds a JSON object from key-value pairs whose keys are unique.
-    public static func members(_ members: KeyValuePairs<String, JSONValue>) -> JSONValue {
-        var object = JSONObject()
-        for (name, value) in members { object.add(value, for: name) }
-        return .object(object)
+    /// A chat message's content between an opening and a closing tag, each on its own line.
+    fileprivate func tagged(_ name: String) -> MessageContent {
+        [MessageContent("<\(name)>"), content, MessageContent("</\(name)>")].merged(with: "\n")
     }
 
-    public static func message(_ role: String, _ text: String) -> JSONValue {
-        message(role, MessageContent(text))
-    }
-
-    public static func message(_ role: String, _ content: MessageContent) -> JSONValue {
-        var object = JSONObject()
-        object.add(.string(role), for: "role")
-        object.add(content.json, for: "content")
-        return .object(object)
-    }
-
-    /// A chat message's role, such as `user` or `assistant`, or an empty string if it has none.
-    fileprivate var role: String { self["role"]?.string ?? "" }
-    /// A chat message's text and images.
-    fileprivate var content: MessageContent { MessageContent(of: self) }
-
-    /// A copy of a chat message with more text at its end, after a separator unless it was empty.
-    func adding(_ text: String, after separator: String) -> JSONValue {
-        let contents = [content].filter { !$0.isEmpty } + [MessageContent(text)]
-        return with("content", contents.merged(with: separator).json)
-    }
-
-    /// A copy of a chat message without its text and reasoning, leaving only tool calls.
-    fileprivate var withoutWords: JSONValue {
-        let message = with("content", .null)
-        return self["reasoning_content"] == nil ? message : message.with("reasoning_content", .null)
-    }
-
-    /// A copy of this JSON object with one member replaced or added.
-    public func with(_ name: String, _ value: JSONValue) -> JSONValue {
-        var result = JSONObject()
-        for (key, old) in zip(object?.keys ?? [], object?.values ?? []) {
-            result.add(key == name ? value : old, for: key)
+    /// A copy of a chat message in which the arguments of each tool call are transformed.
+    fileprivate func mappingArguments(_ transform: (JSONValue) -> JSONValue) -> JSONValue {
+        guard let calls = self["tool_calls"]?.array else { return self }
+        let changed = calls.map { call in
+            guard let function = call["function"] else { return call }
+            let arguments = transform(function["arguments"] ?? .null)
+            return call.with("function", function.with("arguments", arguments))
         }
-        result.add(value, for: name)
-        return .object(result)
+        return with("tool_calls", .array(changed))
     }
 }

@@ -1,13 +1,28 @@
-/// The capabilities and restrictions of a chat template, detected by searching its source.
+/// The capabilities and restrictions of a chat template. Its formats are detected by searching its
+/// source, and `probe` finds the chats that it can't render.
 struct ChatTemplateTraits: Hashable, Sendable {
     /// The syntax in which a chat template has the model write tool calls. Nil if the template has
     /// no tools or uses an unknown format.
     var toolForm: ToolCallFormat?
     /// Whether the chat template rejects system messages.
     var refusesSystem = false
-    /// Whether the chat template allows a system message only at the start of a chat. Later ones
-    /// cause an error or are dropped.
-    var hasSystemOnlyFirst = false
+    /// Whether the chat template allows only one system message at the start of a chat.
+    var wantsOneSystem = false
+    /// Whether the chat template rejects, drops or moves a system message in the middle of a chat.
+    var misplacesLateSystem = false
+    /// Whether the chat template fails on a chat that does not open with a user message.
+    var wantsUserFirst = false
+    /// Whether the chat template fails on a tool result that answers no call just before it.
+    var wantsCallsForResults = false
+    /// Whether the chat template drops the system message of a chat that ends with a tool result.
+    var losesSystemAfterResults = false
+    /// Whether the chat template fails on an assistant message without a reasoning field.
+    var wantsThoughtsAlways = false
+    /// Whether the chat template needs a tool call's arguments as a string of JSON.
+    var wantsArgumentsAsText = false
+    /// The standard levels of reasoning effort that the chat template accepts, or nil if it accepts
+    /// any word.
+    var efforts: [ReasoningEffort]?
     /// Whether the chat template rejects consecutive messages of one role.
     var wantsAlternation = false
     /// Whether the chat template requires tool call IDs to be nine letters or digits.
@@ -47,8 +62,9 @@ struct ChatTemplateTraits: Hashable, Sendable {
         wantsAlternation = has("must alternate")
         refusesSystem =
             has("System role not supported") || wantsAlternation && !has("system")
-        hasSystemOnlyFirst =
+        wantsOneSystem =
             !Self.takesEveryRole(has) || wantsAlternation || has("must be at the beginning")
+        misplacesLateSystem = wantsOneSystem
         wantsShortIDs = has("length 9")
         wantsSingleCalls =
             has("only supports single tool-calls") || has("= message.tool_calls[0]")

@@ -35,6 +35,9 @@ public struct ReasoningParser: Sendable {
     private var hasThoughts = false
     private var hasText = false
 
+    /// Whether the model's output so far ends inside its reasoning.
+    var isInThoughts: Bool { state == .thoughts }
+
     /// Creates a parser that separates reasoning in the format `form` from a model's other output.
     ///
     /// - Parameter isOpen: whether the prompt ends inside a reasoning block.

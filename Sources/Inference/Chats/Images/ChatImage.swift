@@ -11,8 +11,9 @@ public struct ChatImage: Hashable, Sendable {
     public let name: String
     /// The most tokens that the client wants an image to take, or nil for the server's default.
     public var tokenLimit: Int?
-    /// Whether a tool returned the image, so that the user can't remove it from the chat.
-    public var isFromTool = false
+    /// Whether a note may stand in for the image if it can't be used. That holds for one from a
+    /// tool or an earlier message, which the user can't remove from the chat.
+    public var isOptional = false
 
     public init(_ file: ImageFile, name: String) {
         self.file = file
@@ -22,7 +23,7 @@ public struct ChatImage: Hashable, Sendable {
 
     public static func == (left: ChatImage, right: ChatImage) -> Bool {
         left.digest == right.digest && left.tokenLimit == right.tokenLimit
-            && left.isFromTool == right.isFromTool
+            && left.isOptional == right.isOptional
     }
 
     public func hash(into hasher: inout Hasher) { hasher.combine(digest) }

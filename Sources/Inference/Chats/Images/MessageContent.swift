@@ -8,7 +8,7 @@ public struct MessageContent: Hashable, Sendable {
     public enum Part: Hashable, Sendable {
         case text(String)
         case image(index: Int)
-        /// An image from a tool that no model could see, and the sentence that says why.
+        /// An image that no model could see, and the sentence that says why.
         case unusableImage(String)
 
         public var text: String? { if case .text(let text) = self { text } else { nil } }

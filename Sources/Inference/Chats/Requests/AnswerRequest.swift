@@ -29,6 +29,8 @@ public struct AnswerRequest: Hashable, Sendable {
     public var activations: ActivationFormat?
     /// The token limit per response, or nil to generate until the context is full.
     public var maximumTokenCount: Int?
+    /// The most tokens that the model may spend on reasoning in a chat, or nil for any number.
+    public var reasoningTokenCount: Int?
     public var stopStrings: [String] = []
     /// The number of top alternatives to report with each generated token's logprob, or nil to
     /// report no logprobs.

@@ -71,6 +71,8 @@ public struct AnswerEnd: Hashable, Sendable {
 
     public var reason: Reason
     public var tokenCount: Int
+    /// The number of the prompt's tokens that came from the prefix cache.
+    public var cachedTokenCount: Int
     /// A response's latency in microseconds: from the request to the first token, and from the
     /// first token to the last.
     public var firstTokenMicroseconds: UInt64
@@ -80,8 +82,9 @@ public struct AnswerEnd: Hashable, Sendable {
 
     public init(
         reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
-        computers: [String] = []
+        computers: [String] = [], cachedTokenCount: Int = 0
     ) {
+        self.cachedTokenCount = cachedTokenCount
         self.computers = computers
         self.reason = reason
         self.tokenCount = tokenCount

@@ -32,6 +32,8 @@ public struct Tool: Hashable, Sendable {
     /// The namespace that the client declared a tool in, with the tool's name there. Nil for a
     /// top-level tool.
     public var origin: ToolNamespace.Member?
+    /// Whether the client's tool takes plain text, which the model writes as the argument `input`.
+    public var isFreeform = false
 
     public init(name: String, description: String?, parameters: JSONValue) {
         self.name = name
@@ -51,6 +53,22 @@ public enum ToolChoice: Hashable, Sendable {
 }
 
 extension Tool {
+    /// Creates the function that stands for a tool which takes plain text.
+    public init(freeform name: String, description: String?) {
+        let schema = JSONValue.members([
+            "type": .string("object"),
+            "properties": .members(["input": .members(["type": .string("string")])]),
+            "required": .array([.string("input")]),
+        ])
+        self.init(name: name, description: description, parameters: schema)
+        isFreeform = true
+    }
+
+    /// The arguments of a call to a tool that takes plain text.
+    public static func arguments(freeform input: JSONValue) -> JSONValue {
+        .members(["input": input])
+    }
+
     /// The JSON Schema for a tool that declares no parameters: an object without properties.
     public static var noParameters: JSONValue {
         var schema = JSONObject()

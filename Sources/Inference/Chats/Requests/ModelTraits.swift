@@ -26,7 +26,7 @@ public struct ModelTraits: Hashable, Sendable {
     public let chatTemplate: String?
     /// The capabilities and restrictions of the model's chat template, cached because detecting
     /// them is slow.
-    let template: ChatTemplateTraits
+    private(set) var template: ChatTemplateTraits
     /// The sampling settings that the model's publisher recommends, used unless the client
     /// overrides them.
     public var advisedSampling = SamplingOverrides()
@@ -42,6 +42,11 @@ public struct ModelTraits: Hashable, Sendable {
         self.byteCount = byteCount
         self.chatTemplate = chatTemplate
         template = ChatTemplateTraits(chatTemplate)
+    }
+
+    /// Finds out which chats the model's chat template can't render, so that requests are adapted.
+    public mutating func probeTemplate(with render: @escaping ChatRenderer) {
+        template.probe(render)
     }
 
     public var generatesText: Bool { !isEncoder && !isReranker }

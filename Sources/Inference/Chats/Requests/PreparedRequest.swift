@@ -29,10 +29,7 @@ extension AnswerRequest {
         guard !model.isReranker else { throw .reranker(model.name) }
         guard !model.isEncoder else { throw .embeddingModel(model.name) }
         if let error = lengthError(for: model) { throw error }
-        if model.acceptsImages {
-            let count = images.count
-            guard count <= Limits.imageCount else { throw .tooManyImages(count) }
-        } else if needsVision {
+        if !model.acceptsImages, needsVision {
             throw .acceptsNoImages(model: model.name, others: [])
         }
         let traits = model.template
@@ -41,6 +38,11 @@ extension AnswerRequest {
             if case .chat(var chat) = prompt {
                 guard !chat.continuesAnswer || form == .text && !chat.mustCall else {
                     throw .constrainedContinuation
+                }
+                if model.acceptsImages {
+                    let count = chat.shownImages.count
+                    chat = chat.withinImageLimit
+                    if chat.shownImages.count > Limits.imageCount { throw .tooManyImages(count) }
                 }
                 chat.messages = chat.messagesWithNotes(for: model)
                 prepared.prompts.append(.chat(prepare(chat, traits, &prepared)))
@@ -85,11 +87,7 @@ extension AnswerRequest {
         if form != .text || chat.mustCall, !chat.asksForThoughts {
             chat.variables.add(.bool(false), for: "enable_thinking")
         }
-        if traits.hasThreeEfforts, let effort = chat.variables["reasoning_effort"]?.string {
-            let word = ["none": "no_think", "minimal": "no_think", "low": "low"][effort] ?? "high"
-            let variables = JSONValue.object(chat.variables).with("reasoning_effort", .string(word))
-            chat.variables = variables.object ?? chat.variables
-        }
+        chat.variables = traits.withAcceptedEffort(chat.variables)
         return chat
     }
 }

@@ -201,9 +201,12 @@ public struct Generation: Sendable {
     /// token to `tell`. Draft tokens are accepted for as long as they match the sampled tokens and
     /// `tell` returns true.
     ///
-    /// - Parameter microseconds: the duration of the step, which is used to adapt the draft length.
+    /// - Parameters:
+    ///   - microseconds: the duration of the step, which is used to adapt the draft length.
+    ///   - forced: returns a token to take instead of sampling one, if the grammar allows it.
     public mutating func accept(
-        _ rows: Rows, logits: Span<Float>, microseconds: UInt64, tell: (Int) -> Bool
+        _ rows: Rows, logits: Span<Float>, microseconds: UInt64, forced: () -> Int? = { nil },
+        tell: (Int) -> Bool
     ) {
         precondition(
             rows.yieldingRowCount > 0 && rows.start == acceptedCount, "rows out of order")
@@ -229,9 +232,11 @@ public struct Generation: Sendable {
                 finishReason = .length
                 break
             }
-            let id = sampler.draw(
-                rowLogits, position: ids.count, ids: ids, promptCount: promptCount,
-                allowed: allowed)
+            let id =
+                forced().flatMap { $0 < width && allowed?.contains($0) != false ? $0 : nil }
+                ?? sampler.draw(
+                    rowLogits, position: ids.count, ids: ids, promptCount: promptCount,
+                    allowed: allowed)
             guard !settings.stopIDs.contains(id), matcher?.ends(with: id) != true else {
                 finishReason = .stop
                 break
@@ -289,6 +294,14 @@ public struct Generation: Sendable {
         issuedCount = 0
         acceptedCount = 0
     }
+}
+
+/// Follows a response's text, and chooses some of its tokens in the model's place.
+public protocol TokenForcing: Sendable {
+    /// Returns the response's next token, or nil to let the model choose it.
+    mutating func nextToken() -> Int?
+    /// Takes the text that a token has added to the response.
+    mutating func read(_ text: String)
 }
 
 /// A stop condition that is evaluated on a response's streamed text.

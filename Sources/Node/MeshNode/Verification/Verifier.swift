@@ -50,6 +50,9 @@ package struct Verifier: Sendable {
     func isChecking(_ id: RequestID) -> Bool { checks.contains(id) }
     package func outcome(of id: RequestID) -> CheckOutcome? { checks[id]?.outcome }
 
+    /// The requests that run a request's steps: its replicas, or itself if it is not verified.
+    func replicas(of id: RequestID) -> [RequestID] { checks[id]?.lanes.map(\.id) ?? [id] }
+
     /// Given one replica of a request that is verified on several chains, returns its other
     /// replicas.
     func siblings(of replica: RequestID) -> [CheckedRequest.Lane] {

@@ -1,0 +1,13 @@
+public import Chats
+import JSON
+import Tokenizers
+
+extension ModelTraits {
+    /// The traits of an opened model, with the restrictions of its chat template.
+    public init(_ model: TextModel) {
+        self.init(model.manifest, chatTemplate: model.tokenizer.model.chatTemplate)
+        advisedSampling = SamplingOverrides(model.advisedSampling)
+        guard model.template != nil else { return }
+        probeTemplate { try? model.render($0, tools: $1, documents: .null, others: $2) }
+    }
+}

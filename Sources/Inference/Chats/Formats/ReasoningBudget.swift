@@ -1,0 +1,47 @@
+public import Transformers
+
+/// Ends a model's reasoning once it has used up its budget of tokens, by forcing the closing
+/// delimiter. The model then goes on to its response, as if it had finished reasoning by itself.
+public struct ReasoningBudget: TokenForcing {
+    private var parser: ReasoningParser
+    private var leftCount: Int
+    /// The tokens that end the reasoning, for the first time and for every later one.
+    private var endings: [[Int]]
+    private var queued: ArraySlice<Int> = []
+    /// Whether the last token ended with a whole character.
+    private var isAtCharacter = true
+
+    /// Returns nil if the request sets no budget, or the model does not reason.
+    ///
+    /// - Parameter encode: tokenizes a text, parsing its control tokens.
+    public init?(
+        _ request: AnswerRequest, _ model: ModelTraits, promptEnd: String,
+        encode: (String) -> [Int]
+    ) {
+        guard let count = request.reasoningTokenCount, case .chat(let chat) = request.prompts.first,
+            !chat.continuesAnswer, let format = model.template.thoughts
+        else { return nil }
+        parser = AnswerReader.reasoningParser(chat, request.form, model.template, promptEnd)
+        leftCount = count
+        switch format {
+        case .between(let marks):
+            endings = [encode(marks.end == "</think>" ? "\n</think>" : marks.end)]
+        case .messages(let marks):
+            // The model may follow up with a tool call. If it reasons again, it has to respond.
+            endings = [marks.end, marks.end + MessageMarks.next + marks.answer].map(encode)
+        }
+    }
+
+    public mutating func nextToken() -> Int? {
+        if queued.isEmpty, leftCount <= 0, parser.isInThoughts, isAtCharacter {
+            queued = (endings.count > 1 ? endings.removeFirst() : endings[0])[...]
+        }
+        return queued.popFirst()
+    }
+
+    public mutating func read(_ text: String) {
+        if parser.isInThoughts { leftCount -= 1 }
+        isAtCharacter = !text.isEmpty
+        _ = parser.read(text)
+    }
+}

@@ -1,0 +1,118 @@
+import JSON
+import Platform
+import Primitives
+import TestModels
+import TestProcesses
+import Testing
+
+/// Tests what coding agents need from a running API server.
+@Suite(.serialized, .built("bored")) struct AgentServingTests {
+    private let mesh: ProcessMesh
+    init() throws { mesh = try ProcessMesh(named: "agents") }
+
+    private func post(_ path: String, _ body: String, at address: PeerAddress) throws -> JSONValue {
+        let exchange = try HTTPExchange("POST", path, at: address, body: body)
+        try #require(exchange.status == 200, "\(exchange.body)")
+        return try exchange.json()
+    }
+
+    private func write(_ text: String, as name: String) throws -> String {
+        let path = mesh.clientData + "." + name
+        try Files.write(Array(text.utf8), to: path)
+        return path
+    }
+
+    @Test func `every API reports the tokens that a chain took from its prefix caches`() throws {
+        try mesh.start(0, ["--layers", "3"])
+        let first = try mesh.address(0)
+        try mesh.start(1, peer: first, ["--layers", "3"])
+        _ = try mesh.health(of: first) { $0.field("missing") == "[]" }
+        let (server, address) = try mesh.serve([
+            "--peer", first.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
+            "--wait", "60",
+        ])
+        defer { server.stop() }
+        let text = (0..<20).map { "Item \($0) is a box. " }.joined()
+        let fields = """
+            "model":"boredling","max_tokens":1,"max_output_tokens":1,"options":{"num_predict":1},\
+            "stream":false,"input":"\(text)","messages":[{"role":"user","content":"\(text)"}]
+            """
+        func usage(_ path: String, _ more: String = "") throws -> JSONValue {
+            let reply = try post(path, "{\(more)\(fields)}", at: address)
+            return reply["usage"] ?? reply
+        }
+        let cold = try usage("/v1/chat/completions")
+        #expect(cold["prompt_tokens_details"]?["cached_tokens"]?.integer == 0)
+        let total = try #require(cold["prompt_tokens"]?.integer)
+        let (plain, opted) = (
+            try usage("/v1/messages"),
+            try usage("/v1/messages", #""cache_control":{"type":"ephemeral"},"#)
+        )
+        let counts = [
+            try usage("/v1/chat/completions")["prompt_tokens_details"]?["cached_tokens"],
+            try usage("/v1/responses")["input_tokens_details"]?["cached_tokens"],
+            try usage("/api/chat")["prompt_eval_cached_count"], plain["cached_tokens"],
+            opted["cache_read_input_tokens"],
+        ].map { $0?.integer ?? 0 }
+        // A page of the cache has 32 tokens.
+        #expect(counts.allSatisfy { (total - 32..<total).contains($0) }, "\(counts) of \(total)")
+        #expect(plain["input_tokens"]?.integer == total)
+        #expect(opted["input_tokens"]?.integer == total - counts[4])
+        let metric = #"bored_prompt_tokens_cached_total{model_name="boredling"} "#
+        let metrics = try HTTPExchange("GET", "/metrics", at: address).body
+        #expect(metrics.contains(metric + "\(counts.reduce(0, +))\n"))
+    }
+
+    @Test func `a replaced template shapes the prompt, and a budget ends its reasoning`() throws {
+        let source = "{% for m in messages %}{{ m.content }}{% endfor %}<think>"
+        let path = try write(source, as: "jinja")
+        let model = try TinyModelFile(layerCount: 1).write(in: mesh)
+        let data = ["--data", mesh.data(0)]
+        try #require(try mesh.run(["model", "import", model, "--name", "tiny"] + data).code == 0)
+        var replies: [JSONValue] = []
+        for draft in ["none", "text"] {
+            let (server, address) = try mesh.serve(
+                ["--alone", "--chat-template", "tiny=" + path, "--draft", draft] + data)
+            defer { server.stop() }
+            let shown = try post("/api/show", #"{"model":"tiny"}"#, at: address)
+            #expect(shown["template"]?.string == source)
+            // Token 100 is the letter a, and the closing tag takes a token for each byte.
+            let body = """
+                {"model":"tiny","messages":[{"role":"user","content":"aaaaaaaa"}],"max_tokens":60,\
+                "temperature":0,"logit_bias":{"100":100},"thinking":{"type":"enabled",\
+                "budget_tokens":20}}
+                """
+            replies.append(try post("/v1/messages", body, at: address)["content"] ?? .null)
+        }
+        let blocks = try #require(replies[0].array)
+        #expect(blocks[0]["thinking"]?.string?.count { $0 == "a" } == 20)
+        #expect(blocks[1]["text"]?.string?.hasPrefix("aaaa") == true)
+        #expect(replies[1] == replies[0])
+        for (text, words) in [("{% for m in messages %}", "Syntax"), ("{{ .Prompt }}", "")] {
+            let option = "tiny=" + (try write(text, as: "wrong"))
+            let run = try mesh.run(["serve", "--alone", "--chat-template", option] + data)
+            #expect(run.code == 1 && run.output.contains(".wrong. " + words), "\(run.output)")
+        }
+    }
+
+    @Test(.reference) func `only the latest message is refused for a damaged image`() throws {
+        try mesh.importVisionModel()
+        let server = try CustomerServer(mesh)
+        let damaged = try ProcessMesh.base64("wide") { $0[$0.count / 2] ^= 0xFF }
+        let parts = [damaged, try ProcessMesh.base64("tall")].map(ProcessMesh.imagePart)
+        func ask(_ parts: [String], _ later: String) throws -> HTTPExchange {
+            let first = #"{"role":"user","content":[\#(parts.joined(separator: ","))]}"#
+            return try server.send(
+                "/v1/chat/completions", nil,
+                #"{"model":"smolvlm","max_tokens":1,"messages":[\#(first)\#(later)]}"#)
+        }
+        #expect(try ask(parts, "").body.contains("corrupt"))
+        let later = #",{"role":"user","content":"Go on."}"#
+        let counts = try [[parts[0]], parts].map { parts in
+            let exchange = try ask(parts, later)
+            return try #require(
+                try exchange.json()["usage"]?["prompt_tokens"]?.integer, "\(exchange.body)")
+        }
+        #expect(counts[1] > counts[0], "the intact image is still shown")
+    }
+}
