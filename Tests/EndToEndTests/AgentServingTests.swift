@@ -115,4 +115,59 @@ import Testing
         }
         #expect(counts[1] > counts[0], "the intact image is still shown")
     }
+
+    // MARK: bored launch
+
+    /// Runs `bored launch` with a shell script in the place of an agent.
+    private func launch(_ agent: String, script: String, _ arguments: [String]) throws
+        -> TestProcess.Outcome
+    {
+        let directory = mesh.data(9)
+        try Files.makeDirectory(directory)
+        try Files.write(Array("#!/bin/sh\n\(script)\n".utf8), to: directory + "/" + agent)
+        return try TestProcess.shell(
+            #"chmod +x "$0"/*; PATH=$0:$PATH; exec "$@""#,
+            [directory, mesh.program, "launch", agent] + arguments)
+    }
+
+    @Test(.enabled(if: Files.byteCount("/usr/bin/curl") != nil, "needs curl: apt-get install curl"))
+    func `an agent gets a server of its own, which ends with it`() throws {
+        let script = #"""
+            for word; do case $word in *base_url=*) url=$(echo "$word" | cut -d'"' -f2);; esac; done
+            echo "url $url"; echo "arguments $*"
+            curl -s "$url/models/boredling" | grep -c invalid_api_key
+            curl -s "$url/models/boredling" -H "Authorization: Bearer $BORED_KEY"
+            exit 7
+            """#
+        let options = ["--alone", "--data", mesh.data(0), "--model", "boredling"]
+        let own = ["-c", "model_auto_compact_token_limit=9", "-c", "a=1"]
+        let run = try launch("codex", script: script, options + ["--", "exec"] + own + ["Hi"])
+        #expect(run.code == 7 && run.output.contains("\n1\n{\"id\":\"boredling\""), "\(run.output)")
+        #expect(run.output.contains("limit=9 --config model=\"boredling\""))
+        #expect(run.output.ranges(of: "model_auto_compact_token_limit").count == 1)
+        #expect(run.output.contains("--config model_context_window=512 "))
+        #expect(run.output.contains("codex needs about 16000 tokens"))
+        let url = try #require(run.output.split(separator: "\n").first { $0.hasPrefix("url ") })
+        #expect(try TestProcess.shell(#"curl -s "$0""#, [String(url.dropFirst(4))]).code == 7)
+    }
+
+    @Test func `an agent uses the running server, through a file that is then removed`() throws {
+        let (server, address) = try mesh.serve(["--alone", "--data", mesh.data(0)])
+        defer { server.stop() }
+        let listen = ["--listen", address.description]
+        let script = #"for file; do :; done; cat "$file"; echo; echo "$file""#
+        for (agent, setting) in [
+            ("aider", #""openai/boredling": {"max_input_tokens": 512"#),
+            ("claude", #""ANTHROPIC_BASE_URL": "http://\#(address)""#),
+        ] {
+            let run = try launch(agent, script: script, listen + ["--model", "boredling"])
+            #expect(run.code == 0 && run.output.contains(setting), "\(run.output)")
+            let path = try #require(run.output.split(separator: "\n").last)
+            #expect(path.hasPrefix("/") && Files.byteCount(String(path)) == nil)
+        }
+        let unknown = try launch("aider", script: "", listen + ["--model", "qwen"])
+        #expect(unknown.code == 1 && unknown.output.contains("'qwen' does not exist"))
+        let none = try launch("aider", script: "", listen)
+        #expect(none.code == 1 && none.output.contains("bored pull"))
+    }
 }

@@ -39,6 +39,24 @@ public struct ChildProcess: Sendable {
         self.processID = processID
     }
 
+    init(processID: pid_t) { self.processID = processID }
+
+    /// Spawns `path` on this process's terminal, with only the given `NAME=VALUE` environment
+    /// variables.
+    package init(path: String, arguments: [String], environment: [String]) throws(SystemError) {
+        processID = try SupervisedProcess.spawn([path] + arguments, environment)
+    }
+
+    /// Reaps the child process and returns its exit code, or 128 plus the number of the signal that
+    /// ended it. Nil while it runs.
+    package func exitCode() -> Int? {
+        var status: CInt = 0
+        // `status` is a local variable.
+        let found = unsafe waitpid(processID, &status, WNOHANG)
+        guard found > 0 else { return found == 0 ? nil : 1 }
+        return Int(status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + status & 0x7F)
+    }
+
     /// Asks the child process to exit by sending it SIGTERM.
     public func terminate() { _ = Glibc.kill(processID, SIGTERM) }
 

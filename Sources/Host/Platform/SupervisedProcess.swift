@@ -22,13 +22,19 @@ package struct SupervisedProcess: ~Copyable {
     }
 
     /// Spawns the program at `path`, with only the given `NAME=VALUE` environment variables.
-    package init(path: String, arguments: [String], environment: [String]) throws(SystemError) {
+    ///
+    /// - Parameter isDetached: Whether the child gets a process group of its own, so that the
+    ///   terminal's Ctrl-C does not reach it.
+    package init(
+        path: String, arguments: [String], environment: [String], isDetached: Bool = false
+    ) throws(SystemError) {
         let input = try Channel()
         let output = try Channel()
         let errors = try Channel()
         let processID = try Self.spawn(
             [path] + arguments, environment,
-            streams: [input.far.number, output.far.number, errors.far.number])
+            streams: [input.far.number, output.far.number, errors.far.number],
+            isDetached: isDetached)
         // The child's standard input shares its owner and flags with this descriptor.
         _ = fcntl(input.far.number, F_SETOWN, processID)
         _ = fcntl(input.far.number, F_SETFL, O_ASYNC | O_NONBLOCK)
@@ -40,8 +46,8 @@ package struct SupervisedProcess: ~Copyable {
 
     /// Starts a program with the given standard input, output and error, and with the default
     /// handling of the signals that end it.
-    private static func spawn(
-        _ words: [String], _ environment: [String], streams: [CInt]
+    static func spawn(
+        _ words: [String], _ environment: [String], streams: [CInt] = [], isDetached: Bool = false
     ) throws(SystemError) -> pid_t {
         // The structures are initialized before their only use and destroyed afterwards.
         var actions = unsafe posix_spawn_file_actions_t()
@@ -57,8 +63,9 @@ package struct SupervisedProcess: ~Copyable {
         unsafe posix_spawnattr_setsigmask(&attributes, &signals)
         for number in [SIGIO, SIGPIPE, SIGTERM] { _ = unsafe sigaddset(&signals, number) }
         unsafe posix_spawnattr_setsigdefault(&attributes, &signals)
+        let flags = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF
         unsafe posix_spawnattr_setflags(
-            &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
+            &attributes, Int16(flags | (isDetached ? POSIX_SPAWN_SETPGROUP : 0)))
         let arguments: [UnsafeMutablePointer<CChar>?] =
             unsafe words.map { unsafe strdup($0) } + [nil]
         let variables: [UnsafeMutablePointer<CChar>?] =
@@ -95,15 +102,8 @@ package struct SupervisedProcess: ~Copyable {
     /// `exitCode` has returned a value.
     package func stop(isForced: Bool) { _ = kill(processID, isForced ? SIGKILL : SIGTERM) }
 
-    /// Reaps the child process and returns its exit code, or 128 plus the number of the signal that
-    /// ended it. Nil while it runs.
-    package func exitCode() -> Int? {
-        var status: CInt = 0
-        // `status` is a local variable.
-        let found = unsafe waitpid(processID, &status, WNOHANG)
-        guard found > 0 else { return found == 0 ? nil : 1 }
-        return Int(status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + status & 0x7F)
-    }
+    /// Reaps the child process and returns its exit code. Nil while it runs.
+    package func exitCode() -> Int? { ChildProcess(processID: processID).exitCode() }
 }
 
 /// A pair of connected sockets: `near` stays in this process, and `far` goes to a child process.

@@ -158,7 +158,8 @@ struct DocumentCheck {
         let isPair = words.count > 1 && words[1].allSatisfy(\.isLowercase)
         let help = output(of: binary, Array(words.prefix(isPair ? 2 : 1)) + ["--help"])
         let known = Set(help.matches(of: /--[a-z][a-z-]*/).map { String($0.0) })
-        return words.compactMap { word in
+        // Whatever follows `--` is no option of this program.
+        return words.prefix { $0 != "--" }.compactMap { word in
             guard let match = word.firstMatch(of: /^\[?(--[a-z][a-z-]*)/) else { return nil }
             return known.contains(String(match.1)) ? nil : "bored \(command) has no \(match.1)"
         }

@@ -8,7 +8,18 @@ import Store
 /// The API server on this computer, as commands call it.
 struct LocalServer {
     var address = PeerAddress(127, 0, 0, 1, port: 7777)
-    var headers = environmentValue("BORED_KEY").map { ["Authorization": "Bearer " + $0] } ?? [:]
+    var key = environmentValue("BORED_KEY")
+    var ownerToken: String?
+
+    private var headers: [String: String] {
+        ["Authorization": key.map { "Bearer " + $0 }, "X-Owner-Token": ownerToken]
+            .compactMapValues { $0 }
+    }
+
+    var isRunning: Bool {
+        HTTPProbe.get("/health", at: address, patience: .seconds(5))?.contains(#""status":"ok""#)
+            ?? false
+    }
 
     /// - Parameter patience: How long the server may stay silent.
     func open(_ path: String, body: String?, patience: Interval) throws(CommandError)
@@ -42,6 +53,29 @@ struct LocalServer {
 
     func fleetListing() -> FleetListing? {
         (try? call("/mesh"))?["fleet"].map(FleetListing.init(json:))
+    }
+}
+
+extension OptionSpecification {
+    static let serverAddress = OptionSpecification(
+        "listen", .list("ADDR:PORT"), "address of bored serve (default: 127.0.0.1:7777)",
+        variable: "listen")
+}
+
+extension LocalServer {
+    /// The server at the first address of `--listen`, with a wildcard replaced by loopback.
+    init(_ settings: Settings) throws(UsageError) {
+        self.init()
+        guard let text = settings.list("listen").first else { return }
+        guard let named = PeerAddress(text) else {
+            throw UsageError(
+                "--listen takes an address and a port, such as 127.0.0.1:7777, not '\(text)'.")
+        }
+        if named.high == 0, named.low == 0 {
+            address = PeerAddress(high: 0, low: 1, port: named.port)
+        } else {
+            address = named.host == "0.0.0.0" ? PeerAddress(127, 0, 0, 1, port: named.port) : named
+        }
     }
 }
 

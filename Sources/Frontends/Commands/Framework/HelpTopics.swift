@@ -18,8 +18,11 @@ struct HelpTopic {
                 "model list", "model remove", "model move",
             ]),
         HelpTopic(
-            name: "tasks", summary: "prompts, embeddings, fine-tuning, jobs and the API server",
-            commands: ["chat", "prompt", "batch", "embed", "rerank", "train", "job run", "serve"]),
+            name: "tasks",
+            summary: "prompts, coding agents, embeddings, fine-tuning, jobs, the APIs",
+            commands: [
+                "chat", "prompt", "launch", "batch", "embed", "rerank", "train", "job run", "serve",
+            ]),
         HelpTopic(
             name: "computer", summary: "this computer's limits, and finding faults",
             commands: [

@@ -12,9 +12,7 @@ enum PageCommand: Command {
     static let specification = CommandSpecification(
         "page", "open the web UI in a browser, or with --share on a phone",
         options: [
-            .init(
-                "listen", .list("ADDR:PORT"),
-                "address of bored serve (default: 127.0.0.1:7777)", variable: "listen"),
+            .serverAddress,
             .init(
                 "share", .flag, "let devices on your network in with a key, and print its QR code"),
             .init("unshare", .flag, "withdraw that key, and close the web UI to the network"),
@@ -28,7 +26,8 @@ enum PageCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let address = try address(settings)
+        var server = try LocalServer(settings)
+        let address = server.address
         let start = Installation.isPresent ? "sudo systemctl start bored-serve" : "bored serve"
         let answer = HTTPProbe.get("/health", at: address, patience: .seconds(5))
         guard let answer else {
@@ -46,8 +45,7 @@ enum PageCommand: Command {
             Installation.isPresent ? "members of the group bored" : "the user who runs the server"
         if settings.flag("share") || settings.flag("unshare") {
             guard let token else { throw CommandError("Only \(owners) can share the web UI.") }
-            var server = LocalServer(address: address)
-            server.headers["X-Owner-Token"] = token
+            server.ownerToken = token
             return try share(server, settings)
         }
         if token == nil {
@@ -95,22 +93,6 @@ enum PageCommand: Command {
             DataDirectory.defaultPath(environment: environmentValue), Installation.path,
         ]
         return OwnerToken.find(for: address, in: settings.string("data").map { [$0] } ?? usual)
-    }
-
-    /// The address at which a browser reaches the API server: the first of `--listen` or the
-    /// default, with a wildcard replaced by loopback.
-    private static func address(_ settings: Settings) throws -> PeerAddress {
-        guard let text = settings.list("listen").first else {
-            return PeerAddress(127, 0, 0, 1, port: 7777)
-        }
-        guard let address = PeerAddress(text) else {
-            throw UsageError(
-                "--listen takes an address and a port, such as 127.0.0.1:7777, not '\(text)'.")
-        }
-        if address.high == 0, address.low == 0 {
-            return PeerAddress(high: 0, low: 1, port: address.port)
-        }
-        return address.host == "0.0.0.0" ? PeerAddress(127, 0, 0, 1, port: address.port) : address
     }
 
     /// The command that opens a URL, or nil if there is no display.

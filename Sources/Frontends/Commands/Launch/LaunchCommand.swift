@@ -1,0 +1,142 @@
+import Chats
+import Glibc
+import JSON
+import Platform
+import Primitives
+import Store
+
+/// `bored launch`: starts a coding agent with a model of the mesh.
+enum LaunchCommand: Command {
+    static let specification = CommandSpecification(
+        "launch", "start a coding agent with one of your models: \(names)",
+        operands: "AGENT [-- ARGUMENTS...]", operandCount: 1...Int.max,
+        options: OptionSpecification.joined(
+            [.serverAddress], ServiceOptions.all, [.chatTemplate, .imageTokens]),
+        notes: [
+            "example: bored launch codex --model qwen -- exec 'Fix the tests.'",
+            "The agent uses the running API server; set BORED_KEY if that needs a key. If there",
+            "is none, or with any option but --model and --listen, a server is started for it.",
+            "The agent's configuration files are not changed.",
+            "exit codes: those of the agent, 1 it could not be started, 64 usage error.",
+        ])
+
+    private static var names: String {
+        CodingAgent.allCases.map(\.rawValue).joined(separator: ", ")
+    }
+    /// How long a new server may take to learn of the models on other computers.
+    private static let searchTime = Interval.seconds(5)
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let word = settings.operands[0]
+        guard let agent = CodingAgent(rawValue: word == "claude-code" ? "claude" : word) else {
+            throw UsageError("'\(word)' is not a known agent. Choose one of: \(names).")
+        }
+        let program = try path(of: agent)
+        var server = try LocalServer(settings)
+        let own = try needsOwnServer(settings, server) ? TemporaryServer(settings) : nil
+        defer { own?.stop() }
+        if let own { server = LocalServer(address: try own.address(), key: own.key) }
+        let target = try target(
+            settings.string("model"), on: server, patience: own == nil ? .zero : searchTime)
+        Console.note("(\(target.model), with a context of \(target.contextLength) tokens)")
+        if target.contextLength < agent.leastContextLength {
+            Console.note(
+                "(\(agent.rawValue) needs about \(agent.leastContextLength) tokens and may fail. "
+                    + "Choose a model with a longer context.)")
+        }
+        let directory = try TemporaryDirectory(prefix: "bored-launch")
+        let file = directory.path + "/settings.json"
+        let invocation = agent.invocation(
+            target, arguments: Array(settings.operands.dropFirst()), file: file)
+        if let contents = invocation.file { try Files.write(Array(contents.text.utf8), to: file) }
+        let code = try run(program, invocation, beside: own)
+        _ = consume directory
+        return code
+    }
+
+    private static func needsOwnServer(_ settings: Settings, _ server: LocalServer) throws -> Bool {
+        let others = settings.typedNames.subtracting(["model", "listen", "config"]).sorted()
+        guard settings.typedNames.contains("listen") else {
+            return !others.isEmpty || settings.flag("alone") || !server.isRunning
+        }
+        guard let other = others.first else { return false }
+        throw UsageError("--listen names a running server, which --\(other) can't change.")
+    }
+
+    /// Finds an agent's program on the search path, or where its own installer puts it.
+    private static func path(of agent: CodingAgent) throws(CommandError) -> String {
+        let home = environmentValue("HOME") ?? ""
+        let directories =
+            (environmentValue("PATH") ?? "").split(separator: ":").map(String.init)
+            + [home + "/.local/bin", home + "/.opencode/bin"]
+        // The C string outlives the call.
+        let found = directories.map { $0 + "/" + agent.rawValue }
+            .first { unsafe access($0, X_OK) == 0 && !Files.isDirectory($0) }
+        guard let found else {
+            throw CommandError(
+                "\(agent.rawValue) is not on the PATH. Install it with: \(agent.installCommand)")
+        }
+        return found
+    }
+
+    /// Runs an agent on this terminal to its end, and returns its exit code.
+    private static func run(
+        _ program: String, _ invocation: CodingAgent.Invocation, beside server: TemporaryServer?
+    ) throws -> Int32 {
+        Console.flush()
+        let signals = try SignalPipe()
+        let child = try ChildProcess(
+            path: program, arguments: invocation.arguments,
+            environment: environment(with: invocation.environment))
+        while true {
+            if let code = child.exitCode() { return Int32(code) }
+            // The terminal sends Ctrl-C to the agent too, which decides what it means.
+            if let number = signals.take(), number != SIGINT { kill(child.processID, number) }
+            if let server { server.read() } else { usleep(100_000) }
+        }
+    }
+
+    // MARK: the model
+
+    private static func target(
+        _ name: String?, on server: LocalServer, patience: Interval
+    ) throws(CommandError) -> CodingAgent.Target {
+        let deadline = SystemClock.now() + patience
+        while true {
+            do throws(CommandError) {
+                if let name { return try target(name, on: server) }
+                return try target(onlyModel(on: server), on: server)
+            } catch {
+                guard SystemClock.now() < deadline else { throw error }
+                usleep(250_000)
+            }
+        }
+    }
+
+    private static func target(_ name: String, on server: LocalServer) throws(CommandError)
+        -> CodingAgent.Target
+    {
+        let escaped = name.utf8.map { "%" + String(Int($0) + 256, radix: 16).dropFirst() }.joined()
+        let model = try server.call("/v1/models/" + escaped)
+        guard model["kind"]?.string == "text", let id = model["id"]?.string,
+            let contextLength = model["context_length"]?.integer
+        else { throw CommandError("'\(name)' can't generate text. Choose another --model.") }
+        return CodingAgent.Target(
+            url: "http://\(server.address)", key: server.key ?? "none", model: id,
+            contextLength: contextLength, acceptsImages: model["accepts_images"]?.bool ?? false)
+    }
+
+    /// The server's one text model, apart from the built-in one.
+    private static func onlyModel(on server: LocalServer) throws(CommandError) -> String {
+        let models = (try server.call("/v1/models")["data"]?.array ?? [])
+            .filter { $0["kind"]?.string == "text" }.compactMap { $0["id"]?.string }
+            .filter { $0 != EmbeddedModel.name }
+        guard models.count == 1 else {
+            throw CommandError(
+                models.isEmpty
+                    ? "There is no model for an agent. Download one with bored pull."
+                    : "Choose a model with --model: \(models.joined(separator: ", ")).")
+        }
+        return models[0]
+    }
+}
