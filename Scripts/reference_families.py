@@ -170,7 +170,7 @@ def gemma4_families() -> Iterator[Family]:
 def build(family: Family, vocabulary_fields: Fields) -> Any:
     """Builds the Float32 model of a family, with the weights that transformers starts from."""
     fields = copy.deepcopy(COMMON | vocabulary_fields | family.fields)
-    if family.model_type == "qwen3_5_moe_text":
+    if family.model_type in ("qwen3_5_moe_text", "qwen4_exp_text"):
         del fields["intermediate_size"]
     config = transformers.AutoConfig.for_model(family.model_type, **fields)
     kind = transformers.AutoModelForCausalLM

@@ -44,9 +44,15 @@ def convert(
         changes["no_mtp"] = "mtp_num_hidden_layers" not in fields["text_config"]
         if not merges_tensors:
             changes["_SHARED_INPUT_MERGES"] = ()
+    if name.startswith("Qwen4"):
+        changes["no_mtp"] = True
     file_type = gguf.LlamaFileType["ALL_F32" if kind == "F32" else f"MOSTLY_{kind}"]
-    # The converter recognizes the pre-tokenizers of published vocabularies only.
-    with mock.patch.object(conversion.TextModel, "get_vocab_base_pre", return_value=pre_tokenizer):
+    # The converter recognizes the pre-tokenizers of published vocabularies only. It also writes an
+    # architecture's own tensor names into a table that later conversions would use.
+    with (
+        mock.patch.object(conversion.TextModel, "get_vocab_base_pre", return_value=pre_tokenizer),
+        mock.patch.dict(gguf.TensorNameMap.block_mappings_cfg),
+    ):
         changed = type(name, (converter,), changes | {"model_arch": converter.model_arch})
         changed(directory, file_type, target, eager=True).write()
 

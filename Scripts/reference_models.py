@@ -16,6 +16,8 @@ import json
 import math
 import pathlib
 import sys
+from collections.abc import Iterator
+from typing import Any
 
 import safetensors.torch
 import torch
@@ -174,6 +176,7 @@ def variants(gemma, moe, long):
             "yarn", factor=4.0, original_max_position_embeddings=16))
     yield LAST_ROW, t.Qwen3Config, dict(head_dim=32, tie_word_embeddings=True)
     yield from encoders(gemma)
+    yield from sparse(chosen)
 
 
 def encoders(gemma):
@@ -192,6 +195,32 @@ def encoders(gemma):
     both = dict(gemma, num_hidden_layers=7, use_bidirectional_attention=True)
     yield "gemma3-encoder", t.Gemma3TextConfig, both
     yield WITH_DENSE, t.Gemma3TextConfig, both
+
+
+def sparse(latent: dict[str, Any]) -> Iterator[tuple[str, Any, dict[str, Any]]]:
+    """Models whose indexers drop most positions of the longer texts."""
+    t = transformers
+    # With few heads, many positions score exactly 0, and PyTorch breaks ties in no fixed order.
+    latent = dict(latent, index_topk=8, index_n_heads=16)
+    yield "deepseek32-sparse", t.DeepseekV32Config, dict(latent, n_group=4, topk_group=2)
+    yield "glm5-sparse", t.GlmMoeDsaConfig, latent
+    yield "glm52", t.GlmMoeDsaConfig, dict(
+        latent, num_hidden_layers=5, indexer_types=["full", "shared", "shared", "full", "shared"])
+    qwen = dict(
+        num_hidden_layers=4, layer_types=["linear_attention", "full_attention"] * 2, head_dim=32,
+        rope_parameters=rope("default", partial_rotary_factor=0.25, mrope_section=[2, 1, 1]),
+        linear_key_head_dim=16, linear_value_head_dim=16, linear_num_key_heads=2,
+        linear_num_value_heads=4, hc_lowrank=24, indexer_n_heads=16, indexer_kv_heads=1,
+        indexer_head_dim=16, indexer_budget=8, indexer_compress_ratio=4)
+    yield "qwen4", t.Qwen4TextConfig, dict(qwen, hc_count=3, indexer_compress_ratio=2)
+    # The longest text contains this end token, at which n-grams stop.
+    experts = dict(
+        qwen, num_experts=5, num_experts_per_tok=2, moe_intermediate_size=32,
+        shared_expert_intermediate_size=32, output_gate_type="sigmoid", heads_per_ngram=2,
+        ngram_vocab_size_base=50, split_ngram_parts=4, make_ngram_vocab_size_divisible_by=20,
+        eos_token_id=192)
+    yield "qwen4-moe", t.Qwen4MoeTextConfig, dict(experts, ple_layer_ids=[3], ple_embed_dim=48)
+    yield "qwen4exp", t.Qwen4ExpTextConfig, dict(experts, ple_layer_ids=[1])
 
 
 def with_images(**fields):
@@ -219,7 +248,9 @@ def randomise(model, seed):
         for name, weight in sorted(model.named_parameters()):
             noise = torch.randn(weight.shape, generator=generator)
             if "norm" in name.lower():
-                zero = "gemma" in model.config.model_type or name.endswith("bias")
+                kind = model.config.model_type
+                zero = "gemma" in kind or name.endswith("bias") or (
+                    "qwen4" in kind and "linear_attn" not in name)
                 value = (0.0 if zero else 1.0) + 0.25 * noise
             elif weight.dim() == 1:
                 value = 0.25 * noise

@@ -186,9 +186,17 @@ def models() -> Iterator[tuple[Family, Processor]]:
     ]:
         family = Family(name, f"{kind}_text", fields, outer=deep | {"model_type": kind})
         yield family, qwen_processor()
+    shallow = qwen | {"depth": 1, "deepstack_visual_indexes": []}
     for name in ["qwen35", "qwen35moe"]:
-        shallow = qwen | {"depth": 1, "deepstack_visual_indexes": []}
         yield extended(name, name, vision_config=shallow), qwen_processor()
+    sparse = {
+        "hc_lowrank": 24, "indexer_n_heads": 16, "indexer_kv_heads": 1, "indexer_head_dim": 16,
+        "indexer_budget": 16, "indexer_compress_ratio": 4, "output_gate_type": "sigmoid",
+        "ple_layer_ids": [2], "heads_per_ngram": 2, "ngram_vocab_size_base": 50,
+        "split_ngram_parts": 2,
+    }
+    preview = extended("qwen4", "qwen35moe", sparse, vision_config=shallow, model_type="qwen4_exp")
+    yield dataclasses.replace(preview, model_type="qwen4_exp_text"), qwen_processor()
 
     # llama.cpp's converter cannot name the projector's tensors with fewer layers.
     pixtral = TOWER | {
@@ -227,6 +235,8 @@ def draw(width: int, height: int) -> Any:
 
 def randomize(model: Any, name: str) -> None:
     for key, weight in model.state_dict().items():
+        if not weight.is_floating_point():
+            continue
         if key.endswith(("_min", "_max")):
             # The bounds of a clipped linear layer: different in each, and often reached.
             weight.fill_((1 + len(key) % 7 / 8) * (-1 if key.endswith("_min") else 1.25))

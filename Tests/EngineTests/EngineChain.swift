@@ -309,7 +309,8 @@ final class EngineChain {
         while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
             waiting = nil
             let ids = generation.ids(of: rows)
-            let bytes = ends.rows(of: ids, images: generation.images, start: rows.start)
+            let bytes = ends.rows(
+                of: ids, after: generation.ids[..<rows.start], images: generation.images)
             let isSent = speak(0) { core, now, outgoing in
                 core.step(
                     id, position: rows.start, rowCount: ids.count,
@@ -356,11 +357,12 @@ final class EngineChain {
 }
 
 extension EmbeddingAndHead {
-    /// The first layer's input for the tokens from position `start` on, as an entry sends it.
-    func rows(of ids: [Int], images: ImageTokens?, start: Int) -> [UInt8] {
+    /// The first layer's input for the tokens that follow `earlier`, as an entry sends it.
+    func rows(of ids: [Int], after earlier: ArraySlice<Int> = [], images: ImageTokens?) -> [UInt8] {
+        let start = earlier.count
         var hidden = FloatBuffer(count: ids.count * shape.rowSize)
         embed(
-            ids[...], images: images, start: start, into: &hidden,
+            ids[...], after: earlier, images: images, start: start, into: &hidden,
             kernels: Kernels(level: .detected))
         let values = images?.values(at: start..<start + ids.count)
         return values?.joined(to: hidden, 0..<hidden.count)

@@ -10,9 +10,10 @@ import Transformers
     static let names = [
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
         "gemma4-e", "gemma4-moe", "ministral3", "granite", "olmo3", "smollm3", "lfm2",
+        "glm52", "qwen4", "qwen4-moe",
     ]
-    /// The families with recurrent layers.
-    static let recurrentNames = ["qwen35", "qwen35moe", "lfm2"]
+    /// The families with recurrent layers or sparse attention, whose state is unusual.
+    static let statefulNames = ["qwen35", "qwen35moe", "lfm2", "glm52", "qwen4-moe"]
 
     private static let prompt = (0..<70).map { 3 + $0 * $0 % 211 }
 
@@ -55,7 +56,7 @@ import Transformers
         }
     }
 
-    @Test(arguments: recurrentNames)
+    @Test(arguments: statefulNames)
     func `goes on where a stage without another holder loses its memory`(name: String) throws {
         let (model, pieces) = try ReferenceModels.random(name)
         let expected = try Self.answerAlone(model, to: Self.prompt, tokenCount: 40)
@@ -68,7 +69,7 @@ import Transformers
     }
 
     /// Each turn resends the whole conversation, but templates drop the end of the previous prompt.
-    @Test(arguments: recurrentNames)
+    @Test(arguments: statefulNames)
     func `runs no row of a chat again that an earlier turn ran`(name: String) throws {
         let (model, pieces) = try ReferenceModels.random(name)
         let chain = try EngineChain(
@@ -81,7 +82,10 @@ import Transformers
                 to: prompt, settings: try Self.settings(tokenCount: 40),
                 draftedBy: CarelessDrafter(prompt + expected))
             #expect(answer == expected && chain.losses.isEmpty)
-            #expect(chain.sharedRowCount - before == 3 * knownCount, "turn \(turn)")
+            // Without a state to resume from, a stage can also reuse rows that it ran as drafts.
+            let extraCount = Int(chain.sharedRowCount - before) - 3 * knownCount
+            #expect(
+                model.shape.recurrence == nil ? extraCount >= 0 : extraCount == 0, "turn \(turn)")
             // The last token was never run through the layers.
             knownCount = cutCount > 0 ? prompt.count - cutCount : prompt.count + answer.count - 1
             prompt = Array(prompt.dropLast(cutCount)) + answer + (0..<30).map { 7 + turn + $0 }

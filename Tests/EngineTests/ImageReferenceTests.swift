@@ -48,7 +48,7 @@ import Transformers
     @Test(
         arguments: [
             "smolvlm", "mistral3", "qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe", "gemma3",
-            "gemma4", "gemma4-e",
+            "gemma4", "gemma4-e", "qwen4",
         ], ["hf", "gguf/model.gguf"])
     func `logits after images are those of transformers`(name: String, file: String) throws {
         var checkpoint = try ReferenceModels.checkpoint("vision/\(name)/\(file)")
@@ -56,7 +56,7 @@ import Transformers
         checkpoint.includesVision = true
         let builder = try PieceBuilder(checkpoint, tokenizerBytes: [])
         let isPlain = ["smolvlm", "mistral3", "gemma4-e"].contains(name)
-        #expect(isPlain ? builder.shape == text.shape : builder.shape.codingVersion == 3)
+        #expect(isPlain ? builder.shape == text.shape : builder.shape.images != .init())
         #expect(try builder.pieceCount == text.pieceCount && builder.build(1) == text.build(1))
         let model = try LocalModel(builder)
         let reference = try ReferenceModels.decode(Reference.self, "vision/\(name)/reference.json")

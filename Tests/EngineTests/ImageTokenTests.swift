@@ -174,7 +174,7 @@ import Transformers
     /// The first `count` tokens of the prompt as a step of one of the engine's requests.
     private func step(_ made: ImageModel, _ number: Int, count: Int) throws -> Step {
         let images = number % 2 == 0 ? nil : try made.generation(made.settings()).images
-        let rows = made.model.ends.rows(of: Array(made.ids.prefix(count)), images: images, start: 0)
+        let rows = made.model.ends.rows(of: Array(made.ids.prefix(count)), images: images)
         var step = Step(
             request: request(1, entry: UInt8(number)), index: 0, position: 0, rowCount: count,
             resultCount: min(count, 12), rows: rows)

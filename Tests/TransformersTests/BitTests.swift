@@ -19,9 +19,17 @@ enum SmallShape: String, CaseIterable, Sendable {
     case borrowing
     /// Attention sinks, biases everywhere, and clamped SwiGLU.
     case sinks
+    /// Hyper-connections, and sparse attention over groups of positions. The first also has Gated
+    /// DeltaNet and n-gram embeddings.
+    case streams, streamsTwoTerms
+    /// Sparse latent attention. In the first, some layers reuse the selection of the layer before.
+    case sparse, sparseTwoTerms
 
     static let ofSecondVersion: [SmallShape] = [
         .deltaNet, .latent, .latentTwoTerms, .convolutions, .borrowing, .sinks,
+    ]
+    static let ofFourthVersion: [SmallShape] = [
+        .streams, .streamsTwoTerms, .sparse, .sparseTwoTerms,
     ]
 
     func make() throws -> ModelShape {
@@ -41,6 +49,7 @@ enum SmallShape: String, CaseIterable, Sendable {
                 layerCount: 3, hiddenSize: 50, feedForwardSize: 33, headCount: 3,
                 keyValueHeadCount: 3, headSize: 34)
         case .sandwiched, .parallel, .experts, .someDense, .twoTerms: try makeUnusual()
+        case .streams, .streamsTwoTerms, .sparse, .sparseTwoTerms: try makeOfFourthVersion()
         default: try makeOfSecondVersion()
         }
     }
@@ -153,6 +162,36 @@ enum SmallShape: String, CaseIterable, Sendable {
         }
     }
 
+    private func makeOfFourthVersion() throws -> ModelShape {
+        var indexer = ModelShape.Attention.Indexer(headCount: 3, headSize: 20, budget: 12)
+        guard self == .streams || self == .streamsTwoTerms else {
+            indexer.style = .neighbouringPairs
+            if self == .sparse { indexer.reusingLayers = [false, true, true, false] }
+            return try makeShape(layerCount: 4, headCount: 4, keyValueHeadCount: 1, headSize: 40) {
+                ($0.usesTwoTerms, $0.rotation.size) = (self == .sparseTwoTerms, 12)
+                $0.attention.latent = .init(queryRank: 24, rank: 36, valueSize: 20)
+                $0.attention.indexer = indexer
+            }
+        }
+        indexer.groupSize = self == .streams ? 4 : 3
+        return try makeShape(layerCount: 4, feedForwardSize: 48, headCount: 4, headSize: 16) {
+            ($0.usesTwoTerms, $0.attention.keyValueHeadCount) = (self == .streamsTwoTerms, 2)
+            ($0.attention.isGated, $0.attention.indexer) = (true, indexer)
+            ($0.rotation.style, $0.rotation.size) = (.halves, 4)
+            $0.hyperConnections = .init(streamCount: 3, rank: self == .streams ? 32 : 10)
+            guard self == .streams else { return }
+            $0.recurrence = .init(
+                rowCount: 4, layers: [true, true, false, false],
+                deltaNet: .init(
+                    keyHeadCount: 2, valueHeadCount: 4, headSize: 16, takesKeysInTurn: true))
+            $0.recurrence?.deltaNet?.gatesWithSigmoid = true
+            $0.ngrams = .init(
+                layer: 1, multipliers: [0x1234_5678_9ABD, 77, .max], rowCounts: [31, 37, 41, 43],
+                headSize: 6, convolutionRowCount: 10, boundaryID: 48)
+            ($0.feedForward.experts.count, $0.feedForward.experts.usedCount) = (4, 2)
+        }
+    }
+
     func model() throws -> LocalModel { RandomModel.make(shape: try make(), seed: 11) }
 }
 
@@ -167,6 +206,18 @@ private struct ReversedFor: ParallelFor {
 private let ids = (0..<75).map { ($0 * 37 + 11) % 100 }
 
 extension LocalModel {
+    /// Embeds several ranges of one sequence, as the segments of a batch.
+    func embed(_ ranges: [Range<Int>], of ids: [Int], into hidden: inout FloatBuffer) {
+        var offset = 0
+        for range in ranges {
+            var own = FloatBuffer(count: range.count * shape.rowSize)
+            ends.embed(
+                ids[range], after: ids[..<range.lowerBound], into: &own, kernels: fastestKernels)
+            hidden.write(own.array(), at: offset)
+            offset += own.count
+        }
+    }
+
     /// Returns the last layer's hidden states for `ids`, computed in steps of the given sizes.
     fileprivate func rows(
         stepSizes: [Int], activations: ActivationFormat = .f32, kernels: Kernels = fastestKernels,
@@ -222,7 +273,8 @@ extension LocalModel {
             var bits: [UInt32] = []
             for (start, count) in [(0, 40), (40, 35)] {
                 model.ends.embed(
-                    ids[start..<start + count], into: &hidden, kernels: fastestKernels)
+                    ids[start..<start + count], after: ids[..<start], into: &hidden,
+                    kernels: fastestKernels)
                 forward.run(
                     Array(model.layers[first.range]), hidden: &hidden, startPosition: start,
                     rowCount: count, cache: firstState, scratch: &scratch, pool: SerialFor())
@@ -286,8 +338,7 @@ extension LocalModel {
             let ranges = batch.map { segment in
                 segment.cache.positionCount..<segment.cache.positionCount + segment.rowCount
             }
-            let batchIDs = ranges.flatMap { ids[$0] }
-            model.ends.embed(batchIDs[...], into: &hidden, kernels: fastestKernels)
+            model.embed(ranges, of: ids, into: &hidden)
             forward.run(
                 model.layers, hidden: &hidden, batch: batch, scratch: &scratch,
                 pool: ReversedFor())

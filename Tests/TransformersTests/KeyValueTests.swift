@@ -26,8 +26,7 @@ private struct Runner: ~Copyable {
 
     /// Runs one batch and returns the hidden states of each part.
     mutating func run(_ parts: [(range: Range<Int>, state: RequestKVCache)]) -> [[UInt32]] {
-        let all = parts.flatMap { ids[$0.range] }
-        model.ends.embed(all[...], into: &hidden, kernels: fastestKernels)
+        model.embed(parts.map(\.range), of: ids, into: &hidden)
         forward.run(
             model.layers, hidden: &hidden,
             batch: parts.map { Segment(cache: $0.state, rowCount: $0.range.count) },
@@ -72,7 +71,10 @@ private struct Runner: ~Copyable {
     }
 
     /// Recurrent layers are excluded, because their state migrates by a different path.
-    @Test(arguments: SmallShape.allCases.filter { ![.deltaNet, .convolutions].contains($0) })
+    @Test(
+        arguments: SmallShape.allCases.filter {
+            ![.deltaNet, .convolutions, .streams].contains($0)
+        })
     func `goes to another holder as bytes`(
         small: SmallShape
     ) throws {

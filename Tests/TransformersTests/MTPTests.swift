@@ -50,7 +50,7 @@ private struct MTPVectors: Decodable {
         }
     }
 
-    @Test(arguments: [SmallShape.deltaNet, .latentTwoTerms, .sinks], [0, 1] as [Float])
+    @Test(arguments: [SmallShape.deltaNet, .latentTwoTerms, .sinks, .sparse], [0, 1] as [Float])
     func `never changes the text`(small: SmallShape, temperature: Float) throws {
         let model = try small.model()
         let piece = RandomModel.piece(2, shape: try model.shape.mtpShape(), seed: 5)

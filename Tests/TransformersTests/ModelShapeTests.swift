@@ -55,14 +55,14 @@ extension UncheckedShape {
         }
     }
 
-    @Test(arguments: SmallShape.ofSecondVersion)
-    func `has a second version where earlier nodes lack a part`(
+    @Test(arguments: SmallShape.ofSecondVersion + SmallShape.ofFourthVersion)
+    func `has a later version where earlier nodes lack a part`(
         small: SmallShape
     ) throws {
         let shape = try small.make()
         let bytes = shape.encoded
-        #expect(bytes[0] == 2 && shape.codingVersion == 2)
-        #expect(try ModelShape(decoding: bytes) == shape)
+        #expect(bytes[0] == (SmallShape.ofSecondVersion.contains(small) ? 2 : 4))
+        #expect(try ModelShape(decoding: bytes) == shape && shape.codingVersion == bytes[0])
         for count in bytes.indices {
             #expect(throws: ModelError.self) { try ModelShape(decoding: Array(bytes[..<count])) }
         }

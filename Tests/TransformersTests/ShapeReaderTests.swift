@@ -44,26 +44,6 @@ private func shape(_ checkpoint: Checkpoint) throws(CheckpointError) -> ModelSha
         #expect(try !shape(builder.open()).head.isTied)
     }
 
-    @Test(arguments: ["deepseek_v32", "glm_moe_dsa"])
-    func `ends where an indexer would begin to leave positions out`(type: String) throws {
-        var builder = DirectoryBuilder()
-        builder.configuration = """
-            {"model_type": "\(type)", "hidden_size": 8, "num_hidden_layers": 2,
-             "intermediate_size": 12, "vocab_size": 4, "max_position_embeddings": 512,
-             "num_attention_heads": 2, "kv_lora_rank": 4, "q_lora_rank": 6, "qk_rope_head_dim": 2,
-             "qk_nope_head_dim": 2, "v_head_dim": 2, "n_routed_experts": 4, "n_group": 1,
-             "topk_group": 1, "num_experts_per_tok": 2, "moe_intermediate_size": 3,
-             "first_k_dense_replace": 1, "index_topk": 32}
-            """
-        builder.tensors += [
-            ("lm_head.weight", [4, 8]), ("model.layers.0.self_attn.q_a_proj.weight", [6, 8]),
-            ("model.layers.0.self_attn.indexer.wk.weight", [16, 8]),
-        ]
-        let shape = try shape(builder.open())
-        #expect(shape.contextLength == 32)
-        #expect(shape.attention.latent?.rank == 4)
-    }
-
     /// The two prefixes that transformers uses for a multimodal model's text tensors.
     @Test(arguments: ["language_model.model.", "model.language_model."])
     func `of a model that reads images, the part about text is read`(prefix: String) throws {

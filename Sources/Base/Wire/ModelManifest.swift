@@ -39,9 +39,19 @@ public struct PieceEntry: Hashable, Sendable {
 public struct ModelManifest: Hashable, Sendable {
     /// The supported versions of the model manifest format. Nodes drop manifests of later versions,
     /// and so ignore models whose layers they can't compute. Version 2 marks newer architectures,
-    /// version 3 newer weight formats, and version 4 a model with a vision encoder.
-    public static let versions: ClosedRange<UInt8> = 1...4
+    /// version 3 newer weight formats, and version 5 a shape of version 4. A vision encoder makes
+    /// versions 1 to 3 version 4, and version 5 version 6.
+    public static let versions: ClosedRange<UInt8> = 1...6
     public static let visionVersion: UInt8 = 4
+
+    /// Returns the version of a model with a vision encoder, given its version without one.
+    public static func visionVersion(of version: UInt8) -> UInt8 {
+        version <= visionVersion ? visionVersion : 6
+    }
+
+    private static func hasVision(_ version: UInt8) -> Bool {
+        version == visionVersion(of: version)
+    }
 
     public let version: UInt8
     public let name: String
@@ -121,7 +131,7 @@ public struct ModelManifest: Hashable, Sendable {
 
     /// How many pieces other than layers a manifest of the given version may list.
     private static func otherPieceCounts(_ version: UInt8) -> ClosedRange<Int> {
-        version == 1 ? 1...1 : version < visionVersion ? 1...2 : 2...3
+        version == 1 ? 1...1 : hasVision(version) ? 2...3 : 1...2
     }
 
     /// Whether two models differ at most in name and license, and so compute the same results.
@@ -145,7 +155,7 @@ public struct ModelManifest: Hashable, Sendable {
 
     /// The index of the vision encoder's piece, or nil if the model accepts only text. Clients need
     /// it only for prompts with images.
-    public var visionIndex: Int? { version >= Self.visionVersion ? pieces.count - 1 : nil }
+    public var visionIndex: Int? { Self.hasVision(version) ? pieces.count - 1 : nil }
 }
 
 /// A manifest signed by the key that imported the model. The model's digest covers only the

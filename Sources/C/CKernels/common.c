@@ -1,4 +1,4 @@
-// Elementwise IEEE 754 operations. They have no reduction order, so all SIMD targets share them.
+// Simple IEEE 754 operations, which all SIMD targets share.
 #include "kernels.h"
 
 void bored_add(const float *x, size_t count, float *y) {
@@ -7,6 +7,17 @@ void bored_add(const float *x, size_t count, float *y) {
 
 void bored_sum(const float *x, const float *y, size_t count, float *z) {
     for (size_t i = 0; i < count; i++) z[i] = x[i] + y[i];
+}
+
+void bored_add_scaled(const float *x, float factor, size_t count, float *y) {
+    for (size_t i = 0; i < count; i++) y[i] = y[i] + x[i] * factor;
+}
+
+float bored_dot(const float *x, const float *y, size_t count) {
+    float lanes[BORED_LANES] = {0};
+    for (size_t i = 0; i < count; i++)
+        lanes[i % BORED_LANES] = lanes[i % BORED_LANES] + x[i] * y[i];
+    return bored_sum_lanes(lanes);
 }
 
 void bored_quantize_rest(

@@ -341,7 +341,7 @@ public struct DistributedGeneration {
             var step = Step(
                 request: request, index: 0, position: rows.start, rowCount: ids.count,
                 resultCount: rows.yieldingRowCount,
-                rows: buffers.embed(ids, images: images, start: rows.start))
+                rows: buffers.embed(ids, after: generation.ids[..<rows.start], images: images))
             if packsEmbeddings {
                 step.embeddings = buffers.packedEmbeddings(of: ids, images: images, in: step)
             }

@@ -29,12 +29,15 @@ public struct HeadBuffers: ~Copyable {
         scratch = HeadScratch(shape: ends.shape, rowCountMaximum: rowCountMaximum)
     }
 
-    /// Embeds the tokens from position `start` on, and returns the first layer's input in wire
-    /// format.
-    mutating func embed(_ ids: [Int], images: ImageTokens?, start: Int) -> [UInt8] {
-        let count = ids.count * ends.shape.rowSize
+    /// Embeds the tokens that follow the tokens `earlier`, and returns the first layer's input in
+    /// wire format.
+    mutating func embed(_ ids: [Int], after earlier: ArraySlice<Int>, images: ImageTokens?)
+        -> [UInt8]
+    {
+        let (start, count) = (earlier.count, ids.count * ends.shape.rowSize)
         if hidden.count < count { hidden = FloatBuffer(count: count) }
-        ends.embed(ids[...], images: images, start: start, into: &hidden, kernels: kernels)
+        ends.embed(
+            ids[...], after: earlier, images: images, start: start, into: &hidden, kernels: kernels)
         let values = images?.values(at: start..<start + ids.count)
         return values?.joined(to: hidden, 0..<count) ?? hidden.littleEndianBytes(numberCount: count)
     }

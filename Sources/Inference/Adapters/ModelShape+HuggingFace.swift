@@ -21,7 +21,7 @@ extension ModelShape {
             .keyNorm, .finalNorm,
         ]
         return switch architecture {
-        case .gemma2, .gemma3, .qwen35, .qwen35moe, .qwen3next: norms.contains(role)
+        case .gemma2, .gemma3, .qwen35, .qwen35moe, .qwen3next, .qwen4: norms.contains(role)
         case .museGlimmer: norms.contains(role) && role != .finalNorm
         default: false
         }

@@ -75,6 +75,9 @@ public struct Checkpoint: Sendable {
     /// Whether an import of this checkpoint includes a vision encoder, so that its layers must
     /// handle image tokens.
     public var includesVision = false
+    /// Whether an import keeps the indexer of a latent attention model, which can do without one in
+    /// a short context. A compatible import never does.
+    public var includesIndexer = true
     /// The embedding and output head, if their values were compared to decide whether they are
     /// tied.
     private let comparedTensors: [TensorEntry]

@@ -143,6 +143,10 @@ struct HuggingFaceConfiguration {
         if let value { metadata.add(.double(value), for: architecture + "." + key) }
     }
 
+    mutating func add(_ values: [Int], for key: String) {
+        metadata.add(.integers(values.map { Int64($0) }), for: architecture + "." + key)
+    }
+
     private mutating func readSizes() throws(CheckpointError) {
         let hidden = try integer("hidden_size")
         let heads = try integer("num_attention_heads")

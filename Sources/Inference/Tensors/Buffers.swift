@@ -86,6 +86,14 @@ extension FloatBuffer {
         unsafe base.update(repeating: 0, count: count)
     }
 
+    /// Zeroes `width` elements of each row.
+    public mutating func clearRows(_ layout: RowLayout, rowCount: Int, width: Int) {
+        layout.check(rowCount: rowCount, width: width, within: count)
+        for row in 0..<rowCount {
+            unsafe (base + layout.offset + row * layout.stride).update(repeating: 0, count: width)
+        }
+    }
+
     /// Copies row `row` of another buffer to row `place`. Rows have `width` elements in both
     /// buffers.
     public mutating func copyRow(

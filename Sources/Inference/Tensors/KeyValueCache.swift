@@ -94,10 +94,12 @@ public struct KeyValueCache: ~Copyable {
     /// Writes one layer's keys and values for `rowCount` new positions, which `advance` then
     /// commits. Each row holds all of the layer's KV heads, with RoPE already applied to the keys.
     /// Traps if the allocated pages are too small.
+    ///
+    /// - Parameter firstRow: the number of new positions before the first one to write.
     public mutating func write(
         layer: Int, keys newKeys: borrowing FloatBuffer, keyLayout: RowLayout,
-        values newValues: borrowing FloatBuffer, valueLayout: RowLayout, rowCount: Int,
-        kernels: Kernels, pool: some ParallelFor = SerialFor()
+        values newValues: borrowing FloatBuffer, valueLayout: RowLayout, firstRow: Int = 0,
+        rowCount: Int, kernels: Kernels, pool: some ParallelFor = SerialFor()
     ) {
         let own = CacheLayer(layer, of: self, mirror: nil)
         let heads = own.heads
@@ -108,14 +110,29 @@ public struct KeyValueCache: ~Copyable {
         // The sources were checked above, and parts write disjoint rows.
         nonisolated(unsafe) let keys = unsafe newKeys.base + keyLayout.offset
         nonisolated(unsafe) let values = unsafe newValues.base + valueLayout.offset
-        pool.share(rowCount: rowCount, rowWork: heads.count * heads.keySize) { rows in
+        let rowWork = heads.count * max(heads.keySize, heads.valueSize)
+        pool.share(rowCount: rowCount, rowWork: rowWork) { rows in
             for row in rows {
                 unsafe own.write(
-                    row: row, keys: keys + row * keyLayout.stride,
+                    row: firstRow + row, keys: keys + row * keyLayout.stride,
                     values: values + row * valueLayout.stride, level: kernels.level)
             }
         }
     }
+
+    /// Writes new positions of a layer that is stored as rows, like the other `write`.
+    public mutating func write(
+        layer: Int, rows: borrowing FloatBuffer, _ layout: RowLayout, firstRow: Int = 0,
+        rowCount: Int, kernels: Kernels, pool: some ParallelFor = SerialFor()
+    ) {
+        precondition(self.layout.layers[layer].keySize == 0)
+        write(
+            layer: layer, keys: rows, keyLayout: layout, values: rows, valueLayout: layout,
+            firstRow: firstRow, rowCount: rowCount, kernels: kernels, pool: pool)
+    }
+
+    /// Returns a view of one layer's keys and values, valid until the KV cache's pages change.
+    public func layer(_ layer: Int) -> CacheLayer { CacheLayer(layer, of: self, mirror: nil) }
 
     /// Returns a view of one layer's keys and values for a GPU, valid until the KV cache changes.
     public mutating func mirroredLayer(_ layer: Int) -> CacheLayer {
@@ -145,14 +162,14 @@ public struct KeyValueCache: ~Copyable {
     public let count: Int
     public let capacity: Int
     public let mirror: CacheMirror?
-    nonisolated(unsafe) private let pages: UnsafePointer<bored_page>
-    private let pagedCount: Int
-    private let pageSize: Int
-    private let runSize: Int
+    nonisolated(unsafe) let pages: UnsafePointer<bored_page>
+    let pagedCount: Int
+    let pageSize: Int
+    let runSize: Int
     /// The offset of a layer's keys and values within each contiguous range of KV cache pages, and
     /// the stride between its heads.
-    private let start: Int
-    private let stride: Int
+    let start: Int
+    let stride: Int
 
     fileprivate init(_ layer: Int, of cache: borrowing KeyValueCache, mirror: CacheMirror?) {
         let layout = cache.layout
@@ -167,7 +184,7 @@ public struct KeyValueCache: ~Copyable {
     /// Locates a token position in a layer's KV cache. Returns the layer's base address in the
     /// contiguous range of pages that holds the position, and its index there. Traps if the
     /// position has no page.
-    private func place(of position: Int) -> (run: UnsafePointer<UInt16>, position: Int) {
+    func place(of position: Int) -> (run: UnsafePointer<UInt16>, position: Int) {
         precondition(position >= 0 && position < pagedCount)
         let page = unsafe pages[position / pageSize]
         return unsafe (page.run + start, page.position + position % pageSize)
@@ -272,10 +289,16 @@ public struct CachedHeads: Hashable, Sendable {
 
     public init(count: Int, keySize: Int, valueSize: Int) {
         precondition(count >= 0 && keySize >= 0 && valueSize >= 0)
-        precondition(count == 0 || keySize > 0 && valueSize > 0)
+        precondition(count == 0 || valueSize > 0)
         self.count = count
         self.keySize = keySize
         self.valueSize = valueSize
+    }
+
+    /// Heads that are stored as rows: one vector per position, in the layout of values. Unlike
+    /// keys, scattered rows can be read without their neighbors, as sparse attention needs.
+    public static func rows(count: Int = 1, size: Int) -> CachedHeads {
+        CachedHeads(count: count, keySize: 0, valueSize: size)
     }
 
     /// No KV heads, for a layer that has no attention or reads another layer's KV cache.
@@ -469,7 +492,9 @@ extension KeyValueLayout {
         for (layer, heads) in layers.enumerated() {
             for head in 0..<heads.count {
                 let keys = start(ofLayer: layer) + head * stride(of: heads)
-                body(keys, heads.keySize, pagePositionCount * heads.keySize)
+                if heads.keySize > 0 {
+                    body(keys, heads.keySize, pagePositionCount * heads.keySize)
+                }
                 for first in Swift.stride(from: 0, to: heads.valueSize, by: width) {
                     let values = keys + (heads.keySize + first) * runPositionCount
                     body(values, width, pagePositionCount * width)

@@ -8,12 +8,21 @@ public enum RotaryStyle: Sendable {
     /// Half-split RoPE, which pairs dimensions (0, n/2), (1, n/2 + 1) and so on, as in Hugging Face
     /// files and most other GGUF architectures.
     case halves
+
+    fileprivate func rotate(
+        _ head: UnsafeMutablePointer<Float>, _ angles: UnsafePointer<Float>, _ pairCount: Int
+    ) {
+        switch self {
+        case .neighbouringPairs: unsafe bored_rotate_neighbours(head, angles, pairCount)
+        case .halves: unsafe bored_rotate_halves(head, angles, pairCount)
+        }
+    }
 }
 
 /// A precomputed RoPE table: the cosine and sine of each position times each frequency, computed in
 /// Float64 and rounded to Float32.
 public struct RotaryTable: Sendable {
-    public let style: RotaryStyle
+    public var style: RotaryStyle
     public let pairCount: Int
     public private(set) var positionCount: Int
     /// The precomputed RoPE factors, with the shape (position, dimension pair, [cosine, sine]).
@@ -89,6 +98,17 @@ public struct RotaryTable: Sendable {
 }
 
 extension Kernels {
+    /// Applies RoPE in place to the head at `offset`, with cosines and sines that are stored in the
+    /// range `angles` of the same buffer.
+    public func rotate(
+        _ x: inout FloatBuffer, at offset: Int, angles: Range<Int>, style: RotaryStyle
+    ) {
+        precondition(offset >= 0 && offset + angles.count <= angles.lowerBound)
+        precondition(angles.upperBound <= x.count)
+        // In bounds: checked above.
+        unsafe style.rotate(x.base + offset, x.base + angles.lowerBound, angles.count / 2)
+    }
+
     /// Applies RoPE in place to `headCount` consecutive heads of each row, where row r is at
     /// position `firstPosition + r`. Dimensions beyond the table's pairs are unchanged.
     public func rotate(
@@ -109,11 +129,7 @@ extension Kernels {
                     let own = unsafe angles + 2 * pairCount * row
                     for head in 0..<headCount {
                         let start = unsafe base + row * layout.stride + head * headSize
-                        switch style {
-                        case .neighbouringPairs:
-                            unsafe bored_rotate_neighbours(start, own, pairCount)
-                        case .halves: unsafe bored_rotate_halves(start, own, pairCount)
-                        }
+                        unsafe style.rotate(start, own, pairCount)
                     }
                 }
             }

@@ -8,3 +8,19 @@ extension Limits {
     /// Larger batches are no faster, because their activations outgrow the L2 cache.
     static let pooledTokenCountPerThread = 128
 }
+
+/// Limits on a model's hyperparameters. A model that exceeds one is rejected.
+extension Limits {
+    /// The number of parallel residual streams. Published models have 4.
+    static let streamCount = 16
+    /// The number of an indexer's heads, and of the positions that it selects. Published models
+    /// have up to 64 and 2,048.
+    static let indexerHeadCount = 256
+    static let indexerBudget = 1 << 15
+    /// The length of the longest n-gram with an embedding, and the number of heads over all
+    /// lengths. Published models have 3 and 16.
+    static let ngramLength = 8
+    static let ngramHeadCount = 256
+    /// The number of weights in an n-gram table. The largest published one has a fifth of this.
+    static let ngramWeightCount = 1 << 38
+}

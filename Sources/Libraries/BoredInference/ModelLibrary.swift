@@ -37,9 +37,7 @@ public struct ModelLibrary: Sendable {
             if let stored = source.flatMap({ store.model(from: $0) }) { return stored.signed }
             var checkpoint = try ModelFiles.open(path)
             _ = try ModelFiles.addVision(from: .automatic, to: &checkpoint, at: path)
-            if store.hasCompatibleImport(of: checkpoint, name: nil) {
-                checkpoint.storagePolicy = .compatible
-            }
+            checkpoint = store.olderImport(of: checkpoint, name: nil) ?? checkpoint
             return try store.importModel(
                 checkpoint, keys: try directory.keys(), isNameUnique: true, source: source)
         }

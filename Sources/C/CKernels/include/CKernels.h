@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "sparse.h"
 #include "training.h"
 #include "weight_formats.h"
 
@@ -155,6 +156,10 @@ void bored_split_half(int level, const float *x, size_t count, float *y, float *
 void bored_sum(const float *x, const float *y, size_t count, float *z);
 /// y += x
 void bored_add(const float *x, size_t count, float *y);
+/// y += x * factor, not fused
+void bored_add_scaled(const float *x, float factor, size_t count, float *y);
+/// Returns the sum16 of the rounded products x[i] * y[i].
+float bored_dot(const float *x, const float *y, size_t count);
 /// x *= factor
 void bored_scale(float factor, size_t count, float *x);
 /// Round one row of the residual stream to an activation format, in place.

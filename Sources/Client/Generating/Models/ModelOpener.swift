@@ -79,10 +79,13 @@ struct ModelOpener: Sendable {
             let largest = model.manifest.layerPieces.map(\.byteCount).max() ?? 1
             count = min(all, max(1, Int(MachineMemory.byteCount / 4 / max(1, largest))))
         }
-        guard 2 * count >= all || model.shape.rowSize == model.shape.hiddenSize else {
-            throw .unusable(
-                "Every layer of \(model.manifest.name) receives the tokens, so all layers must be "
-                    + "private. Use --private-layers \(all).")
+        let (needed, name) = (model.shape.tokenLayerCount, model.manifest.name)
+        guard 2 * count >= all || count >= needed else {
+            let reason =
+                needed == all
+                ? "Every layer of \(name) receives the tokens, so all layers must be private"
+                : "The first \(needed) layers of \(name) receive the tokens, and must be private"
+            throw .unusable("\(reason). Use --private-layers \(needed).")
         }
         return settings.session.audience(of: .privateLayers) == .thisComputer ? count : 0
     }

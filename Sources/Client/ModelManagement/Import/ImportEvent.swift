@@ -23,6 +23,8 @@ public enum ImportNotice: Sendable {
     case visionUnusable(reason: String)
     /// The stored model of this name is in the larger formats of older nodes, and stays so.
     case keepsOlderFormats
+    /// The stored model of this name has no indexer for sparse attention, and stays so.
+    case keepsShortContext
     case doesNotFit(ModelPlan)
     /// The layers were spread to the nodes with these names.
     case spread(holders: [String])

@@ -87,14 +87,16 @@ extension ModelFiles {
 
 extension ModelStore {
     /// Returns a checkpoint with the storage policy for its import. A model that is already stored
-    /// in the older weight formats keeps them, so that importing it again changes nothing.
+    /// as an older release imported it stays so, and importing it again changes nothing.
     public func prepared(
         _ checkpoint: Checkpoint, name: String?, isCompatible: Bool, notify: (ImportNotice) -> Void
     ) -> Checkpoint {
         var checkpoint = checkpoint
-        let isStored = !isCompatible && hasCompatibleImport(of: checkpoint, name: name)
-        if isStored { notify(.keepsOlderFormats) }
-        if isCompatible || isStored { checkpoint.storagePolicy = .compatible }
-        return checkpoint
+        if isCompatible { checkpoint.storagePolicy = .compatible }
+        guard !isCompatible, let older = olderImport(of: checkpoint, name: name) else {
+            return checkpoint
+        }
+        notify(older.storagePolicy == .compatible ? .keepsOlderFormats : .keepsShortContext)
+        return older
     }
 }

@@ -17,6 +17,8 @@ public struct MeshCapacity {
     private var holdings: [String: [(model: Digest, byteCount: Int)]] = [:]
     /// The IDs of the nodes that state no software version. They predate manifest version 3.
     private var olderIDs: Set<String> = []
+    /// The IDs of the nodes that state version 0.1.0. They predate manifest version 5.
+    private var firstVersionIDs: Set<String> = []
 
     /// Whether no node was found, so that a model would have to run on this computer.
     var isAlone: Bool { nodes.allSatisfy { $0.id == nil } }
@@ -51,6 +53,8 @@ public struct MeshCapacity {
         guard !lines.isEmpty else { return }
         nodes = lines.map { Self.node($0, manifests) }
         olderIDs = Set(lines.filter { $0.software == nil }.map(\.state.id.description))
+        firstVersionIDs = Set(
+            lines.filter { $0.software?.release == "0.1.0" }.map(\.state.id.description))
         for line in lines {
             holdings[line.state.id.description] = line.state.holdings.map { holding in
                 (holding.model, manifests[holding.model]?.byteCount(of: holding.layers) ?? 0)
@@ -58,10 +62,11 @@ public struct MeshCapacity {
         }
     }
 
-    /// The IDs of the mesh's nodes that are too old for a model's weight formats or its vision
-    /// encoder.
+    /// The IDs of the mesh's nodes that are too old for a model's architecture, its weight formats
+    /// or its vision encoder.
     func outdatedIDs(for model: PlannedModel) -> Set<String> {
-        model.outline.manifestVersion < 3 ? [] : olderIDs
+        let version = model.outline.manifestVersion
+        return version < 3 ? [] : version < 5 ? olderIDs : olderIDs.union(firstVersionIDs)
     }
 
     /// The mesh's nodes for planning a model. A stored model's own layers do not count as occupied

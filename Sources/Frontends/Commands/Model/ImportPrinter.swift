@@ -46,6 +46,11 @@ final class ImportPrinter {
             Console.note(
                 "(The stored model of this name is in the larger formats of older nodes, and stays "
                     + "so. To shrink it, remove it with bored model remove and import it again.)")
+        case .keepsShortContext:
+            Console.note(
+                "(The stored model of this name has the short context that older nodes support, "
+                    + "and stays so. For the full context, remove it with bored model remove and "
+                    + "import it again.)")
         case .doesNotFit(let plan):
             Console.note(
                 "Warning: \(plan.verdict) Downloading it anyway; press Ctrl-C to stop. For "

@@ -16,12 +16,17 @@ extension ModelPlan {
     /// Says whether a model fits, and if not, how much memory is missing and how to get it.
     var verdict: String {
         let place = isAlone ? "on this computer alone" : "this mesh"
+        let nodes = counted(outdatedCount, "node")
         let outdated =
-            model.outline.visionByteCount > 0
-            ? " Models with a vision encoder are too new for \(counted(outdatedCount, "node")). "
-                + "Upgrade, or import the model with --text-only."
-            : " The model's weight formats are too new for \(counted(outdatedCount, "node")). "
-                + "Upgrade, or import the model with --compatible."
+            if model.outline.manifestVersion >= 5 {
+                " The model's architecture is too new for \(nodes). Upgrade to use them."
+            } else if model.outline.visionByteCount > 0 {
+                " Models with a vision encoder are too new for \(nodes). "
+                    + "Upgrade, or import the model with --text-only."
+            } else {
+                " The model's weight formats are too new for \(nodes). "
+                    + "Upgrade, or import the model with --compatible."
+            }
         var offer =
             "Its layers need \(sizeText(byteCount(of: 0..<layerCount))), and "
             + (isAlone ? "a node here would offer" : "the mesh offers")

@@ -31,7 +31,8 @@ struct ModelBuilder: PieceSource {
     var visionIndex: Int? { checkpoint.includesVision ? text.pieceCount : nil }
 
     var manifestVersion: UInt8 {
-        checkpoint.includesVision ? ModelManifest.visionVersion : text.manifestVersion
+        let version = text.manifestVersion
+        return checkpoint.includesVision ? ModelManifest.visionVersion(of: version) : version
     }
 
     var advisedSampling: SamplingDefaults { SamplingDefaults(checkpoint) }

@@ -64,20 +64,24 @@ extension ModelStore {
         }
     }
 
-    /// Whether the store seems to hold a checkpoint in the larger weight formats of a compatible
-    /// import, under the name that it would get. Importing it the same way keeps its digest.
-    public func hasCompatibleImport(of checkpoint: Checkpoint, name: String?) -> Bool {
+    /// Returns a checkpoint with the settings of an older release's import, if the store seems to
+    /// hold that under the name that it would get: without an indexer, or also in the larger weight
+    /// formats of a compatible import. Importing it the same way keeps its digest.
+    public func olderImport(of checkpoint: Checkpoint, name: String?) -> Checkpoint? {
         let name = name ?? Self.name(of: checkpoint)
         let stored = models().filter { $0.manifest.name == name }
-        func isStored(_ policy: StoragePolicy) -> Bool {
-            var checkpoint = checkpoint
-            checkpoint.storagePolicy = policy
+        func isStored(_ checkpoint: Checkpoint) -> Bool {
             guard let builder = try? ModelBuilder(checkpoint),
                 let planned = try? builder.plannedManifest(name: name)
             else { return false }
             return (try? Namesakes(of: planned, from: builder, in: stored).requireOne()) != nil
         }
-        return !stored.isEmpty && !isStored(.compact) && isStored(.compatible)
+        guard !stored.isEmpty, !isStored(checkpoint) else { return nil }
+        var older = checkpoint
+        older.includesIndexer = false
+        if isStored(older) { return older }
+        older.storagePolicy = .compatible
+        return isStored(older) ? older : nil
     }
 
     /// Converts a checkpoint into model pieces in memory, without writing them to the store.

@@ -57,6 +57,19 @@ public struct ArchitectureTraits: Sendable {
     public var hasShortConvolutions = false
     /// Whether Gated DeltaNet's value head i uses key head i modulo the number of key heads.
     public var takesKeysInTurn = true
+    /// Whether Gated DeltaNet's output gate is a sigmoid rather than SiLU.
+    public var gatesWithSigmoid = false
+
+    // MARK: sparse attention
+
+    /// The number of positions that the indexer selects together, if the metadata omits it.
+    public var indexerGroupSize = 1
+    /// Whether the indexer's RoPE rotates adjacent dimensions.
+    public var indexerRotatesNeighbours = false
+    /// The layers that select positions in early GGUF files, which give every layer an indexer. In
+    /// a model with at least this context length, they are those up to `first`, and then one in
+    /// each `period`.
+    public var unstatedReuse: (contextLength: Int, first: Int, period: Int)?
 
     // MARK: images
 
@@ -87,6 +100,8 @@ extension Checkpoint {
         guard let name = own.sameAs else { return (architecture, own) }
         var traits = ModelFamilies.traits[name] ?? ArchitectureTraits()
         if own.isEncoder { traits.isEncoder = true }
+        traits.indexerRotatesNeighbours = own.indexerRotatesNeighbours
+        traits.unstatedReuse = own.unstatedReuse
         return (name, traits)
     }
 }

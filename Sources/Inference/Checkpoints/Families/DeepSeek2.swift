@@ -22,7 +22,7 @@ struct DeepSeek2: ModelFamily {
         DeepSeek2(type: "kimi_k2", defaults: third),
         DeepSeek2(
             type: "deepseek_v32", architecture: "deepseek32", hasMTPLayers: true,
-            defaults: ["index_topk": 2_048] + third),
+            defaults: ["index_topk": 2_048, "index_n_heads": 64, "index_head_dim": 128] + third),
         DeepSeek2(
             type: "glm4_moe_lite", hasMTPLayers: true,
             defaults: [
@@ -41,14 +41,19 @@ struct DeepSeek2: ModelFamily {
                 "num_hidden_layers": 78, "num_attention_heads": 64,
                 "max_position_embeddings": 202_752, "rms_norm_eps": 1e-5, "q_lora_rank": 2_048,
                 "qk_nope_head_dim": 192, "v_head_dim": 256, "n_group": 1, "topk_group": 1,
-                "index_topk": 2_048,
+                "index_topk": 2_048, "index_n_heads": 32, "index_head_dim": 128,
             ] + third),
     ]
 
     static let traits = [
         "deepseek2": ArchitectureTraits { $0.rotatesNeighbours = true },
         "deepseek32": ArchitectureTraits { $0.sameAs = "deepseek2" },
-        "glm-dsa": ArchitectureTraits { $0.sameAs = "deepseek2" },
+        "glm-dsa": ArchitectureTraits {
+            $0.sameAs = "deepseek2"
+            $0.indexerRotatesNeighbours = true
+            // GLM-5.2, the first to reuse selections, is also the first with this context length.
+            $0.unstatedReuse = (1 << 20, first: 2, period: 4)
+        },
     ]
 
     /// The default latent attention parameters for a DeepSeek-style model's `config.json`.
@@ -106,6 +111,11 @@ struct DeepSeek2: ModelFamily {
             configuration.add(
                 try configuration.integer(field), for: "attention.indexer." + key)
         }
+        if architecture == "glm-dsa" {
+            configuration.metadata.add(
+                .bools(try selectingLayers(configuration)),
+                for: architecture + ".attention.indexer.types")
+        }
         if hasMTPLayers {
             let count = try configuration.integer("num_nextn_predict_layers")
             try configuration.addMTPLayers(count)
@@ -115,6 +125,21 @@ struct DeepSeek2: ModelFamily {
         if let weight = json[rotation]?["mscale_all_dim"]?.number {
             configuration.add(0.1 * weight, for: "rope.scaling.yarn_log_multiplier")
         }
+    }
+
+    /// Returns whether each layer selects positions itself, from a list, a pattern of letters, or
+    /// the distance between such layers.
+    private func selectingLayers(
+        _ configuration: HuggingFaceConfiguration
+    ) throws(CheckpointError) -> [Bool] {
+        let (json, pattern) = (configuration.json, configuration.json["index_topk_pattern"])
+        if let types = json["indexer_types"]?.array ?? pattern?.array {
+            return types.map { $0.string != "shared" }
+        }
+        if let letters = pattern?.string { return letters.map { $0 != "S" } }
+        let period = max(1, try configuration.integer("index_topk_freq") ?? 1)
+        let offset = try configuration.integer("index_skip_topk_offset") ?? 2
+        return (0..<(try configuration.layerCount())).map { max(0, $0 + 1 - offset) % period == 0 }
     }
 
     private func readExperts(

@@ -101,6 +101,7 @@ enum ModelFamilies {
         Qwen2.self,
         Qwen35.self,
         Qwen3Next.self,
+        Qwen4.self,
         SmolLM3.self,
     ]
 

@@ -28,7 +28,8 @@ struct Qwen35: ModelFamily {
     let architecture: String
     let seeingTypes: [String]
     let defaults: ConfigurationFields
-    let names = GatedDeltaNet.names.merging([
+    var names: [String: String] { Self.names }
+    static let names = GatedDeltaNet.names.merging([
         "linear_attn.in_proj_a": "ssm_alpha", "linear_attn.in_proj_b": "ssm_beta",
         "linear_attn.in_proj_qkv": "attn_qkv", "linear_attn.in_proj_z": "attn_gate",
     ]) { $1 }
@@ -55,18 +56,27 @@ struct Qwen35: ModelFamily {
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
         try configuration.addMTPLayers(configuration.integer("mtp_num_hidden_layers"))
+        try Self.readLayers(&configuration)
+    }
+
+    func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
+        try Self.arrangeLayers(&tensors)
+    }
+
+    /// Reads the fields that Qwen 3.5 shares with Qwen4.
+    static func readLayers(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError)
+    {
         try GatedDeltaNet(configuration).addMetadata(to: &configuration)
         // The M-RoPE sections assign dimensions to image coordinates. For text, all coordinates are
         // equal.
         let given = configuration.usualRotation["mrope_section"]?.array
         let sections = given?.compactMap(\.integer) ?? [11, 11, 10]
-        configuration.metadata.add(
-            .integers((sections + [0, 0, 0, 0]).prefix(4).map { Int64($0) }),
-            for: architecture + ".rope.dimension_sections")
+        configuration.add(
+            Array((sections + [0, 0, 0, 0]).prefix(4)), for: "rope.dimension_sections")
         try configuration.readExperts()
     }
 
-    func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
+    static func arrangeLayers(_ tensors: inout FolderTensors) throws(CheckpointError) {
         GatedDeltaNet.changeNumbers(of: &tensors)
         let net = try GatedDeltaNet(tensors.configuration)
         for index in tensors.entries.indices {
@@ -76,7 +86,7 @@ struct Qwen35: ModelFamily {
 
     /// Permutes a Gated DeltaNet tensor's value heads, if it has any, from Hugging Face order to
     /// GGUF order.
-    private func order(
+    private static func order(
         _ entry: inout TensorEntry, _ net: GatedDeltaNet, _ tensors: FolderTensors
     ) throws(CheckpointError) {
         let (count, places): (Int, Places)
@@ -108,7 +118,7 @@ struct Qwen35: ModelFamily {
 
     /// Returns the permutation that interleaves Gated DeltaNet's value heads across key heads, as
     /// GGUF does. Each head has `size` rows.
-    private func inTurns(_ net: GatedDeltaNet, size: Int) -> Places {
+    private static func inTurns(_ net: GatedDeltaNet, size: Int) -> Places {
         let share = net.valueCount / net.keyCount
         return Places(digits: [
             .init(count: size, step: 1), .init(count: net.keyCount, step: share * size),

@@ -17,6 +17,9 @@ final class RecurrentState {
         /// which is used to roll back rejected draft tokens.
         var noteOffsets: [Int] = []
         var noteWidth = 0
+        /// The place of the n-gram convolution's state and logged inputs, which follow those of all
+        /// layers. Nil unless the stage has the layer that adds n-gram embeddings.
+        var ngrams: (offset: Int, notes: RowLayout)?
 
         init(_ shape: ModelShape, _ layers: LayerRange) {
             for layer in layers.range {
@@ -26,6 +29,11 @@ final class RecurrentState {
                 count += size
                 noteWidth += shape.notedSize(ofLayer: layer)
             }
+            guard let own = shape.ngrams, layers.range.contains(own.layer) else { return }
+            let width = shape.residualSize
+            ngrams = (count, RowLayout(offset: noteRowCount * noteWidth, stride: width))
+            count += (own.convolutionRowCount - 1) * width
+            noteWidth += width
         }
 
         /// The memory that a request's recurrent layers use: two copies of their state, and a log

@@ -76,25 +76,15 @@ public final class RequestKVCache {
     }
 
     static func layout(_ shape: ModelShape, _ layers: LayerRange) -> KeyValueLayout {
-        let terms = shape.termCount
+        let plain = layers.range.map { layer in
+            shape.recurrence?.layers[layer] != true
+                && shape.cacheLayer(ofLayer: layer, in: layers) == layer
+                ? shape.cachedHeads(ofLayer: layer) : .none
+        }
+        guard shape.attention.indexer != nil else { return KeyValueLayout(layers: plain) }
         return KeyValueLayout(
-            layers: layers.range.map { layer in
-                switch shape.mixer(ofLayer: layer) {
-                case .attention:
-                    guard shape.cacheLayer(ofLayer: layer, in: layers) == layer else {
-                        return CachedHeads(count: 0, keySize: 0, valueSize: 0)
-                    }
-                    let heads = shape.attention.heads(ofLayer: layer)
-                    return CachedHeads(
-                        count: heads.cachedCount, keySize: terms * heads.size,
-                        valueSize: terms * heads.size)
-                case .latentAttention(let latent):
-                    return CachedHeads(
-                        count: 1, keySize: terms * (latent.rank + shape.rotatedSize),
-                        valueSize: terms * latent.rank)
-                case .deltaNet, .convolution:
-                    return CachedHeads(count: 0, keySize: 0, valueSize: 0)
-                }
+            layers: SparseCache.allCases.flatMap { part in
+                zip(layers.range, plain).map { part.heads(in: $0, $1, shape) }
             })
     }
 
@@ -329,5 +319,20 @@ public final class RequestKVCache {
     /// order. Returns false if the chunk is invalid.
     public func append(stateBytes bytes: [UInt8], ofPart part: Int) -> Bool {
         states?.take(bytes, asPart: part, positionCount: positionCount) ?? false
+    }
+}
+
+extension ModelShape {
+    /// The keys and values that a layer with attention computes for each position.
+    func cachedHeads(ofLayer layer: Int) -> CachedHeads {
+        if let latent = attention.latent {
+            return CachedHeads(
+                count: 1, keySize: termCount * (latent.rank + rotatedSize),
+                valueSize: termCount * latent.rank)
+        }
+        let heads = attention.heads(ofLayer: layer)
+        return CachedHeads(
+            count: heads.cachedCount, keySize: termCount * heads.size,
+            valueSize: termCount * heads.size)
     }
 }

@@ -30,7 +30,7 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
         run = MTPRun(layer, kernels: kernels)
     }
 
-    private var width: Int { run.layer.shape.hiddenSize }
+    private var width: Int { run.layer.ends.shape.rowSize }
     /// The first position in the full sequence that the multi-token prediction layer has not
     /// consumed.
     private var runEnd: Int { firstPosition + run.positionCount }

@@ -15,6 +15,9 @@ public struct EmbeddingAndHead: Sendable {
     /// A weightless norm applied before the first layer, in models that have one.
     private let embeddingNorm: NormWeights?
     private let layerInputs: LayerInputTable?
+    private let ngrams: NgramTable?
+    /// The hyper-connection that takes the place of the final norm, in models that have one.
+    private let connection: ConnectionWeights?
     /// The token embedding matrix, (vocabularySize, hiddenSize).
     private let embedding: PanelMatrix
     /// The output head's matrix, (vocabularySize, hiddenSize). It is the token embedding matrix if
@@ -44,6 +47,8 @@ public struct EmbeddingAndHead: Sendable {
             shape.norms.normsEmbedding
             ? NormConstants.weights(1, count: shape.hiddenSize) : nil
         layerInputs = shape.layerInputSize > 0 ? LayerInputTable(view) : nil
+        ngrams = NgramTable(view, shape: shape)
+        connection = ConnectionWeights(view, .head, shape: shape)
         embedding = view.matrix(.embedding)
         head = shape.head.isTied ? embedding : view.matrix(.head)
         let tokenizer = view.section(.tokenizer)
@@ -60,15 +65,17 @@ public struct EmbeddingAndHead: Sendable {
     /// tokens, must be in the vocabulary.
     ///
     /// - Parameters:
+    ///   - earlier: the tokens before these, of which n-gram embeddings need the last few.
     ///   - images: the prompt's images, whose embeddings replace those of their tokens.
     ///   - start: the position of the first token in the sequence.
     public func embed(
-        _ ids: ArraySlice<Int>, images: ImageTokens? = nil, start: Int = 0,
-        into hidden: inout FloatBuffer, kernels: Kernels
+        _ ids: ArraySlice<Int>, after earlier: ArraySlice<Int> = [], images: ImageTokens? = nil,
+        start: Int = 0, into hidden: inout FloatBuffer, kernels: Kernels
     ) {
         let (stride, positions) = (shape.rowSize, start..<start + ids.count)
         // Room for shared keys and values is hashed for the prefix cache, so it must not vary.
         if stride > shape.hiddenSize { hidden.clear(count: ids.count * stride) }
+        ngrams?.write(ids, after: earlier, into: &hidden, shape.ngramRows, kernels: kernels)
         // Image tokens get the per-layer embeddings of Gemma's padding token, whose ID is 0.
         let ids =
             images.map { all in zip(ids, positions).map { all.contains($1) ? 0 : $0 }[...] } ?? ids
@@ -88,6 +95,12 @@ public struct EmbeddingAndHead: Sendable {
                 headCount: 1, weight: embeddingNorm.weight, bias: nil,
                 epsilon: shape.norms.epsilon)
             images?.writeEmbeddings(at: positions, into: &hidden)
+        }
+        for stream in 1..<shape.streamCount {
+            hidden.copyRows(
+                RowLayout(stride: stride),
+                to: RowLayout(offset: stream * shape.hiddenSize, stride: stride),
+                rowCount: ids.count, width: shape.hiddenSize)
         }
     }
 
@@ -111,7 +124,7 @@ public struct EmbeddingAndHead: Sendable {
         of rows: Span<Float>, behind norm: NormWeights, scratch: inout HeadScratch,
         kernels: Kernels, pool: some ParallelFor
     ) {
-        let (rowCount, width) = (rows.count / shape.rowSize, shape.hiddenSize)
+        let (rowCount, width) = (rows.count / shape.rowSize, shape.residualSize)
         precondition(rows.count % shape.rowSize == 0 && rowCount <= scratch.rowCountMaximum)
         scratch.rows.withMutableSpan { copy in
             for row in 0..<rowCount {
@@ -120,9 +133,14 @@ public struct EmbeddingAndHead: Sendable {
                 }
             }
         }
-        kernels.norm(
-            scratch.rows, norm, epsilon: shape.norms.epsilon, rowCount: rowCount,
-            width: shape.hiddenSize, into: &scratch.normed, pool: pool)
+        if let connection {
+            scratch.streams.read(
+                scratch.rows, connection, rowCount, into: &scratch.normed, kernels, pool)
+        } else {
+            kernels.norm(
+                scratch.rows, norm, epsilon: shape.norms.epsilon, rowCount: rowCount,
+                width: shape.hiddenSize, into: &scratch.normed, pool: pool)
+        }
         kernels.multiply(
             head, by: scratch.normed, rowCount: rowCount, into: &scratch.logits,
             scratch: &scratch.product, pool: pool)
@@ -147,13 +165,15 @@ public struct HeadScratch: ~Copyable {
     var rows: FloatBuffer
     var normed: FloatBuffer
     var product: ProductScratch
+    var streams: ResidualStreams
     /// The logits that the output head last computed, (tokens, vocabularySize).
     public internal(set) var logits: FloatBuffer
 
     /// Allocates the buffers for computing the logits of up to `rowCountMaximum` positions at once.
     public init(shape: ModelShape, rowCountMaximum: Int = 1) {
         self.rowCountMaximum = rowCountMaximum
-        rows = FloatBuffer(count: rowCountMaximum * shape.hiddenSize)
+        rows = FloatBuffer(count: rowCountMaximum * shape.residualSize)
+        streams = ResidualStreams(shape: shape, rowCountMaximum: rowCountMaximum)
         normed = FloatBuffer(count: rowCountMaximum * shape.hiddenSize)
         product = ProductScratch(
             rowCount: rowCountMaximum, inputCount: shape.hiddenSize,

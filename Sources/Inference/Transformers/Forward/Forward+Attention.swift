@@ -23,15 +23,16 @@ extension Forward {
     /// Computes a layer's attention, attention(RoPE(q), RoPE(k), v), from its normalized input.
     /// Leaves the result in `scratch.inner` for the output projection.
     func attend(
-        _ weights: AttentionWeights, _ layer: Int, _ batch: Batch,
+        _ weights: AttentionWeights, _ indexer: IndexerWeights?, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         guard let lower = batch.segments.first?.cache.layers.lower else { return }
         let row = WideRow(shape, layer: lower + layer)
         let isBorrowing = shape.lender(ofLayer: lower + layer) != nil
         project(weights, row, batch.rowCount, isBorrowing: isBorrowing, &scratch, pool)
+        project(indexer, batch.rowCount, &scratch, pool)
         for part in batch.parts {
-            attend(weights, layer, row, part, &scratch, pool)
+            attend(weights, indexer, layer, row, part, &scratch, pool)
             guard row.isGated, part.outputCount > 0 else { continue }
             kernels.gate(
                 .sigmoid, rows: scratch.wide,
@@ -89,8 +90,8 @@ extension Forward {
     }
 
     private func attend(
-        _ weights: AttentionWeights, _ layer: Int, _ row: WideRow, _ part: Batch.Part,
-        _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+        _ weights: AttentionWeights, _ indexer: IndexerWeights?, _ layer: Int, _ row: WideRow,
+        _ part: Batch.Part, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let (cache, rowCount, heads) = (part.cache, part.rowCount, row.heads)
         let plain = RowLayout(stride: row.width).advanced(by: part.firstRow)
@@ -128,15 +129,20 @@ extension Forward {
                 pairs: place(row.key, in: row.width, part.firstRow), rowCount: rowCount,
                 headCount: 2 * heads.cachedCount, headSize: heads.size, isCached: true)
         }
-        if cacheLayer == modelLayer {
-            cache.keyValues.write(
-                layer: layer, keys: scratch.wide,
-                keyLayout: place(row.key, in: row.width, part.firstRow), values: scratch.wide,
-                valueLayout: place(row.value, in: row.width, part.firstRow), rowCount: rowCount,
-                kernels: kernels, pool: pool)
+        let keys = place(row.key, in: row.width, part.firstRow)
+        let values = place(row.value, in: row.width, part.firstRow)
+        if shape.attention.indexer != nil {
+            attendSparsely(
+                indexer, layer, part, queries: query, keys: keys, values: values, output: output,
+                &scratch, pool)
+        } else {
+            if cacheLayer == modelLayer {
+                cache.keyValues.write(
+                    layer: layer, keys: scratch.wide, keyLayout: keys, values: scratch.wide,
+                    valueLayout: values, rowCount: rowCount, kernels: kernels, pool: pool)
+            }
+            readCache(weights, modelLayer, part, query: query, output: output, &scratch, pool)
         }
-        guard part.outputCount > 0 else { return }
-        readCache(weights, modelLayer, part, query: query, output: output, &scratch, pool)
         if isPaired {
             kernels.addPairs(
                 &scratch.inner, pairs: output,

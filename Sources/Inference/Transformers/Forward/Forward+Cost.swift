@@ -29,12 +29,17 @@ extension LayerWeights {
         let (usedCount, expert) = (shape.feedForward.experts.usedCount, feedForwards[0].matrices)
         var behind = [output]
         if let layerInput { behind += [layerInput.gate, layerInput.output] }
+        var before = mixer.matrices
+        if let own = attentionConnection { before += own.input + [own.up] }
+        if let own = feedForwardConnection { behind += own.input + [own.up] }
+        if let indexer { before += indexer.input + [indexer.query] }
+        if let ngrams { before += [ngrams.key, ngrams.value] }
         if let experts {
             behind += [experts.router] + (experts.shared?.matrices ?? [])
             if let sharedRouter = experts.sharedRouter { behind.append(sharedRouter) }
         }
         return LayerCost(
-            mixingWork: mixer.matrices.reduce(0) { $0 + $1.work },
+            mixingWork: before.reduce(0) { $0 + $1.work },
             outputWork: behind.reduce(0) { $0 + $1.work }
                 + (experts == nil ? 1 : usedCount) * expert.reduce(0) { $0 + $1.work },
             expertCount: experts == nil ? 0 : feedForwards.count,

@@ -37,7 +37,8 @@ extension Forward {
     private func attentionBlock(
         _ weights: LayerWeights, _ layer: Int, _ batch: Batch
     ) -> [DeviceOperation]? {
-        guard case .attention(let own) = weights.mixer, let lead = batch.segments.first?.cache
+        guard case .attention(let own) = weights.mixer, shape.attention.indexer == nil,
+            let lead = batch.segments.first?.cache
         else { return nil }
         let modelLayer = lead.layers.lower + layer
         let row = WideRow(shape, layer: modelLayer)

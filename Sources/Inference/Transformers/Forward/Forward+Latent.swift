@@ -7,14 +7,17 @@ import Tensors
 /// same bits.
 extension Forward {
     func attendLatently(
-        _ weights: LatentWeights, _ layer: Int, _ batch: Batch,
+        _ weights: LatentWeights, _ indexer: IndexerWeights?, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         guard let latent = shape.attention.latent else { return }
         let sizes = LatentSizes(shape, latent)
         project(weights, sizes, batch.rowCount, &scratch, pool)
+        project(
+            indexer, compressed: RowLayout(stride: sizes.narrowWidth), batch.rowCount, &scratch,
+            pool)
         for part in batch.parts {
-            attend(weights, layer, sizes, part, &scratch, pool)
+            attend(indexer, layer, sizes, part, &scratch, pool)
         }
         let outputCount = batch.parts.reduce(0) { $0 + $1.outputCount }
         // Project each head's result from the latent space (`heads`) to its value size (`inner`).
@@ -116,7 +119,7 @@ extension Forward {
     }
 
     private func attend(
-        _ weights: LatentWeights, _ layer: Int, _ sizes: LatentSizes, _ part: Batch.Part,
+        _ indexer: IndexerWeights?, _ layer: Int, _ sizes: LatentSizes, _ part: Batch.Part,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let (cache, rowCount, headCount) = (part.cache, part.rowCount, sizes.headCount)
@@ -154,17 +157,26 @@ extension Forward {
                 &scratch.wide, layout: row, pairs: values, rowCount: rowCount, headCount: 1,
                 headSize: sizes.rank, isCached: true)
         }
-        cache.keyValues.write(
-            layer: layer, keys: scratch.wide, keyLayout: keys, values: scratch.wide,
-            valueLayout: values, rowCount: rowCount, kernels: kernels, pool: pool)
-        guard part.outputCount > 0 else { return }
         let output = place(0, in: sizes.resultWidth, part.firstOutput, behind: behind)
-        kernels.attend(
-            query: scratch.wide, queryLayout: queries.advanced(by: part.skippedCount),
-            rowCount: part.outputCount, queryHeadCount: headCount, cache: cache.keyValues,
-            layer: layer, positionCount: cache.positionCount + rowCount,
-            rule: rules.rule(layer: cache.layers.lower + layer), scratch: &scratch.attention,
-            into: &scratch.heads, outputLayout: output, pool: pool)
+        if shape.attention.indexer != nil {
+            // The result belongs in `heads`.
+            swap(&scratch.inner, &scratch.heads)
+            attendSparsely(
+                indexer, layer, part, queries: queries, keys: keys, values: values, output: output,
+                &scratch, pool)
+            swap(&scratch.inner, &scratch.heads)
+        } else {
+            cache.keyValues.write(
+                layer: layer, keys: scratch.wide, keyLayout: keys, values: scratch.wide,
+                valueLayout: values, rowCount: rowCount, kernels: kernels, pool: pool)
+            guard part.outputCount > 0 else { return }
+            kernels.attend(
+                query: scratch.wide, queryLayout: queries.advanced(by: part.skippedCount),
+                rowCount: part.outputCount, queryHeadCount: headCount, cache: cache.keyValues,
+                layer: layer, positionCount: cache.positionCount + rowCount,
+                rule: rules.rule(layer: cache.layers.lower + layer), scratch: &scratch.attention,
+                into: &scratch.heads, outputLayout: output, pool: pool)
+        }
         if isPaired {
             kernels.addPairs(
                 &scratch.heads, pairs: output,

@@ -37,7 +37,8 @@ extension Forward {
             rowCount: batch.rowCount, headCount: net.valueHeadCount, weight: weights.resultNorm,
             bias: nil, epsilon: shape.norms.epsilon, pool: pool)
         kernels.gate(
-            .silu, rows: scratch.wide, layout: RowLayout(offset: net.mixedSize, stride: stride),
+            net.gatesWithSigmoid ? .sigmoid : .silu, rows: scratch.wide,
+            layout: RowLayout(offset: net.mixedSize, stride: stride),
             rowCount: batch.rowCount, width: net.valueSize, times: &scratch.heads,
             outputLayout: RowLayout(stride: net.valueSize), pool: pool)
         keepOutputs(batch, width: net.valueSize, &scratch)
@@ -185,6 +186,7 @@ extension Forward {
             let width = shape.notedSize(ofLayer: cache.layers.lower + layer)
             cache.withStates { states in
                 let notes = RowLayout(offset: states.noteOffset(layer: layer), stride: width)
+                if let own = weights.ngrams { replay(own, states, rowCount, &scratch, pool) }
                 switch weights.mixer {
                 case .attention, .latentAttention: break
                 case .deltaNet(let own):

@@ -73,14 +73,14 @@ public struct Forward: Sendable {
         }
         precondition(rowCount <= scratch.rowCountMaximum)
         for segment in batch { restore(segment.cache, layers, &scratch, pool) }
-        if shape.rowSize > shape.hiddenSize { takeApart(&hidden, rowCount, &scratch) }
+        if shape.rowSize > shape.residualSize { takeApart(&hidden, rowCount, &scratch) }
         runBlocks(of: layers, &hidden, batch, rowCount, &scratch, pool)
         guard !pool.isAbandoned else {
             for segment in batch { segment.cache.giveUp() }
             return false
         }
         for segment in batch { segment.cache.advance(by: segment.rowCount) }
-        if shape.rowSize > shape.hiddenSize { putTogether(&hidden, batch, rowCount, &scratch) }
+        if shape.rowSize > shape.residualSize { putTogether(&hidden, batch, rowCount, &scratch) }
         return true
     }
 
@@ -92,7 +92,8 @@ public struct Forward: Sendable {
         scratch.rows.copy(hidden, count: rowCount * shape.rowSize)
         hidden.copyRows(
             of: scratch.rows, RowLayout(stride: shape.rowSize),
-            to: RowLayout(stride: shape.hiddenSize), rowCount: rowCount, width: shape.hiddenSize)
+            to: RowLayout(stride: shape.residualSize), rowCount: rowCount,
+            width: shape.residualSize)
     }
 
     /// Recombines a stage's output activations with the per-token data that later layers need:
@@ -103,8 +104,8 @@ public struct Forward: Sendable {
     ) {
         let whole = RowLayout(stride: shape.rowSize)
         scratch.rows.copyRows(
-            of: hidden, RowLayout(stride: shape.hiddenSize), to: whole, rowCount: rowCount,
-            width: shape.hiddenSize)
+            of: hidden, RowLayout(stride: shape.residualSize), to: whole, rowCount: rowCount,
+            width: shape.residualSize)
         for part in Batch(segments: batch, rowCount: rowCount, isNarrow: true).parts {
             hidden.copyRows(
                 of: scratch.rows, whole.advanced(by: part.firstRow + part.skippedCount),
@@ -121,7 +122,7 @@ public struct Forward: Sendable {
         _ allCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let lastMixing = 2 * layers.count - 2
-        let isNarrow = shape.rowSize == shape.hiddenSize && batch.contains { $0.skippedCount > 0 }
+        let isNarrow = shape.rowSize == shape.residualSize && batch.contains { $0.skippedCount > 0 }
         var (block, rowCount) = (0, allCount)
         while block < 2 * layers.count, rowCount > 0, !pool.isAbandoned {
             let end = runOnDevice(layers, from: block, &hidden, batch, rowCount, pool)
@@ -151,7 +152,8 @@ public struct Forward: Sendable {
         for segment in batch {
             let end = first + (isNarrow ? segment.outputRowCount : segment.rowCount)
             kernels.round(
-                &hidden, rows: first..<end, width: shape.hiddenSize, to: segment.cache.activations)
+                &hidden, rows: first..<end, width: shape.residualSize,
+                to: segment.cache.activations)
             first = end
         }
     }
@@ -161,7 +163,13 @@ public struct Forward: Sendable {
         _ batch: [Segment], _ rowCount: inout Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
     ) {
-        if let attentionNorm = weights.attentionNorm, !shape.normsSums {
+        if let ngrams = weights.ngrams {
+            let all = Batch(segments: batch, rowCount: rowCount, isNarrow: false)
+            addNgrams(ngrams, to: &hidden, all, &scratch, pool)
+        }
+        if let connection = weights.attentionConnection {
+            scratch.streams.read(hidden, connection, rowCount, into: &scratch.normed, kernels, pool)
+        } else if let attentionNorm = weights.attentionNorm, !shape.normsSums {
             norm(hidden, attentionNorm, rowCount, into: &scratch.normed, pool)
         } else {
             scratch.normed.copy(hidden, count: rowCount * shape.hiddenSize)
@@ -178,7 +186,9 @@ public struct Forward: Sendable {
         _ rowCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let (normsSums, count) = (shape.normsSums, rowCount * shape.hiddenSize)
-        if normsSums, let attentionNorm = weights.attentionNorm {
+        if let connection = weights.feedForwardConnection {
+            scratch.streams.read(hidden, connection, rowCount, into: &scratch.normed, kernels, pool)
+        } else if normsSums, let attentionNorm = weights.attentionNorm {
             norm(hidden, attentionNorm, rowCount, into: &scratch.normed, pool)
             hidden.copy(scratch.normed, count: count)
         } else if let feedForwardNorm = weights.feedForwardNorm {
@@ -207,8 +217,9 @@ public struct Forward: Sendable {
     ) {
         let batch = Batch(segments: batch, rowCount: rowCount, isNarrow: isNarrow)
         switch weights.mixer {
-        case .attention(let own): attend(own, layer, batch, &scratch, pool)
-        case .latentAttention(let own): attendLatently(own, layer, batch, &scratch, pool)
+        case .attention(let own): attend(own, weights.indexer, layer, batch, &scratch, pool)
+        case .latentAttention(let own):
+            attendLatently(own, weights.indexer, layer, batch, &scratch, pool)
         case .deltaNet(let own): readStates(own, layer, batch, &scratch, pool)
         case .convolution(let own): convolve(own, layer, batch, &scratch, pool)
         }
@@ -239,7 +250,8 @@ public struct Forward: Sendable {
         for segment in batch {
             let first = from + segment.firstKeptRow
             let kept = first..<first + segment.outputRowCount
-            hidden.moveRows(kept, to: to, width: shape.hiddenSize)
+            hidden.moveRows(kept, to: to, width: shape.residualSize)
+            scratch.streams.moveRows(kept, to: to)
             // In a parallel layer, the feed-forward block reuses the normalized input.
             scratch.normed.moveRows(kept, to: to, width: shape.hiddenSize)
             from += segment.rowCount
@@ -257,6 +269,9 @@ public struct Forward: Sendable {
         let count = rowCount * shape.hiddenSize
         if shape.residualScale != 1 {
             kernels.scale(&scratch.branch, by: shape.residualScale, count: count)
+        }
+        guard shape.hyperConnections == nil else {
+            return scratch.streams.add(scratch.branch, rowCount, to: &hidden, kernels, pool)
         }
         guard let postNorm else {
             return kernels.add(scratch.branch, count: count, into: &hidden, pool: pool)

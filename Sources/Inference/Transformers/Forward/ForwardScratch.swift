@@ -15,8 +15,9 @@ public struct ForwardScratch: ~Copyable {
     var inner: FloatBuffer
     /// The per-head results of latent attention and recurrent layers. Empty in other models.
     var heads: FloatBuffer
-    /// Each token's activations together with its per-layer embeddings and shared keys and values,
-    /// (tokens, rowSize). Empty in models that pass only the residual stream between layers.
+    /// Each token's activations together with whatever else travels with them, such as per-layer
+    /// embeddings, (tokens, rowSize). Empty in models that pass only the residual stream between
+    /// layers.
     var rows: FloatBuffer
     /// Gated DeltaNet's decay and update strength, for each token and head.
     var rates: FloatBuffer
@@ -36,6 +37,8 @@ public struct ForwardScratch: ~Copyable {
     var shared: FloatBuffer
     var shares: FloatBuffer
     var routing: ExpertRouting
+    var streams: ResidualStreams
+    var sparse: SparseScratch
     /// The maximum number of token-expert pairs that are computed together.
     let expertRowCount: Int
 
@@ -57,7 +60,7 @@ public struct ForwardScratch: ~Copyable {
         inner = FloatBuffer(count: rowCount * widths.inner)
         heads = FloatBuffer(count: rowCountMaximum * widths.heads)
         rows = FloatBuffer(
-            count: shape.rowSize > shape.hiddenSize ? rowCountMaximum * shape.rowSize : 0)
+            count: shape.rowSize > shape.residualSize ? rowCountMaximum * shape.rowSize : 0)
         rates = FloatBuffer(count: rowCountMaximum * widths.rates)
         routed = FloatBuffer(count: rowCountMaximum * experts.count)
         kept = FloatBuffer(count: expertRowCount * shape.hiddenSize)
@@ -65,17 +68,25 @@ public struct ForwardScratch: ~Copyable {
         shared = FloatBuffer(count: experts.sharedSize == 0 ? 0 : rowCount * shape.hiddenSize)
         shares = FloatBuffer(count: rowCountMaximum)
         routing = ExpertRouting(experts, rowCountMaximum: hasExperts ? rowCountMaximum : 0)
+        streams = ResidualStreams(shape: shape, rowCountMaximum: rowCountMaximum)
+        sparse = SparseScratch(shape: shape, rowCountMaximum: rowCountMaximum)
+        let widest = max(widths.wide, widths.heads, shape.attention.indexer?.rowWidth ?? 0)
         product = ProductScratch(
             rowCount: rowCount, inputCount: max(shape.hiddenSize, widths.inputs),
             twoTermOutputCount: shape.termCount == 1
-                ? nil : max(shape.hiddenSize, widths.wide, widths.heads, experts.count))
+                ? nil : max(shape.hiddenSize, widest, experts.count))
         // Each expert may need separate gate and up matmuls.
         products = ProductList(capacity: max(2 * experts.count, shape.attention.headCount))
     }
 
     mutating func reserve(for cache: borrowing KeyValueCache, shape: ModelShape) {
-        let count = Kernels.attentionScratchCount(
-            queryHeadCount: shape.attention.headCount, cache: cache)
+        let (headCount, isSparse) = (shape.attention.headCount, shape.attention.indexer != nil)
+        if isSparse { sparse.selection.reserve(positionCount: cache.capacity) }
+        let count =
+            isSparse
+            ? Kernels.attentionScratchCount(
+                queryHeadCount: headCount, cache: sparse.selection.gathered)
+            : Kernels.attentionScratchCount(queryHeadCount: headCount, cache: cache)
         if attention.count < count { attention = FloatBuffer(count: count) }
     }
 }

@@ -59,6 +59,8 @@ public struct LocalRun: ~Copyable {
     private var hidden: FloatBuffer
     private var scratch: ForwardScratch
     private var endsScratch: HeadScratch
+    /// The tokens so far, if the model has n-gram embeddings.
+    private var earlierIDs: [Int] = []
 
     /// Sets up a request on a local model, with a KV cache for `positionCount` positions and
     /// buffers for `rowCountMaximum` tokens per step.
@@ -98,7 +100,10 @@ public struct LocalRun: ~Copyable {
             scratch = ForwardScratch(shape: model.shape, rowCountMaximum: ids.count)
         }
         let start = cache.positionCount
-        model.ends.embed(ids, images: images, start: start, into: &hidden, kernels: forward.kernels)
+        model.ends.embed(
+            ids, after: earlierIDs.prefix(start), images: images, start: start, into: &hidden,
+            kernels: forward.kernels)
+        if model.shape.ngrams != nil { earlierIDs.replaceSubrange(start..., with: ids) }
         var segment = Segment(cache: cache, rowCount: ids.count, outputRowCount: outputRowCount)
         segment.imageValues = images?.values(at: start..<start + ids.count)
         forward.run(model.layers, hidden: &hidden, batch: [segment], scratch: &scratch, pool: pool)

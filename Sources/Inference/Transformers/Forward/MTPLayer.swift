@@ -65,7 +65,7 @@ struct MTPRun: ~Copyable {
         rows = FloatBuffer(count: count * shape.hiddenSize)
         normed = FloatBuffer(count: count * shape.hiddenSize)
         pairs = FloatBuffer(count: count * 2 * shape.hiddenSize)
-        hidden = FloatBuffer(count: count * shape.hiddenSize)
+        hidden = FloatBuffer(count: count * layer.ends.shape.rowSize)
         product = ProductScratch(
             rowCount: count, inputCount: 2 * shape.hiddenSize,
             twoTermOutputCount: shape.termCount == 1 ? nil : shape.hiddenSize)
@@ -83,6 +83,7 @@ struct MTPRun: ~Copyable {
     /// for the next token.
     mutating func append(_ newRows: [Float], with ids: ArraySlice<Int>, pool: some ParallelFor) {
         hidden.write(newRows)
+        dropExtras(rowCount: ids.count)
         forward.kernels.norm(
             hidden, layer.ends.finalNorm, epsilon: layer.shape.norms.epsilon, rowCount: ids.count,
             width: layer.shape.hiddenSize, into: &rows, pool: pool)
@@ -102,6 +103,7 @@ struct MTPRun: ~Copyable {
         let (width, epsilon) = (layer.shape.hiddenSize, layer.shape.norms.epsilon)
         let (narrow, kernels) = (RowLayout(stride: width), forward.kernels)
         layer.ends.embed(ids, into: &hidden, kernels: kernels)
+        dropExtras(rowCount: ids.count)
         kernels.norm(
             hidden, layer.embeddingNorm, epsilon: epsilon, rowCount: ids.count, width: width,
             into: &normed, pool: pool)
@@ -121,8 +123,17 @@ struct MTPRun: ~Copyable {
             outputRowCount: 1, cache: cache, scratch: &scratch, pool: pool)
         hidden.withSpan { hidden in
             layer.ends.computeLogits(
-                of: hidden.extracting(0..<width), behind: layer.finalNorm, scratch: &ends,
-                kernels: kernels, pool: pool)
+                of: hidden.extracting(0..<layer.ends.shape.rowSize), behind: layer.finalNorm,
+                scratch: &ends, kernels: kernels, pool: pool)
         }
+    }
+
+    /// Reduces the main model's rows in `hidden` to their hidden states.
+    private mutating func dropExtras(rowCount: Int) {
+        let (width, stride) = (layer.shape.hiddenSize, layer.ends.shape.rowSize)
+        guard stride > width else { return }
+        hidden.copyRows(
+            RowLayout(stride: stride), to: RowLayout(stride: width), rowCount: rowCount,
+            width: width)
     }
 }

@@ -23,6 +23,11 @@ public struct LayerWeights: Sendable {
     /// The factor applied to the layer's entire output.
     let scale: Float
     let layerInput: LayerInputWeights?
+    /// The hyper-connections that take the place of the two norms, in models that have them.
+    let attentionConnection: ConnectionWeights?
+    let feedForwardConnection: ConnectionWeights?
+    let indexer: IndexerWeights?
+    let ngrams: NgramWeights?
 
     /// Loads a layer's weights as views into its piece. Throws unless the piece's size and header
     /// match `shape`.
@@ -50,6 +55,10 @@ public struct LayerWeights: Sendable {
         experts = expertCount > 0 ? ExpertWeights(view, shape: shape) : nil
         scale = view.optionalVector(.layerScale)?[0] ?? 1
         layerInput = shape.layerInputSize > 0 ? LayerInputWeights(view) : nil
+        attentionConnection = ConnectionWeights(view, .attention, shape: shape)
+        feedForwardConnection = ConnectionWeights(view, .feedForward, shape: shape)
+        indexer = IndexerWeights(view)
+        ngrams = NgramWeights(view, shape: shape)
     }
 }
 

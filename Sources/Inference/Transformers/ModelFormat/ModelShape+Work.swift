@@ -35,6 +35,7 @@ extension ModelShape {
             work.weightCount += UInt64(3 * net.valueSize * net.headSize)
         case .convolution: break
         }
+        if let indexer = attention.indexer, work.attentionCount > 0 { work.window = indexer.budget }
         return work
     }
 }

@@ -21,9 +21,7 @@ public struct ModelShape: Hashable, Sendable {
     /// Validates a model's hyperparameters. Throws if they are out of range or incompatible.
     public init(_ parts: UncheckedShape) throws(ModelError) {
         self.parts = parts
-        rows = Self.rows(
-            layerCount: parts.layerCount, hiddenSize: parts.hiddenSize,
-            layerInputSize: parts.layerInputSize, attention: parts.attention)
+        rows = Self.rows(parts)
         try validate()
     }
 
@@ -111,9 +109,8 @@ extension ModelShape {
         let lendingLayers: [Int]
     }
 
-    static func rows(
-        layerCount: Int, hiddenSize: Int, layerInputSize: Int, attention: Attention
-    ) -> Rows {
+    static func rows(_ parts: UncheckedShape) -> Rows {
+        let (layerCount, attention) = (parts.layerCount, parts.attention)
         var lending: [Int] = []
         let ownCount = layerCount - attention.borrowingLayerCount
         // Validation rejects invalid sizes later.
@@ -124,7 +121,8 @@ extension ModelShape {
                 (0..<ownCount).last { attention.hasWindow(layer: $0) == hasWindow }
             }
         }
-        var size = hiddenSize &+ layerCount &* layerInputSize
+        var size = parts.residualSize &+ layerCount &* parts.layerInputSize
+        size = size &+ (parts.ngrams?.size ?? 0) &+ (attention.indexer?.carriedSize ?? 0)
         for layer in lending {
             let heads = attention.heads(ofLayer: layer)
             size = size &+ 2 &* heads.cachedCount &* heads.size
@@ -134,6 +132,21 @@ extension ModelShape {
 
     /// The number of values passed between layers for each token.
     public var rowSize: Int { rows.size }
+
+    /// The number of leading layers that receive more about a token than its hidden state, and
+    /// from which the token can be looked up.
+    public var tokenLayerCount: Int {
+        if layerInputSize > 0 || attention.borrowingLayerCount > 0 { return layerCount }
+        return ngrams.map { $0.layer + 1 } ?? 0
+    }
+
+    /// The place of the n-gram embedding within each token's activations.
+    var ngramRows: RowLayout { RowLayout(offset: residualSize, stride: rowSize) }
+
+    /// The size and place of a token's selected positions, which end its activations if layers
+    /// reuse them.
+    var selectionSize: Int { attention.indexer?.carriedSize ?? 0 }
+    var selectionRows: RowLayout { RowLayout(offset: rowSize - selectionSize, stride: rowSize) }
 
     /// The offset of a layer's per-layer embedding (Gemma 4 E) within one token's activations.
     func layerInputOffset(ofLayer layer: Int) -> Int { hiddenSize + layer * layerInputSize }
@@ -200,6 +213,9 @@ extension ModelShape {
         try validateRecurrence()
         try validateEncoder()
         try validateReranker()
+        try validateHyperConnections()
+        try validateIndexer()
+        try validateNgrams()
         try validateImages()
         try validatePieces()
     }
@@ -293,7 +309,7 @@ extension ModelShape {
         let plain = Attention(
             headCount: attention.headCount, keyValueHeadCount: 1, headSize: attention.headSize)
         var own = attention
-        (own.scale, own.latent, own.growth) = (nil, nil, nil)
+        (own.scale, own.latent, own.growth, own.indexer) = (nil, nil, nil, nil)
         try require(own == plain && !norms.isLayerNorm, "latent attention options")
     }
 
@@ -393,10 +409,12 @@ extension ModelShape {
     }
 
     /// Checks that none of a model's pieces exceeds the size limit. The sizes cannot overflow: the
-    /// largest piece has 2^10 experts of 3 x 2^18 x 2^16 x 2 bytes, which is below 2^47.
+    /// largest piece has 2^10 experts of 3 x 2^18 x 2^16 x 2 bytes, which is below 2^47. An n-gram
+    /// table has a limit of its own.
     private func validatePieces() throws(ModelError) {
         for piece in [0] + distinctLayers.map({ 1 + $0 }) {
-            let byteCount = PieceLayout.piece(piece, of: self).byteCount
+            let layout = PieceLayout.piece(piece, of: self)
+            let byteCount = layout.byteCount - (layout.section(.ngramTable)?.byteCount ?? 0)
             try require(byteCount <= Limits.pieceByteCount, "piece larger than the limit")
         }
     }
@@ -411,6 +429,8 @@ extension ModelShape {
             var takesValuesFromKeys: Bool
             var isBorrowing: Bool
             var isFirst: Bool
+            var hasIndexer: Bool
+            var hasNgrams: Bool
             var size: Int
             var expertCount: Int
         }
@@ -421,6 +441,7 @@ extension ModelShape {
                 takesValuesFromKeys: attention.takesValuesFromKeys(layer: layer),
                 isBorrowing: layer >= layerCount - attention.borrowingLayerCount,
                 isFirst: encoder.skipsFirstNorm && layer == 0,
+                hasIndexer: indexer(ofLayer: layer) != nil, hasNgrams: ngrams?.layer == layer,
                 size: feedForward.size(ofLayer: layer),
                 expertCount: feedForward.expertCount(ofLayer: layer))
             return seen.insert(kind).inserted
@@ -447,13 +468,15 @@ extension ModelShape {
 
 extension ModelShape {
     /// Returns the shape of the MTP layer alone: one full-attention layer, with experts if the
-    /// model has any. Throws if a model of this shape cannot have an MTP layer.
+    /// model has any. Its context is short, so it needs no indexer. Throws if a model of this shape
+    /// cannot have an MTP layer.
     public func mtpShape() throws(ModelError) -> ModelShape {
-        guard textCodingVersion > 1, rowSize == hiddenSize, generatesText else {
+        guard textCodingVersion > 1, rowSize - selectionSize == hiddenSize, generatesText else {
             throw .unsupported("it has no MTP layer")
         }
         var own = parts
         own.layerCount = 1
+        own.attention.indexer = nil
         own.attention.window = nil
         own.attention.windowedLayers = []
         own.attention.windowedHeads = nil

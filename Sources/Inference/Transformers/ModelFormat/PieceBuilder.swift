@@ -59,8 +59,10 @@ public struct PieceBuilder: Sendable {
     /// MTP layer, if any.
     public var pieceCount: Int { layouts.count }
 
-    /// The lowest manifest version that keeps the model from nodes which could not run it.
+    /// The lowest manifest version that keeps the model, without a vision encoder, from nodes which
+    /// could not run it.
     public var manifestVersion: UInt8 {
+        if shape.textCodingVersion >= 4 { return 5 }
         let newest = layouts.flatMap(\.sections).compactMap(\.format.weightFormat?.rawValue).max()
         let known: WeightFormat = sources.keepsMXFP4 ? .mxfp4 : .q6K
         return newest ?? 0 > known.rawValue ? 3 : shape.codingVersion
@@ -73,10 +75,12 @@ public struct PieceBuilder: Sendable {
         let (sources, piece) =
             index > shape.layerCount ? (mtpSources ?? sources, 1) : (sources, index)
         var seen: Set<String> = []
-        return layout(of: index).sections.filter { $0.format != .bytes }.compactMap { section in
-            let name = sources.source(of: section, piece: piece).name
-            return seen.insert(name).inserted ? checkpoint.tensor(name) : nil
+        let own = layout(of: index).sections.filter { $0.format != .bytes }.flatMap { section in
+            let source = sources.source(of: section, piece: piece)
+            return [source] + source.continuations
         }
+        return own.compactMap { seen.insert($0.name).inserted ? checkpoint.tensor($0.name) : nil }
+            + (index == 0 ? sources.ngramConstants.map(\.tensor) : [])
     }
 
     /// Builds a model's piece `index` from the checkpoint, in memory. Throws if a weight does not
@@ -93,7 +97,9 @@ public struct PieceBuilder: Sendable {
     public func build(_ index: Int, _ take: ([UInt8]) -> Void) throws(ModelError) {
         let (sources, piece) =
             index > shape.layerCount ? (mtpSources ?? sources, 1) : (sources, index)
+        var matrix: TensorSource?
         do throws(CheckpointError) {
+            if index == 0 { try sources.requireNgramConstants() }
             try layout(of: index).write(
                 bytes: { tokenizerBytes },
                 vector: { section throws(CheckpointError) in
@@ -104,11 +110,11 @@ public struct PieceBuilder: Sendable {
                     return try vector(source, section)
                 },
                 rows: { section, rows throws(CheckpointError) in
-                    let source = sources.source(of: section, piece: piece)
+                    if rows.lowerBound == 0 { matrix = sources.source(of: section, piece: piece) }
                     var bytes: [UInt8] = []
-                    for run in source.runs(of: rows) {
+                    for (name, rows) in matrix?.slices(of: rows) ?? [] {
                         bytes += try checkpoint.storedBytes(
-                            source.name, rows: run, keepsMXFP4: sources.keepsMXFP4)
+                            name, rows: rows, keepsMXFP4: sources.keepsMXFP4)
                     }
                     return bytes
                 }, to: take)
@@ -122,10 +128,13 @@ public struct PieceBuilder: Sendable {
     {
         var numbers = try storedVector(source, section)
         if source.factor != 1 { numbers = numbers.map { $0 * source.factor } }
-        if section.role == .convolution, let count = shape.recurrence?.rowCount {
-            // Transpose the checkpoint's (channels, taps) to (taps, channels).
-            let width = numbers.count / count
-            numbers = numbers.indices.map { numbers[$0 % width * count + $0 / width] }
+        if [.convolution, .ngramConvolution].contains(section.role) {
+            // Transpose the checkpoint's (channels, taps) to (tokens, channels).
+            let (width, tapCount) = (source.shape[0], source.shape[1])
+            numbers = (0..<section.columnCount).map { index in
+                let (tap, gap) = (index / width).quotientAndRemainder(dividingBy: source.dilation)
+                return gap == 0 ? numbers[index % width * tapCount + tap] : 0
+            }
         }
         for number in numbers where !number.isFinite {
             throw .tensor(
@@ -215,19 +224,22 @@ extension TensorSources {
         for section in plain.sections where section.role != .tokenizer {
             let source = source(of: section, piece: piece)
             guard !isZero(source, section) else { continue }
-            let tensor = try checkpoint.tensor(source.name, shape: allowed(source, section))
-            used.insert(source.name)
-            try checkpoint.requireDecodable(tensor)
-            guard section.format != .vector else { continue }
-            let storage = checkpoint.storage(of: tensor, keepsMXFP4: keepsMXFP4)
-            let format = WeightFormat(named: storage.rawValue) ?? .float16
-            if section.expert == 0 {
-                formats[section.role] = format
-            } else if formats[section.role] != format {
-                throw .tensor(
-                    file: checkpoint.files[tensor.fileIndex].name, name: tensor.name,
-                    expected: "type \(formats[section.role].name) like the other experts",
-                    found: tensor.type.rawValue)
+            for (index, part) in ([source] + source.continuations).enumerated() {
+                let tensor = try checkpoint.tensor(part.name, shape: allowed(part, section))
+                used.insert(part.name)
+                try checkpoint.requireDecodable(tensor)
+                guard section.format != .vector else { continue }
+                let storage = checkpoint.storage(of: tensor, keepsMXFP4: keepsMXFP4)
+                let format = WeightFormat(named: storage.rawValue) ?? .float16
+                if section.expert == 0, index == 0 {
+                    formats[section.role] = format
+                } else if formats[section.role] != format {
+                    let others = index == 0 ? "experts" : "shards"
+                    throw .tensor(
+                        file: checkpoint.files[tensor.fileIndex].name, name: tensor.name,
+                        expected: "type \(formats[section.role].name) like the other \(others)",
+                        found: tensor.type.rawValue)
+                }
             }
         }
         return formats
@@ -274,6 +286,7 @@ extension TensorSources {
             }
             let isOfLayer =
                 ["blk.", "layers.", "layer.", "encoder."].contains { name.contains($0) }
+                || name == "per_layer_token_embd.scale"
             guard isOfLayer,
                 !name.hasSuffix("attn_rot_embd.weight"), !name.hasSuffix("rope_freqs.weight"),
                 !name.contains(".indexer.")

@@ -19,7 +19,7 @@ public struct PieceLayout: Hashable, Sendable {
     /// matmul's inner dimension.
     public struct Section: Hashable, Sendable {
         public var role: Role
-        /// The index of the expert that a tensor in a piece belongs to, or 0 if it belongs to none.
+        /// The index of the expert, head or residual stream that a tensor belongs to, or 0.
         public var expert: Int
         public var format: Format
         public var rowCount: Int
@@ -44,6 +44,9 @@ public struct PieceLayout: Hashable, Sendable {
     }
 
     public let kind: Kind
+    /// Whether the header lists the formats of the piece's own matrices, in order. Models with a
+    /// shape of version 4 have too many kinds of matrix to give each a fixed place.
+    private let listsOwnFormats: Bool
     /// The storage format, Float16 or quantized, of each matrix in the piece.
     public let formats: WeightFormats
     public private(set) var sections: [Section] = []
@@ -75,7 +78,7 @@ public struct PieceLayout: Hashable, Sendable {
     public static func layer(
         _ index: Int, of shape: ModelShape, formats: WeightFormats = .float16
     ) -> PieceLayout {
-        var layout = PieceLayout(kind: .layer, formats: formats)
+        var layout = PieceLayout(.layer, shape, formats)
         layout.addLayer(index, shape)
         return layout
     }
@@ -87,7 +90,7 @@ public struct PieceLayout: Hashable, Sendable {
     public static func mtp(
         _ shape: ModelShape, formats: WeightFormats = .float16
     ) -> PieceLayout {
-        var layout = PieceLayout(kind: .mtp, formats: formats)
+        var layout = PieceLayout(.mtp, shape, formats)
         for role in [Role.mtpEmbeddingNorm, .mtpRowNorm, .mtpFinalNorm] {
             layout.addVector(role, shape.hiddenSize)
         }
@@ -99,12 +102,16 @@ public struct PieceLayout: Hashable, Sendable {
     public static func ends(
         _ shape: ModelShape, tokenizerByteCount: Int = 0, formats: WeightFormats = .float16
     ) -> PieceLayout {
-        var layout = PieceLayout(kind: .ends, formats: formats)
+        var layout = PieceLayout(.ends, shape, formats)
         let (hidden, vocabulary) = (shape.hiddenSize, shape.vocabularySize)
         if shape.isEncoder {
             layout.addEncoderTables(shape)
         } else {
-            layout.addNorm(.finalNorm, .finalNormBias, shape.norms, hidden)
+            if shape.hyperConnections == nil {
+                layout.addNorm(.finalNorm, .finalNormBias, shape.norms, hidden)
+            } else {
+                layout.addConnection(.head, shape)
+            }
             if shape.head.hasBias { layout.addVector(.headBias, vocabulary) }
             layout.addPanels(.embedding, rows: vocabulary, columns: hidden)
             if !shape.head.isTied { layout.addPanels(.head, rows: vocabulary, columns: hidden) }
@@ -113,6 +120,9 @@ public struct PieceLayout: Hashable, Sendable {
                 layout.addVector(.layerInputNorm, shape.layerInputSize)
                 layout.addPanels(.layerEmbedding, rows: vocabulary, columns: all)
                 layout.addPanels(.layerInputGate, rows: all, columns: hidden)
+            }
+            if let ngrams = shape.ngrams {
+                layout.addPanels(.ngramTable, rows: ngrams.tableRowCount, columns: ngrams.headSize)
             }
         }
         if shape.isReranker { layout.addClassifier(shape) }
@@ -147,8 +157,9 @@ public struct PieceLayout: Hashable, Sendable {
         addVector(.classifierBias, 1)
     }
 
-    private init(kind: Kind, formats: WeightFormats) {
+    private init(_ kind: Kind, _ shape: ModelShape, _ formats: WeightFormats) {
         self.kind = kind
+        listsOwnFormats = shape.textCodingVersion >= 4
         self.formats = formats
     }
 
@@ -214,21 +225,35 @@ extension PieceLayout {
         case firstDense, secondDense
         // Used by rerankers and by MPNet.
         case secondSegment, poolerBias, classifier, classifierBias, positionBias
+        // Hyper-connections, sparse attention and n-gram embeddings.
+        case attentionStreamDown, attentionStreamUp, attentionInject, headStreamDown, headStreamUp
+        case feedForwardStreamDown, feedForwardStreamUp, feedForwardInject
+        case indexerKeyNorm, indexerKeyNormBias, indexerQueryNorm
+        case indexerQuery, indexerKey, indexerWeights
+        case ngramKeyNorm, ngramQueryNorm, ngramConvolutionNorm, ngramConvolution
+        case ngramKey, ngramValue, ngramTable
     }
 }
 
 /// The storage format of each matrix in a piece. All experts use the same formats.
 public struct WeightFormats: Hashable, Sendable {
-    /// Every kind of weight matrix, in the order of their format bytes in a piece's header.
-    static let roles: [PieceLayout.Role] = [
+    /// The kinds of weight matrix whose format bytes have fixed places in a header, in order.
+    static let placedRoles: [PieceLayout.Role] = [
         .query, .key, .value, .output, .router, .gate, .up, .down, .embedding, .head, .position,
         .attentionGate, .queryDown, .keyUp, .valueUp, .decayInput, .rate, .sharedRouter,
         .sharedGate, .sharedUp, .sharedDown, .layerInputGate, .layerInputOutput,
         .layerEmbedding, .mtpInput, .firstDense, .secondDense,
     ]
+    private static let roles =
+        placedRoles + [
+            .attentionStreamDown, .attentionStreamUp, .attentionInject, .headStreamDown,
+            .headStreamUp, .feedForwardStreamDown, .feedForwardStreamUp, .feedForwardInject,
+            .indexerQuery, .indexerKey, .indexerWeights, .ngramKey, .ngramValue, .ngramTable,
+        ]
     /// Small, precision-sensitive matrices that stay in Float16 when the rest are quantized.
     private static let precise: Set<PieceLayout.Role> = [
         .router, .position, .decayInput, .rate, .sharedRouter, .keyUp, .valueUp,
+        .attentionInject, .feedForwardInject, .indexerWeights,
     ]
 
     private var formats = [WeightFormat](repeating: .float16, count: WeightFormats.roles.count)
@@ -265,21 +290,26 @@ public struct WeightFormats: Hashable, Sendable {
 /// matrix formats from it, plus the tokenizer's length in piece 0.
 extension PieceLayout {
     static let magic = Array("bored-pc".utf8)
-    static let formatVersion: UInt16 = 1
     /// The offset of the matrix formats in a piece's header. Each is one byte, or 0 if the piece
     /// lacks that matrix.
     static let formatsOffset = 32
 
+    /// The matrices whose formats the header lists, in order.
+    private var listedRoles: [Role] {
+        guard listsOwnFormats else { return WeightFormats.placedRoles }
+        return sections.filter { $0.format.weightFormat != nil && $0.expert == 0 }.map(\.role)
+    }
+
     public var header: [UInt8] {
         var writer = ByteWriter(reserving: PieceLayout.headerByteCount)
         writer.write(PieceLayout.magic)
-        writer.write(PieceLayout.formatVersion)
+        writer.write(UInt16(listsOwnFormats ? 2 : 1))
         writer.write(kind.rawValue)
         writer.write(UInt8(0))
         writer.write(UInt32(sections.count))
         writer.write(UInt64(byteCount))
         writer.write(UInt64(section(.tokenizer)?.byteCount ?? 0))
-        for role in WeightFormats.roles {
+        for role in listedRoles {
             writer.write(section(role)?.format.weightFormat?.rawValue ?? 0)
         }
         writer.write([UInt8](repeating: 0, count: PieceLayout.headerByteCount - writer.count))
@@ -297,7 +327,7 @@ extension PieceLayout {
         else { throw .wrongPieceHeader }
         let plain = piece(index, of: shape)
         var formats = WeightFormats.float16
-        for (position, role) in WeightFormats.roles.enumerated() {
+        for (position, role) in plain.listedRoles.enumerated() {
             guard let section = plain.section(role) else { continue }
             guard let format = WeightFormat(rawValue: header[formatsOffset + position]),
                 format.holds(inputCount: section.columnCount)
@@ -324,11 +354,16 @@ extension PieceLayout {
         addMixerMatrices(index, shape)
         addFeedForwardMatrices(index, shape)
         addLayerInput(shape)
+        addIndexer(index, shape)
+        addNgrams(index, shape)
     }
 
     private mutating func addNorms(_ layer: Int, _ shape: ModelShape) {
         let (norms, hidden) = (shape.norms, shape.hiddenSize)
-        if !norms.hasOnlyPostNorms {
+        if shape.hyperConnections != nil {
+            addConnection(.attention, shape)
+            addConnection(.feedForward, shape)
+        } else if !norms.hasOnlyPostNorms {
             if layer > 0 || !shape.encoder.skipsFirstNorm {
                 addNorm(.attentionNorm, .attentionNormBias, norms, hidden)
             }

@@ -9,14 +9,19 @@ extension ModelShape {
     /// features of models from 2025 on. A model without them uses version 1, so that older nodes
     /// can read it; they ignore version 2 models. Newer architectures always use version 2, since
     /// no node that is limited to version 1 supports them. Version 3 adds what layers must know
-    /// about image tokens.
-    fileprivate static let codingVersions: ClosedRange<UInt8> = 1...3
+    /// about image tokens, and version 4 hyper-connections, sparse attention and n-gram embeddings.
+    fileprivate static let codingVersions: ClosedRange<UInt8> = 1...4
 
-    public var codingVersion: UInt8 { images == ImageParts() ? textCodingVersion : 3 }
+    public var codingVersion: UInt8 { max(textCodingVersion, images == ImageParts() ? 1 : 3) }
 
     /// The version that would encode a model's hyperparameters without those about images. Weights
     /// are stored by this version, so that they are the same with and without a vision encoder.
     var textCodingVersion: UInt8 {
+        if architecture.rawValue > Architecture.lastOfThirdVersion.rawValue
+            || !FourthVersionParts(self).isEmpty
+        {
+            return 4
+        }
         let isLate = architecture.rawValue > Architecture.lastOfFirstVersion.rawValue
         return isLate || !SecondVersionParts(self).isEmpty ? 2 : 1
     }
@@ -56,6 +61,7 @@ extension ModelShape {
         }
         if codingVersion > 1 { writer.write(parts, of: self) }
         if codingVersion > 2 { writer.write(images) }
+        if codingVersion > 3 { writer.writeFourthVersion(of: self) }
         return writer.bytes
     }
 
@@ -190,6 +196,7 @@ struct ShapeFields {
         }
         if version > 1 { try readParts(&reader) }
         if version > 2 { shape.images = try ModelShape.ImageParts(from: &reader) }
+        if version > 3 { try readFourthVersion(&reader) }
         try reader.finish()
         applyOptions()
     }

@@ -57,13 +57,16 @@ struct ShapeReader {
         try readEncoder()
         try readRecurrence()
         try readAttention()
+        try readIndexer()
         try readRotation()
         try readFeedForward()
         try readHead()
+        try readHyperConnections()
+        try readNgrams()
         try readScales()
         try readImageParts()
         shape.isParallel =
-            !shape.isEncoder && !firstLayerHas("ffn_norm.weight")
+            !shape.isEncoder && shape.hyperConnections == nil && !firstLayerHas("ffn_norm.weight")
             && !firstLayerHas("post_attention_norm.weight")
         shape.usesTwoTerms = shape.hiddenSize <= Self.twoTermHiddenSize
     }
@@ -82,11 +85,7 @@ struct ShapeReader {
             let stretched = Double(original) * factor
             contextLength = max(contextLength, Int(min(stretched, Double(Limits.contextLength))))
         }
-        // Sparse attention models use an indexer to select the top-k positions. Up to k positions
-        // this equals full attention. The indexer is not implemented, so cap the context at k.
-        let seenCount = try metadata.size(
-            "attention.indexer.top_k", absent: contextLength, most: 1 << 31)
-        shape.contextLength = min(contextLength, seenCount)
+        shape.contextLength = contextLength
         shape.vocabularySize = try readVocabularySize()
     }
 
@@ -101,7 +100,10 @@ struct ShapeReader {
         shape.residualScale = Float(
             try metadata.number("residual_scale", in: 1e-3...1e3, absent: 1))
         shape.scalesLayers = firstLayerHas("layer_output_scale.weight")
-        shape.layerInputSize = try metadata.integer("embedding_length_per_layer_input") ?? 0
+        // With n-gram embeddings, this key holds their head size.
+        if shape.ngrams == nil {
+            shape.layerInputSize = try metadata.integer("embedding_length_per_layer_input") ?? 0
+        }
         shape.attention.borrowingLayerCount =
             try metadata.integer("attention.shared_kv_layers") ?? 0
     }
@@ -394,6 +396,8 @@ extension ShapeReader {
                 keyHeadCount: try metadata.size("ssm.group_count"), valueHeadCount: heads,
                 headSize: try metadata.size("ssm.state_size"),
                 takesKeysInTurn: traits.takesKeysInTurn))
+        let isSigmoid = try metadata.bool("ssm.sigmoid_gate") ?? traits.gatesWithSigmoid
+        shape.recurrence?.deltaNet?.gatesWithSigmoid = isSigmoid
         guard
             try metadata.size("ssm.inner_size") == heads
                 * (shape.recurrence?.deltaNet?.headSize ?? 0)

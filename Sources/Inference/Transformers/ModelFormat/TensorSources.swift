@@ -17,9 +17,28 @@ struct TensorSource {
     /// For a vector that is one row of a checkpoint matrix, that row, and any other row that is
     /// subtracted from it.
     var row: (index: Int, subtracted: Int?)?
+    /// For a convolution, the distance in tokens between its taps.
+    var dilation = 1
+    /// For a matrix that is split over several tensors, those that hold the rows after this one's.
+    var continuations: [TensorSource] = []
 
-    /// Maps a range of an imported matrix's rows to contiguous row ranges of its checkpoint tensor.
-    func runs(of rows: Range<Int>) -> [Range<Int>] {
+    /// Maps a range of an imported matrix's rows to contiguous row ranges of checkpoint tensors.
+    func slices(of rows: Range<Int>) -> [(name: String, rows: Range<Int>)] {
+        guard !continuations.isEmpty else { return runs(of: rows).map { (name, $0) } }
+        var (slices, first) = ([(name: String, rows: Range<Int>)](), 0)
+        for index in 0...continuations.count where first < rows.upperBound {
+            let count = index == 0 ? shape[0] : continuations[index - 1].shape[0]
+            let own = rows.clamped(to: first..<first + count)
+            if !own.isEmpty {
+                let name = index == 0 ? name : continuations[index - 1].name
+                slices.append((name, own.lowerBound - first..<own.upperBound - first))
+            }
+            first += count
+        }
+        return slices
+    }
+
+    private func runs(of rows: Range<Int>) -> [Range<Int>] {
         guard let group else { return [start + rows.lowerBound..<start + rows.upperBound] }
         var runs: [Range<Int>] = []
         var row = rows.lowerBound
@@ -54,6 +73,9 @@ struct TensorSources {
         let isVector = section.format == .vector
         let plain = isVector ? [section.columnCount] : [section.rowCount, section.columnCount]
         if shape.isReranker, let own = rerankerSource(of: section) { return own }
+        if let own = connectionSource(of: section, prefix) ?? ngramSource(of: section, prefix) {
+            return own
+        }
         if piece > 0, let own = ownSource(of: section, layer: piece - 1, prefix) { return own }
         if piece > 0, shape.feedForward.expertCount(ofLayer: piece - 1) > 0,
             let stacked = expertSource(of: section, prefix)
@@ -294,7 +316,7 @@ extension TensorSources {
         // LFM 2 stores its final norm under the name that other models use for the embedding norm.
         case .finalNorm where !has("output_norm.weight") && has("token_embd_norm.weight"):
             return "token_embd_norm.weight"
-        default: return Self.names[role] ?? role.rawValue
+        default: return Self.names[role] ?? indexerName(of: role) ?? role.rawValue
         }
     }
 

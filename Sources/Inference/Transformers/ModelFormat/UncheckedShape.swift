@@ -5,7 +5,7 @@ public struct UncheckedShape: Hashable, Sendable {
     /// The model's family, which is informational only and does not affect the forward pass.
     public var architecture: Architecture
     public var layerCount: Int
-    /// Width of the residual stream.
+    /// Width of the residual stream, or of each if there are several.
     public var hiddenSize: Int
     public var vocabularySize: Int
     /// The context length that the model was trained for. Requests never exceed it.
@@ -40,6 +40,13 @@ public struct UncheckedShape: Hashable, Sendable {
     public var usesTwoTerms = false
     /// The ways in which the model's layers treat image tokens differently from text.
     public var images = ModelShape.ImageParts()
+    /// The parameters of parallel residual streams, or nil if the model has one (Qwen4).
+    public var hyperConnections: ModelShape.HyperConnections?
+    /// The parameters of hashed n-gram embeddings, or nil if the model has none (Qwen4).
+    public var ngrams: ModelShape.Ngrams?
+
+    var streamCount: Int { hyperConnections?.streamCount ?? 1 }
+    var residualSize: Int { streamCount &* hiddenSize }
 
     /// Whether the model is an encoder, with bidirectional attention and no output head.
     var isEncoder: Bool { pooling == .mean || pooling == .firstRow }
@@ -95,10 +102,13 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case modernBERT = 23
     case nomicBERT = 24
     case mpnet = 25
+    case qwen4 = 26
 
     /// The last model architecture whose hyperparameters may use version 1 of their wire encoding.
     /// Nodes limited to that version support no later ones.
     static let lastOfFirstVersion = Architecture.lfm2
+    /// The last one that may use version 2 or 3.
+    static let lastOfThirdVersion = Architecture.mpnet
 
     /// The architecture's name in GGUF files (`general.architecture`).
     public var name: String {
@@ -189,6 +199,8 @@ extension ModelShape {
         /// The number of final layers that compute no keys and values. Each reuses those of the
         /// last earlier layer with the same attention type (Gemma 4 E).
         public var borrowingLayerCount = 0
+        /// The parameters of sparse attention, or nil if tokens attend to all positions.
+        public var indexer: Indexer?
 
         public init(headCount: Int, keyValueHeadCount: Int, headSize: Int) {
             self.headCount = headCount
@@ -441,6 +453,8 @@ extension ModelShape.Recurrence {
         /// Whether Gated DeltaNet's value head i uses key head i modulo `keyHeadCount`. Otherwise,
         /// consecutive value heads share a key head.
         public var takesKeysInTurn: Bool
+        /// Whether the output gate is a sigmoid rather than SiLU (Qwen4).
+        public var gatesWithSigmoid = false
 
         public init(
             keyHeadCount: Int, valueHeadCount: Int, headSize: Int, takesKeysInTurn: Bool

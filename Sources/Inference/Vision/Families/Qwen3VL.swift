@@ -4,13 +4,17 @@ import JSON
 import Primitives
 import Tensors
 
-/// The vision encoder of Qwen3-VL, Qwen 3.5 and Qwen 3.6. An image keeps its size if it has between
+/// The vision encoder of Qwen3-VL and of Qwen 3.5 to 4. An image keeps its size if it has between
 /// `sizeMinimum` and `sizeMaximum` pixels, and the position embeddings are interpolated to fit it.
 struct Qwen3VL: VisionFamily {
     static let name = "Qwen3-VL"
-    static let modelTypes = ["qwen3_vl", "qwen3_vl_moe", "qwen3_5", "qwen3_5_moe"]
+    static let modelTypes = [
+        "qwen3_vl", "qwen3_vl_moe", "qwen3_5", "qwen3_5_moe", "qwen4", "qwen4_moe", "qwen4_exp",
+    ]
     static let projectorType = "qwen3vl_merger"
-    static let architectures = ["qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe"]
+    static let architectures = [
+        "qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe", "qwen4", "qwen4exp",
+    ]
     static let marker = "<|image_pad|>"
     static let traits = LayerTraits(hasBiases: true)
     static let names = VisionNames(

@@ -1,0 +1,56 @@
+import CKernels
+public import Primitives
+
+/// Operations on the parallel residual streams of a model with hyper-connections. A token's row
+/// holds `streamCount` streams of `width` elements each.
+extension Kernels {
+    /// Writes the mean of each token's streams, summed in order, to `y`.
+    public func average(
+        streams x: borrowing FloatBuffer, streamCount: Int, width: Int, rowCount: Int,
+        into y: inout FloatBuffer, pool: some ParallelFor
+    ) {
+        precondition(rowCount * streamCount * width <= x.count && rowCount * width <= y.count)
+        // Here and below, parts write to disjoint ranges of memory that outlives them.
+        nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
+        pool.share(rowCount: rowCount, rowWork: streamCount * width) { rows in
+            for row in rows {
+                let (source, target) = unsafe (from + row * streamCount * width, to + row * width)
+                unsafe target.update(from: source, count: width)
+                for stream in 1..<streamCount {
+                    unsafe bored_add(source + stream * width, width, target)
+                }
+                unsafe bored_scale(1 / Float(streamCount), width, target)
+            }
+        }
+    }
+
+    /// Adds each token's row of `x` to all of its streams, multiplied by a factor for each stream,
+    /// without fused multiply-add.
+    public func add(
+        _ x: borrowing FloatBuffer, times factors: borrowing FloatBuffer, _ layout: RowLayout,
+        toStreams y: inout FloatBuffer, streamCount: Int, width: Int, rowCount: Int,
+        pool: some ParallelFor
+    ) {
+        precondition(rowCount * width <= x.count && rowCount * streamCount * width <= y.count)
+        layout.check(rowCount: rowCount, width: streamCount, within: factors.count)
+        nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
+        nonisolated(unsafe) let factors = unsafe factors.base + layout.offset
+        pool.share(rowCount: rowCount, rowWork: streamCount * width) { rows in
+            for row in rows {
+                for stream in 0..<streamCount {
+                    unsafe bored_add_scaled(
+                        from + row * width, factors[row * layout.stride + stream], width,
+                        to + (row * streamCount + stream) * width)
+                }
+            }
+        }
+    }
+
+    /// Returns the dot product of the same range of two buffers, as the sum16 of the products.
+    public func dot(_ x: borrowing FloatBuffer, _ y: borrowing FloatBuffer, _ range: Range<Int>)
+        -> Float
+    {
+        precondition(range.lowerBound >= 0 && range.upperBound <= min(x.count, y.count))
+        return unsafe bored_dot(x.base + range.lowerBound, y.base + range.lowerBound, range.count)
+    }
+}

@@ -1,0 +1,163 @@
+import Checkpoints
+import Primitives
+public import Tensors
+
+extension ModelShape.Attention {
+    /// The parameters of sparse attention (DeepSeek-AI 2025). A few small heads, the indexer, score
+    /// all earlier positions, and a token attends only to the best.
+    public struct Indexer: Hashable, Sendable {
+        public var headCount: Int
+        public var headSize: Int
+        /// The number of positions that a token selects, a multiple of `groupSize`.
+        public var budget: Int
+        /// The number of consecutive positions that share a key and are selected together. A token
+        /// also attends to its own group while that is incomplete.
+        public var groupSize = 1
+        public var style = RotaryStyle.halves
+        /// Whether each layer has no indexer and reuses the selection of the layer before it. Empty
+        /// if none does (GLM-5.2).
+        public var reusingLayers: [Bool] = []
+
+        public init(headCount: Int, headSize: Int, budget: Int) {
+            self.headCount = headCount
+            self.headSize = headSize
+            self.budget = budget
+        }
+
+        var querySize: Int { headCount * headSize }
+
+        /// The number of values that carry a token's selection from layer to layer.
+        var carriedSize: Int { reusingLayers.isEmpty ? 0 : budget }
+
+        func isReused(byLayer layer: Int) -> Bool {
+            layer < reusingLayers.count && reusingLayers[layer]
+        }
+    }
+}
+
+extension ModelShape {
+    /// Returns the indexer of a layer that selects positions itself, and nil for any other layer.
+    func indexer(ofLayer layer: Int) -> Attention.Indexer? {
+        guard let indexer = attention.indexer, !indexer.isReused(byLayer: layer),
+            recurrence?.layers[layer] != true
+        else { return nil }
+        return indexer
+    }
+
+    func validateIndexer() throws(ModelError) {
+        guard let indexer = attention.indexer else { return }
+        try require(indexer.headCount, in: 1...Limits.indexerHeadCount, "indexer head count")
+        try require(
+            indexer.headSize, in: 1...PositionSelection.keySizeMaximum / 2, "indexer head size")
+        try require(indexer.budget, in: 1...Limits.indexerBudget, "indexer budget")
+        try require(indexer.groupSize, in: 1...indexer.budget, "indexer group size")
+        try require(
+            indexer.budget % indexer.groupSize == 0 && rotatedSize <= indexer.headSize, "indexer")
+        try require(
+            pooling == nil && attention.window == nil && attention.unrotatedLayers.isEmpty
+                && !attention.hasSinks && attention.borrowingLayerCount == 0
+                && attention.latent?.queryRank != 0 && images.attention == .causal,
+            "sparse attention options")
+        let reusing = indexer.reusingLayers
+        try require(
+            reusing.isEmpty
+                || reusing.count == layerCount && !reusing[0] && reusing.contains(true)
+                    && indexer.groupSize == 1 && recurrence == nil,
+            "layers that reuse a selection")
+    }
+}
+
+extension ShapeReader {
+    /// Reads the indexer of sparse attention. Within its budget, sparse attention equals full
+    /// attention. A latent model can therefore do without one, at the price of a context that ends
+    /// there: if its files lack the weights, or if older nodes must be able to run it.
+    mutating func readIndexer() throws(CheckpointError) {
+        let key = "attention.indexer."
+        guard metadata.has(key + "top_k") else { return }
+        let budget = try metadata.size(key + "top_k", most: 1 << 31)
+        let isOptional = shape.attention.latent != nil
+        let isWanted =
+            checkpoint.includesIndexer && checkpoint.storagePolicy != .compatible
+            && shape.pooling == nil
+        if isOptional,
+            !isWanted || budget >= contextLength || !firstLayerHas("indexer.attn_q_b.weight")
+        {
+            shape.contextLength = min(contextLength, budget)
+            return
+        }
+        var indexer = ModelShape.Attention.Indexer(
+            headCount: try metadata.size(key + "head_count"),
+            headSize: try metadata.size(key + "key_length"), budget: budget)
+        indexer.groupSize =
+            try metadata.integers("attention.compress_ratios")?.first { $0 > 0 }
+            ?? traits.indexerGroupSize
+        indexer.style = traits.indexerRotatesNeighbours ? .neighbouringPairs : .halves
+        if isOptional { indexer.reusingLayers = try readReusingLayers(key + "types") }
+        shape.attention.indexer = indexer
+    }
+
+    private func readReusingLayers(_ key: String) throws(CheckpointError) -> [Bool] {
+        let layers = 0..<max(0, shape.layerCount)
+        var reusing = layers.map { !has("blk.\($0).indexer.attn_q_b.weight") }
+        if case .bools(let selecting) = metadata[key] {
+            guard selecting.count >= layers.count else {
+                throw metadata.wrong(key, "\(layers.count) values", "\(selecting.count)")
+            }
+            reusing = layers.map { !selecting[$0] }
+        } else if let pattern = traits.unstatedReuse, checkpoint.format == .gguf,
+            contextLength >= pattern.contextLength
+        {
+            reusing = layers.map {
+                $0 > pattern.first && ($0 - pattern.first) % pattern.period != 0
+            }
+        }
+        return reusing.contains(true) ? reusing : []
+    }
+}
+
+extension PieceLayout {
+    /// Adds a layer's indexer, if it has one. With latent attention, the queries derive from the
+    /// compressed query and each head has a weight. Otherwise the queries are normalized.
+    mutating func addIndexer(_ layer: Int, _ shape: ModelShape) {
+        guard let indexer = shape.indexer(ofLayer: layer) else { return }
+        let (latent, hidden) = (shape.attention.latent, shape.hiddenSize)
+        addVector(.indexerKeyNorm, indexer.headSize)
+        addVector(latent == nil ? .indexerQueryNorm : .indexerKeyNormBias, indexer.headSize)
+        addPanels(.indexerQuery, rows: indexer.querySize, columns: latent?.queryRank ?? hidden)
+        addPanels(.indexerKey, rows: indexer.headSize, columns: hidden)
+        if latent != nil { addPanels(.indexerWeights, rows: indexer.headCount, columns: hidden) }
+    }
+}
+
+extension TensorSources {
+    /// Returns the name of an indexer's tensor, or nil for any other role.
+    func indexerName(of role: PieceLayout.Role) -> String? {
+        let isLatent = shape.attention.latent != nil
+        return switch role {
+        case .indexerKeyNorm: "indexer.k_norm.weight"
+        case .indexerKeyNormBias: "indexer.k_norm.bias"
+        case .indexerQueryNorm: "indexer.q_norm.weight"
+        case .indexerQuery: isLatent ? "indexer.attn_q_b.weight" : "indexer.q_proj.weight"
+        case .indexerKey: isLatent ? "indexer.attn_k.weight" : "indexer.k_proj.weight"
+        case .indexerWeights: "indexer.proj.weight"
+        default: nil
+        }
+    }
+}
+
+/// The weights of a layer's indexer.
+struct IndexerWeights: Sendable {
+    let keyNorm: NormWeights
+    let queryNorm: FloatVector?
+    let query: PanelMatrix
+    /// The projections of the layer's input to the key and, if heads have weights, to those.
+    let input: [PanelMatrix]
+
+    init?(_ view: PieceView) {
+        guard let norm = view.norm(.indexerKeyNorm, .indexerKeyNormBias) else { return nil }
+        keyNorm = norm
+        queryNorm = view.optionalVector(.indexerQueryNorm)
+        query = view.matrix(.indexerQuery)
+        input = view.products(queryNorm == nil ? [.indexerKey, .indexerWeights] : [.indexerKey])
+    }
+}

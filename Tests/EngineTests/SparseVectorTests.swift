@@ -1,0 +1,44 @@
+import Primitives
+import Tensors
+import TestVectors
+import Testing
+import Transformers
+import Wire
+
+/// `Tests/Vectors/sparse-models.py` wrote these bytes from the text of the specifications.
+@Suite struct SparseVectorTests {
+    private let vectors: ByteVectors
+
+    init() throws { vectors = try ByteVectors("sparse-models.json") }
+
+    @Test func `shapes of version 4 are read`() throws {
+        var indexer = ModelShape.Attention.Indexer(headCount: 2, headSize: 8, budget: 16)
+        indexer.groupSize = 4
+        let streams = try ModelShape(decoding: vectors["shapeWithStreams"])
+        #expect(streams.hyperConnections == .init(streamCount: 4, rank: 320))
+        #expect(streams.attention.indexer == indexer && streams.rowSize == 4 * 64 + 2 * 6)
+        #expect(
+            streams.ngrams
+                == .init(
+                    layer: 1, multipliers: [3, 5, 1 << 63 + 1], rowCounts: [300, 307], headSize: 6,
+                    convolutionRowCount: 10, boundaryID: 99))
+        (indexer.groupSize, indexer.style) = (1, .neighbouringPairs)
+        indexer.reusingLayers = [false, true, true]
+        let reusing = try ModelShape(decoding: vectors["shapeWithReusingLayers"])
+        #expect(reusing.attention.indexer == indexer && reusing.rowSize == 64 + 16)
+        for name in ["WithoutParts", "WithUnknownPart", "WithReusingFirstLayer"] {
+            let bytes = try vectors["invalidShape" + name]
+            #expect(throws: ModelError.self) { try ModelShape(decoding: bytes) }
+        }
+    }
+
+    @Test func `manifests of versions 5 and 6 are read`() throws {
+        let indices = try ["manifest", "manifestWithMTPLayer", "manifestWithEncoder"].map {
+            let manifest = try ModelManifest(decoding: vectors[$0])
+            return [manifest.mtpIndex, manifest.visionIndex]
+        }
+        #expect(indices == [[nil, nil], [4, nil], [nil, 4]])
+        let bytes = try vectors["invalidManifestWithoutEncoder"]
+        #expect(throws: WireError.self) { try ModelManifest(decoding: bytes) }
+    }
+}
