@@ -5,7 +5,7 @@ usage: Scripts/compare-families.py PYTHON [--bored PATH] [--folder DIR] [--threa
        [--models "Qwen3.5 0.8B,gpt-oss-20b"] [--write]
 
 PYTHON is an interpreter with the package xllamacpp, in which llama.cpp runs. The models are written
-to the folder once, 13 GB in all; with --write nothing else is done. Mixtures of experts have fewer
+to the folder once, 25 GB in all; with --write nothing else is done. Mixtures of experts have fewer
 layers than the real model, and as much fewer tokens in their vocabulary, so that every part keeps its
 share of the time. Each program takes the best of a few runs, and the best of all rounds. Prints a row
 of docs/internals/benchmarks.md for each model: our tokens per second divided by llama.cpp's, then
@@ -54,6 +54,8 @@ class Format(NamedTuple):
 F32, F16 = Format(0, 1, 4), Format(1, 1, 2)
 Q8_0, Q4_K, Q6_K, MXFP4 = (
     Format(8, 32, 34), Format(12, 256, 144), Format(14, 256, 210), Format(39, 32, 17))
+# What llama.cpp's quantizer uses in place of Q4_K for rows that aren't a multiple of 256 long.
+Q5_0 = Format(6, 32, 22)
 
 
 class Tensor(NamedTuple):
@@ -71,7 +73,7 @@ class Tensor(NamedTuple):
         return count // self.format.inputs * self.format.size
 
 
-Value = bool | int | float | str | list[int] | list[bool]
+Value = bool | int | float | str | list[int] | list[bool] | tuple[int, ...]
 
 
 class Family(NamedTuple):
@@ -92,6 +94,8 @@ QWEN35: dict[str, Value] = {
     "attention.layer_norm_rms_epsilon": 1e-6, "rope.freq_base": 1e7, "rope.dimension_count": 64,
     "rope.dimension_sections": [11, 11, 10, 0], "full_attention_interval": 4, "ssm.conv_kernel": 4,
     "ssm.state_size": 128, "ssm.group_count": 16}
+# The published n-gram table has 20 million rows for each head. A token reads one of each.
+NGRAM_ROWS, NGRAM_HEADS = 20_000, 16
 FAMILIES = {
     "Qwen3.5 0.8B": Family("qwen35", 24, 24, 1024, 248320, Q4_K, QWEN35 | {
         "feed_forward_length": 3584, "attention.head_count": 8, "ssm.time_step_rank": 16,
@@ -121,6 +125,28 @@ FAMILIES = {
         "attention.key_length": 128, "attention.value_length": 128, "rope.freq_base": 1e6,
         "attention.layer_norm_rms_epsilon": 1e-6, "expert_count": 128, "expert_used_count": 8,
         "expert_feed_forward_length": 768}),
+    "Qwen3.8-Flash-Next": Family("qwen4exp", 48, 4, 2560, 248320, Q4_K, QWEN35 | {
+        "attention.head_count": 24, "ssm.time_step_rank": 48, "ssm.inner_size": 6144,
+        "expert_count": 512, "expert_used_count": 10, "expert_feed_forward_length": 640,
+        "expert_shared_feed_forward_length": 640, "hyper_connection.count": 4,
+        "hyper_connection.low_rank": 320, "attention.indexer.head_count": 4,
+        "attention.indexer.key_length": 128, "attention.indexer.top_k": 2048,
+        "attention.compress_ratios": [0, 0, 0, 4], "ple.layers": [1], "ple.ngram_size": 3,
+        "ple.heads_per_ngram": 8, "ple.conv_kernel": 4, "ple.eos_token_id": 2,
+        "embedding_length_per_layer_input": 160, "ple.layer_multipliers": (1009, 10007, 100003),
+        "ple.head_vocab_sizes": (NGRAM_ROWS,) * NGRAM_HEADS,
+        "ple.head_offsets": tuple(range(0, NGRAM_ROWS * NGRAM_HEADS, NGRAM_ROWS))}),
+    "GLM-5": Family("glm-dsa", 78, 2, 6144, 154880, Q4_K, {
+        "feed_forward_length": 12288, "attention.head_count": 64, "attention.head_count_kv": 1,
+        "attention.layer_norm_rms_epsilon": 1e-5, "rope.freq_base": 1e6, "rope.dimension_count": 64,
+        "attention.q_lora_rank": 2048, "attention.kv_lora_rank": 512, "attention.key_length": 576,
+        "attention.value_length": 512, "attention.key_length_mla": 256,
+        "attention.value_length_mla": 256, "leading_dense_block_count": 1, "expert_count": 256,
+        "expert_used_count": 8, "expert_shared_count": 1, "expert_feed_forward_length": 2048,
+        "expert_group_count": 1, "expert_group_used_count": 1, "expert_gating_func": 2,
+        "expert_weights_scale": 2.5, "expert_weights_norm": True,
+        "attention.indexer.head_count": 32, "attention.indexer.key_length": 128,
+        "attention.indexer.top_k": 2048}),
 }
 
 
@@ -184,6 +210,41 @@ def delta_net(family: Family) -> Iterator[Tensor]:
     yield from norms(size, "ssm_norm")
 
 
+def indexer(family: Family) -> Iterator[Tensor]:
+    hidden, heads, size = family.hidden, *(number(family, f"attention.indexer.{name}") for name in (
+        "head_count", "key_length"))
+    yield from norms(size, "indexer.k_norm")
+    if family.architecture == "qwen4exp":
+        yield from norms(size, "indexer.q_norm")
+        yield Tensor("indexer.q_proj.weight", family.format, (hidden, heads * size))
+        yield Tensor("indexer.k_proj.weight", family.format, (hidden, size))
+        return
+    rank = number(family, "attention.q_lora_rank")
+    yield Tensor("indexer.k_norm.bias", F32, (size,))
+    yield Tensor("indexer.proj.weight", F32, (hidden, heads))
+    yield Tensor("indexer.attn_k.weight", family.format, (hidden, size))
+    yield Tensor("indexer.attn_q_b.weight", family.format, (rank, heads * size))
+
+
+def hyper_connection(family: Family, name: str) -> Iterator[Tensor]:
+    count, rank = (number(family, f"hyper_connection.{key}") for key in ("count", "low_rank"))
+    width = count * family.hidden
+    yield from norms(width, f"{name}_norm")
+    yield Tensor(f"{name}_down.weight", family.format, (width, rank))
+    yield Tensor(f"{name}_up.weight", family.format, (rank, width))
+    if name != "output_hc":
+        yield Tensor(f"{name}_inject.weight", F16, (width, count))
+
+
+def ngram_layer(family: Family) -> Iterator[Tensor]:
+    width = number(family, "hyper_connection.count") * family.hidden
+    inputs = NGRAM_HEADS * number(family, "embedding_length_per_layer_input")
+    yield from norms(width, "ple_norm_key", "ple_norm_query", "ple_norm_conv")
+    yield Tensor("ple_key.weight", family.format, (inputs, width))
+    yield Tensor("ple_value.weight", family.format, (inputs, family.hidden))
+    yield Tensor("ple_conv1d.weight", F32, (number(family, "ple.conv_kernel"), width))
+
+
 def network(family: Family, suffix: str, width: int, kind: Format, *count: int) -> Iterator[Tensor]:
     """One feed-forward network, or as many experts as `count` says."""
     for name, inputs, outputs in (("gate", family.hidden, width), ("up", family.hidden, width),
@@ -206,25 +267,33 @@ def feed_forward(family: Family, layer: int) -> Iterator[Tensor]:
     yield from network(family, "_exps", width, MXFP4 if is_oss else family.format, count)
     if is_oss:
         yield Tensor("ffn_gate_inp.bias", F32, (count,))
-    if family.architecture == "deepseek2":
+    is_latent, is_gated = "attention.kv_lora_rank" in fields, "ssm.state_size" in fields
+    if is_latent:
         yield Tensor("exp_probs_b.bias", F32, (count,))
-    if family.architecture in ("deepseek2", "qwen35moe"):
+    if is_latent or is_gated:
         yield from network(family, "_shexp", width, family.format)
-    if family.architecture == "qwen35moe":
+    if is_gated:
         yield Tensor("ffn_gate_inp_shexp.weight", F32, (hidden,))
 
 
 def layer_tensors(family: Family, layer: int) -> Iterator[Tensor]:
     has_post = family.architecture in ("gpt-oss", "qwen35", "qwen35moe")
-    yield from norms(family.hidden, "attn_norm", "post_attention_norm" if has_post else "ffn_norm")
-    if family.architecture == "deepseek2":
-        yield from latent_attention(family)
-    elif not family.architecture.startswith("qwen35"):
-        yield from attention(family)
-    elif layer % 4 == 3:
-        yield from attention(family, gates=2)
+    if "hyper_connection.count" in family.fields:
+        yield from hyper_connection(family, "hc_attn")
+        yield from hyper_connection(family, "hc_ffn")
     else:
+        second = "post_attention_norm" if has_post else "ffn_norm"
+        yield from norms(family.hidden, "attn_norm", second)
+    if family.fields.get("ple.layers") == [layer]:
+        yield from ngram_layer(family)
+    is_hybrid = "ssm.state_size" in family.fields
+    if is_hybrid and layer % 4 != 3:
         yield from delta_net(family)
+    else:
+        is_latent = "attention.kv_lora_rank" in family.fields
+        yield from latent_attention(family) if is_latent else attention(family, 1 + is_hybrid)
+        if "attention.indexer.top_k" in family.fields:
+            yield from indexer(family)
     yield from feed_forward(family, layer)
 
 
@@ -232,7 +301,13 @@ def all_tensors(family: Family, vocabulary: int) -> Iterator[Tensor]:
     head = Q8_0 if family.format == Q8_0 else Q6_K
     yield Tensor("token_embd.weight", head if family.is_tied else family.format,
                  (family.hidden, vocabulary))
-    yield from norms(family.hidden, "output_norm")
+    if "hyper_connection.count" in family.fields:
+        yield from hyper_connection(family, "output_hc")
+    else:
+        yield from norms(family.hidden, "output_norm")
+    if "ple.layers" in family.fields:
+        size = number(family, "embedding_length_per_layer_input")
+        yield Tensor("per_layer_token_embd.weight", Q8_0, (size, NGRAM_HEADS * NGRAM_ROWS))
     if not family.is_tied:
         yield Tensor("output.weight", head, (family.hidden, vocabulary))
     for layer in range(family.written):
@@ -261,6 +336,8 @@ def stretch(tensor: Tensor, rng: random.Random) -> bytes:
             data[start] = 120
         elif kind == Q8_0:
             struct.pack_into("<e", data, start, spread / 74)
+        elif kind == Q5_0:
+            struct.pack_into("<e", data, start, spread / 9)
         elif kind == Q6_K:
             struct.pack_into("<e", data, start + 208, spread / 1370)
         else:
@@ -285,6 +362,8 @@ def field(value: Value) -> bytes:
             return struct.pack("<If", 6, value)
         case str():
             return struct.pack("<I", 8) + text(value)
+        case tuple():
+            return struct.pack(f"<IIQ{len(value)}Q", 9, 10, len(value), *value)
         case list():
             return struct.pack("<IIQ", 9, 5, len(value)) + struct.pack(f"<{len(value)}i", *value)
 
@@ -304,7 +383,10 @@ def vocabulary_fields(count: int) -> dict[str, bytes]:
 
 def write_model(path: str, name: str, family: Family) -> None:
     vocabulary = family.vocabulary * family.written // family.layers // 256 * 256
-    tensors = list(all_tensors(family, vocabulary))
+    # The prompts have token IDs of up to 8,300.
+    vocabulary = max(vocabulary, 8448)
+    tensors = [tensor._replace(format=Q5_0) if tensor.dimensions[0] % tensor.format.inputs
+               else tensor for tensor in all_tensors(family, vocabulary)]
     fields = {"general.architecture": field(family.architecture), "general.name": field(name)}
     own: dict[str, Value] = {"block_count": family.written, "context_length": 4096,
                              "embedding_length": family.hidden, "vocab_size": vocabulary}
