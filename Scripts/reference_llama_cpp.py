@@ -4,6 +4,7 @@
 
 import base64
 import ctypes
+import json
 import subprocess
 import sys
 from pathlib import Path
@@ -34,6 +35,9 @@ def convert(
     fields = conversion.ModelBase.load_hparams(directory, False)
     name = conversion.get_model_architecture(fields, conversion.ModelType.TEXT)
     changes: dict[str, Any] = {}
+    # transformers fills in fields for experts, by which the converter would take any Nemotron for a
+    # mixture of experts.
+    own = json.loads((directory / "config.json").read_text()) if "Nemotron" in name else None
     converter = conversion.get_model_class(name)
     if pre_tokenizer is None:
         changes["set_vocab"] = conversion.TextModel._set_vocab_none
@@ -54,7 +58,7 @@ def convert(
         mock.patch.dict(gguf.TensorNameMap.block_mappings_cfg),
     ):
         changed = type(name, (converter,), changes | {"model_arch": converter.model_arch})
-        changed(directory, file_type, target, eager=True).write()
+        changed(directory, file_type, target, eager=True, hparams=own).write()
 
 
 def convert_projector(directory: Path, target: Path, kind: str = "F16") -> None:

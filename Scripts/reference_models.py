@@ -19,6 +19,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+import reference_published
 import safetensors.torch
 import torch
 import transformers
@@ -177,6 +178,8 @@ def variants(gemma, moe, long):
     yield LAST_ROW, t.Qwen3Config, dict(head_dim=32, tie_word_embeddings=True)
     yield from encoders(gemma)
     yield from sparse(chosen)
+    yield from hybrids()
+    yield from balanced()
 
 
 def encoders(gemma):
@@ -221,6 +224,73 @@ def sparse(latent: dict[str, Any]) -> Iterator[tuple[str, Any, dict[str, Any]]]:
         eos_token_id=192)
     yield "qwen4-moe", t.Qwen4MoeTextConfig, dict(experts, ple_layer_ids=[3], ple_embed_dim=48)
     yield "qwen4exp", t.Qwen4ExpTextConfig, dict(experts, ple_layer_ids=[1])
+
+
+def hybrids() -> Iterator[tuple[str, Any, dict[str, Any]]]:
+    """Models with Mamba-2 layers, and models in NVFP4."""
+    t = transformers
+    nemotron = dict(
+        head_dim=24, ssm_state_size=16, mamba_num_heads=8, mamba_head_dim=16, n_groups=2,
+        time_step_min=1e-9, n_routed_experts=6, moe_intermediate_size=64, routed_scaling_factor=2.5,
+        moe_shared_expert_intermediate_size=128, hybrid_override_pattern="MEM*EME")
+    yield "nemotron", t.NemotronHConfig, dict(nemotron, moe_latent_size=48, n_group=2)
+    yield "nemotron-dense", t.NemotronHConfig, dict(nemotron, hybrid_override_pattern="M-M*-M-M")
+    yield "nemotron-published", t.NemotronHConfig, dict(nemotron, moe_latent_size=32)
+    yield "nemotron-nvfp4", t.NemotronHConfig, nemotron
+    yield "nemotron-fp8", t.NemotronHConfig, nemotron
+    yield "qwen3-nvfp4", t.Qwen3Config, dict(head_dim=32, intermediate_size=128)
+    granite = dict(
+        attention_multiplier=0.25, embedding_multiplier=3, residual_multiplier=0.5, logits_scaling=2)
+    yield "granite3-experts", t.GraniteMoeConfig, dict(granite, num_local_experts=5)
+    granite.update(
+        num_hidden_layers=4, mamba_n_heads=8, mamba_d_state=24, position_embedding_type="nope",
+        layer_types=["linear_attention", "full_attention", "linear_attention", "linear_attention"])
+    yield "granite4-hybrid", t.GraniteMoeHybridConfig, dict(
+        granite, num_local_experts=0, num_experts_per_tok=0, shared_intermediate_size=96)
+    yield "granite4-experts", t.GraniteMoeHybridConfig, dict(
+        granite, num_local_experts=5, intermediate_size=32, shared_intermediate_size=48)
+
+
+def balanced() -> Iterator[tuple[str, Any, dict[str, Any]]]:
+    """Models with balanced hyper-connections. Their indexers drop most of the longer texts."""
+    t = transformers
+    both = dict(
+        num_hidden_layers=4, q_lora_rank=32, moe_intermediate_size=64, n_routed_experts=6,
+        num_experts_per_tok=2, index_n_heads=16, index_head_dim=16, swiglu_limit=1.5)
+    glm = dict(
+        both, num_key_value_heads=4, kv_lora_rank=32, v_head_dim=24, qk_nope_head_dim=16,
+        layer_types=["linear_attention", "full_attention"] * 2, index_topk=8, index_kpool=4,
+        mlp_layer_types=["dense"] + ["sparse"] * 3, linear_head_dim=16, linear_num_heads=4)
+    yield "glm53", glm_with_images, dict(glm, hc_mult=3, index_kpool=2, linear_num_heads=3)
+    yield "glm53-published", glm_with_images, glm
+    sparse, heavy = "compressed_sparse_attention", "heavily_compressed_attention"
+    deepseek = dict(
+        both, num_key_value_heads=1, head_dim=32, partial_rotary_factor=0.25, sliding_window=6,
+        o_groups=2, o_lora_rank=32, index_topk=3, mlp_layer_types=["hash_moe"] * 2 + ["moe"] * 2,
+        layer_types=["sliding_attention", sparse, heavy, sparse], intermediate_size=64,
+        rope_parameters=dict(rope_type="yarn", factor=4.0, original_max_position_embeddings=64))
+    yield "deepseek4", t.DeepseekV4Config, dict(
+        deepseek, hc_mult=2, compress_rates={sparse: 4, heavy: 10})
+    yield "deepseek4-published", t.DeepseekV4Config, deepseek
+    yield "deepseek4-fp8", t.DeepseekV4Config, deepseek
+
+
+def glm_with_images(**fields: Any) -> Any:
+    """GLM-5.3-Flash exists only with a vision encoder."""
+    vision = dict(depth=1, hidden_size=16, num_heads=2, intermediate_size=16, out_hidden_size=64,
+                  projection_intermediate_size=16)
+    return transformers.Glm5NextConfig(text_config=fields, vision_config=vision)
+
+
+def draw_routing(model: Any, seed: int) -> None:
+    """Fills the routers' selection biases and tables of experts, which are not parameters."""
+    generator = torch.Generator().manual_seed(seed)
+    for name, buffer in sorted(model.named_buffers()):
+        if name.endswith("e_score_correction_bias"):
+            buffer.copy_((0.1 * torch.randn(buffer.shape, generator=generator)).bfloat16())
+        elif name.endswith("tid2eid"):
+            order = torch.rand(len(buffer), model.config.n_routed_experts, generator=generator)
+            buffer.copy_(order.argsort()[:, :buffer.shape[1]])
 
 
 def with_images(**fields):
@@ -383,8 +453,12 @@ def make(folder, index, name, configuration, fields):
         name == LAST_ROW or getattr(config, "use_bidirectional_attention", False)
         or config.model_type in ("bert", "roberta", "xlm-roberta", "modernbert", "nomic_bert"))
     kind = transformers.AutoModel if encoder else transformers.AutoModelForCausalLM
+    if configuration is glm_with_images:
+        kind = transformers.AutoModelForImageTextToText
     model = kind.from_config(config, attn_implementation="eager").float().eval()
     randomise(model, 1_000 + index)
+    if config.model_type in ("nemotron_h", "glm5_next", "deepseek_v4"):
+        draw_routing(model, index)
     generator = torch.Generator().manual_seed(7)
     target = folder / name
     target.mkdir(parents=True, exist_ok=True)
@@ -393,6 +467,9 @@ def make(folder, index, name, configuration, fields):
         encoder_reference(model, generator, name == LAST_ROW, matrices) if encoder
         else decoder_reference(model, generator))
     model.to(torch.bfloat16).save_pretrained(target, safe_serialization=True)
+    if name in reference_published.FORMS:
+        model = reference_published.rewrite(name, target, kind)
+        reference = decoder_reference(model, generator.manual_seed(7))
     if configuration is with_images:
         leave_out_what_is_usual(target / "config.json")
     leave_out(target / "config.json", LEFT_OUT.get(name, []))

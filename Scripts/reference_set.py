@@ -54,7 +54,9 @@ CONVERTED_ARCHITECTURES = [
     "llama-bias", "llama-linear", "llama-llama3", "llama-plain", "llama-yarn", "llama-yarn-betas",
     "mistral-full", "mixtral", "modernbert", "phi2", "phi3", "phi3-longrope", "phi3-partial",
     "phi3-window", "qwen2", "qwen2-yarn", "qwen3", "qwen3-bias", "qwen3moe", "roberta",
-    "xlm-roberta", "deepseek32-sparse", "glm5-sparse", "glm52", "qwen4exp",
+    "xlm-roberta", "deepseek32-sparse", "glm5-sparse", "glm52", "qwen4exp", "nemotron-dense",
+    "nemotron-published", "nemotron-nvfp4", "granite3-experts", "granite4-hybrid",
+    "granite4-experts", "glm53-published", "deepseek4-published",
 ]
 
 

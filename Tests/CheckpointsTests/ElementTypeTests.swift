@@ -71,10 +71,10 @@ import Testing
         }
     }
 
-    @Test func `are all decodable, but for one that is never stored and the newest`() throws {
+    @Test func `are all decodable, but for one that is never stored`() throws {
         let named = Set(try rows().map(\.type))
         let quantised = ElementType.allCases.filter { $0.block.elementCount > 1 }
-        #expect(quantised.filter { !ElementType.decodable.contains($0) } == [.q8_1, .nvfp4])
+        #expect(quantised.filter { !ElementType.decodable.contains($0) } == [.q8_1])
         #expect(quantised.filter { !named.contains($0) } == [.q8_1, .q8_K, .nvfp4, .q1_0, .q2_0])
     }
 

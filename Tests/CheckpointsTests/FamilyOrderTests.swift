@@ -92,8 +92,10 @@ struct FamilyOrderTests {
     }
 
     @Test(arguments: [
-        ("granitemoehybrid", ", \"layer_types\": [\"mamba\", \"attention\"]", "'mamba'"),
-        ("granitemoehybrid", ", \"num_local_experts\": 62", "num_local_experts"),
+        ("granitemoehybrid", ", \"mamba_n_groups\": 2", "mamba_n_groups"),
+        ("granitemoehybrid", ", \"time_step_limit\": [0, 0.5]", "time_step_limit"),
+        ("nemotron_h", "", "layers_block_type"), ("deepseek_v4", "", "compress_ratios"),
+        ("glm5_next_text", ", \"qk_rope_head_dim\": 64", "qk_rope_head_dim"),
         ("olmo2", ", \"hidden_act\": \"gelu\"", "hidden_act"),
         ("deepseek_v3", ", \"rope_interleave\": false", "rope_interleave"),
         ("smollm3", ", \"use_sliding_window\": true", "use_sliding_window"),
@@ -114,7 +116,7 @@ struct FamilyOrderTests {
         "granite", "granitemoehybrid", "kimi_k2", "lfm2", "minimax_m2", "ministral3",
         "muse_glimmer_text", "olmo2",
         "olmo3", "qwen3_5_moe_text", "qwen3_5_text", "qwen3_next", "smollm3",
-        "qwen4_text", "qwen4_moe_text", "qwen4_exp_text",
+        "qwen4_text", "qwen4_moe_text", "qwen4_exp_text", "glm5_next_text", "granitemoe",
     ])
     func `a file that says only its type is of the usual size`(type: String) throws {
         let checkpoint = try Self.open(type, "", [("model.embed_tokens.weight", [4, 8])])

@@ -142,7 +142,7 @@ struct GGUFTests {
 
     @Test func `tensors that nobody reads may be empty or of a type that is not known`() throws {
         for (number, name) in [
-            (UInt32(40), "NVFP4"), (43, "F8_E4M3"),
+            (UInt32(43), "F8_E4M3"),
             (99, "GGML's number 99"),
         ] {
             var builder = GGUFBuilder.llama()

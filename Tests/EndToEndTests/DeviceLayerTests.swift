@@ -25,15 +25,18 @@ import Transformers
     /// - Parameter kernels: The kernels for each step, by step number.
     /// - Returns: The bits of all results and of the final caches.
     private func story(
-        _ model: LocalModel, seed: UInt64, stepCount: Int, isRounded: Bool = false,
+        _ model: LocalModel, seed: UInt64, stepCount: Int,
+        precisions: [Precision] = [.full, .full, .full],
         kernels: (Int) -> Kernels
     ) -> [UInt32] {
         let shape = model.shape
-        func newCache() -> RequestKVCache {
-            RequestKVCache(shape: shape, layers: shape.layers, capacity: 1_024)
+        func newCache(_ index: Int) -> RequestKVCache {
+            RequestKVCache(
+                shape: shape, layers: shape.layers, capacity: 1_024,
+                precision: precisions[index])
         }
         var random = SeededRandom(seed: seed)
-        var caches = (0..<3).map { _ in newCache() }
+        var caches = (0..<3).map(newCache)
         var hidden = FloatBuffer(count: 96 * shape.rowSize)
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: 96)
         var bits: [UInt32] = []
@@ -43,11 +46,10 @@ import Transformers
             if step % 3 == 1 { caches[chosen].truncate(to: max(0, count - random.below(9))) }
             if step % 7 == 6 {
                 let bytes = caches[chosen].bytes(of: 0..<caches[chosen].positionCount)
-                caches[chosen] = newCache()
+                caches[chosen] = newCache(chosen)
                 #expect(caches[chosen].append(bytes: bytes))
             }
             let batch = caches.prefix(1 + random.below(3)).enumerated().map { index, cache in
-                if isRounded { cache.activations = [.q8, .f32, .bf16][index] }
                 let rowCount = 1 + random.below(index == 0 ? 60 : 3)
                 return Segment(
                     cache: cache, rowCount: rowCount, outputRowCount: random.below(rowCount + 1))
@@ -78,11 +80,23 @@ import Transformers
 
     @Test func `activations are rounded after every layer on a device too`() throws {
         let (device, model) = (try start(), try model(.q8))
-        let bits = story(model, seed: 1, stepCount: 4, isRounded: true) { _ in .best(device: device)
+        let own = [Precision(activations: .q8), .full, Precision(activations: .bf16)]
+        let bits = story(model, seed: 1, stepCount: 4, precisions: own) { _ in
+            .best(device: device)
         }
-        let isSame = bits == story(model, seed: 1, stepCount: 4, isRounded: true) { _ in .best() }
+        let isSame = bits == story(model, seed: 1, stepCount: 4, precisions: own) { _ in .best() }
         let isRounded = bits != story(model, seed: 1, stepCount: 4) { _ in .best() }
         #expect(isSame && isRounded && device.blockCount == 4 * 6)
+    }
+
+    @Test func `attention over a q8 cache stays on the CPU`() throws {
+        let (device, model) = (try start(), try model(.q8))
+        let own = [Precision(cache: .q8), .full, .full]
+        let bits = story(model, seed: 1, stepCount: 4, precisions: own) { _ in
+            .best(device: device)
+        }
+        let isSame = bits == story(model, seed: 1, stepCount: 4, precisions: own) { _ in .best() }
+        #expect(isSame && device.blockCount < 4 * 6)
     }
 
     /// The model has 0.65 MB of weights, and each cache 0.2 MB at first.

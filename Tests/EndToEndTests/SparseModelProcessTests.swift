@@ -18,7 +18,9 @@ import Testing
     }
 
     /// The cut comes before the layer that adds n-gram embeddings, or inside a reused selection.
-    @Test(arguments: [("qwen4-moe", "2"), ("glm52", "3")])
+    @Test(arguments: [
+        ("qwen4-moe", "2"), ("glm52", "3"), ("deepseek4-published", "2"), ("qwen3-nvfp4", "2"),
+    ])
     func `two nodes write what one machine writes`(name: String, layerCount: String) throws {
         let mesh = try ProcessMesh(named: "sparse")
         for data in [mesh.data(0), mesh.clientData] { _ = try bring(name, mesh, to: data) }
@@ -31,6 +33,30 @@ import Testing
         let together = try mesh.prompt(Self.text, through: try mesh.address(0), Self.options)
         #expect(alone.code == 0 && together.code == 0, "\(alone.output) \(together.output)")
         #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
+    }
+
+    @Test(arguments: ["deepseek4", "granite3-experts"])
+    func `a node with too little memory reads experts from disk, as the planner offers`(
+        name: String
+    ) throws {
+        let mesh = try ProcessMesh(named: "disk")
+        for data in [mesh.data(0), mesh.clientData] { _ = try bring(name, mesh, to: data) }
+        let plan = ["model", "plan", "tiny", "--alone", "--data", mesh.clientData]
+        let needed = try #require(
+            try mesh.run(plan + ["--json"]).field("neededBytes").flatMap { Int($0) })
+        let memory = ["--memory", "\(needed - 20_000)"]
+        let offer = try mesh.run(plan + memory)
+        let match = try #require(
+            offer.output.firstMatch(of: /--expert-memory\s+(\d+)/), "\(offer.output)")
+        #expect(offer.code == 1)
+        try mesh.start(0, peer: nil, ["--model", "tiny", "--expert-memory", "\(match.1)"] + memory)
+        for options in [Self.options, Self.options + ["--kv-cache", "q8"]] {
+            let alone = try mesh.prompt(Self.text, options)
+            let served = try mesh.prompt(Self.text, through: try mesh.address(0), options)
+            #expect(alone.code == 0 && served.code == 0, "\(alone.output) \(served.output)")
+            #expect(alone.field("ids") != nil && alone.field("ids") == served.field("ids"))
+            #expect(!served.output.contains("too large"))
+        }
     }
 
     @Test func `a model that was stored without its indexer stays so`() throws {

@@ -100,7 +100,7 @@ import Wire
         #expect(try text(checked, "ids") == text(mesh.prompt(Self.question, options), "ids"))
         let file = "\(mesh.data(0))/evidence/\(try DataDirectory(mesh.data(1)).keys().id.short)"
         let testimony = try Evidence(decoding: FileBytes.read(file)).testimony
-        #expect(testimony.transcript.hashedStepCount > 0 && testimony.activations == .q8)
+        #expect(testimony.transcript.hashedStepCount > 0 && testimony.precision.activations == .q8)
         let audit = try mesh.run(["audit", file, "--json", "--data", mesh.clientData])
         #expect(try text(audit, "verdict") == "lied")
     }

@@ -25,7 +25,7 @@ final class EngineChain {
             record = NodeRecord(
                 keys: keys, sequence: 1,
                 addresses: [PeerAddress(127, 0, 0, 1, port: UInt16(7_000 + number))],
-                flags: .linkAware)
+                flags: .linkAware, reach: Reach(), capabilities: .quantizedCache)
             self.layers = layers
             core = PipelineCore(keys: keys, record: record, puzzleBitCount: 0, firstNumber: 1)
             engine = StageEngine(
@@ -154,7 +154,7 @@ final class EngineChain {
             core.client.open(
                 id, model: Self.model, chain: members[1...3].map(\.assignment),
                 hiddenSize: shape.rowSize, imageValueCount: imageValueCount, positionLimit: limit,
-                activations: settings.activations, at: now, into: &outgoing)
+                precision: settings.precision, at: now, into: &outgoing)
             return id
         }
         var turnCount = 0
@@ -379,7 +379,7 @@ final class CarelessDrafter: Drafter {
     func draft(after ids: [Int], count: Int) -> [Int] {
         var guess = Array(text[min(ids.count, text.count)...].prefix(count))
         let place = ids.count % 7
-        if place < guess.count { guess[place] = (guess[place] + 1) % 500 }
+        if place < guess.count { guess[place] ^= 1 }
         return guess
     }
 }

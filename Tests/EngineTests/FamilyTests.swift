@@ -10,36 +10,48 @@ import Transformers
     static let names = [
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
         "gemma4-e", "gemma4-moe", "ministral3", "granite", "olmo3", "smollm3", "lfm2",
-        "glm52", "qwen4", "qwen4-moe",
+        "glm52", "qwen4", "qwen4-moe", "nemotron", "granite4-experts", "glm53", "deepseek4",
     ]
     /// The families with recurrent layers or sparse attention, whose state is unusual.
-    static let statefulNames = ["qwen35", "qwen35moe", "lfm2", "glm52", "qwen4-moe"]
+    static let statefulNames = [
+        "qwen35", "qwen35moe", "lfm2", "glm52", "qwen4-moe", "nemotron", "glm53", "deepseek4",
+    ]
+
+    /// The families that also run with a q8 cache.
+    static let quantizedNames = ["gptoss", "deepseek3", "gemma4-e", "nemotron"]
 
     private static let prompt = (0..<70).map { 3 + $0 * $0 % 211 }
 
-    private static func settings(tokenCount: Int) throws -> GenerationSettings {
-        GenerationSettings(
+    private static func settings(tokenCount: Int, cache: CacheFormat = .f16) throws
+        -> GenerationSettings
+    {
+        var settings = GenerationSettings(
             sampling: try SamplingSettings(temperature: 1, seed: 5), maximumTokenCount: tokenCount)
+        settings.precision.cache = cache
+        return settings
     }
 
     private static func answerAlone(
-        _ model: LocalModel, to promptIDs: [Int], tokenCount: Int
+        _ model: LocalModel, to promptIDs: [Int], tokenCount: Int, cache: CacheFormat = .f16
     ) throws -> [Int] {
         var generation = try Generation(
-            promptIDs: promptIDs, settings: try settings(tokenCount: tokenCount),
+            promptIDs: promptIDs, settings: try settings(tokenCount: tokenCount, cache: cache),
             vocabularySize: model.shape.vocabularySize, contextLength: model.shape.contextLength)
         var run = LocalRun(
             model, kernels: Kernels(level: .detected),
-            positionCount: generation.cachePositionCount, rowCountMaximum: 64)
+            positionCount: generation.cachePositionCount, rowCountMaximum: 64,
+            precision: Precision(cache: cache))
         run.run(&generation)
         return Array(generation.answerIDs)
     }
 
     /// One stage is killed, and the owner of another comes back.
-    @Test(arguments: names)
-    func `writes what one machine writes, whatever becomes of its stages`(name: String) throws {
+    @Test(arguments: names.map { ($0, CacheFormat.f16) } + quantizedNames.map { ($0, .q8) })
+    func `writes what one machine writes, whatever becomes of its stages`(
+        name: String, cache: CacheFormat
+    ) throws {
         let (model, pieces) = try ReferenceModels.random(name)
-        let expected = try Self.answerAlone(model, to: Self.prompt, tokenCount: 60)
+        let expected = try Self.answerAlone(model, to: Self.prompt, tokenCount: 60, cache: cache)
         for stage in 0..<3 {
             let chain = try EngineChain(model, pieces: pieces)
             chain.plan = [
@@ -47,7 +59,7 @@ import Transformers
                 (30 + stage, { $0.reclaim(stage: (stage + 1) % 3, isAtOnce: stage == 2) }),
             ]
             let answer = try chain.answer(
-                to: Self.prompt, settings: try Self.settings(tokenCount: 60),
+                to: Self.prompt, settings: try Self.settings(tokenCount: 60, cache: cache),
                 draftedBy: stage == 0 ? PromptLookup() : CarelessDrafter(Self.prompt + expected))
             #expect(answer == expected, "stage \(stage)")
             #expect(
@@ -69,17 +81,22 @@ import Transformers
     }
 
     /// Each turn resends the whole conversation, but templates drop the end of the previous prompt.
-    @Test(arguments: statefulNames)
-    func `runs no row of a chat again that an earlier turn ran`(name: String) throws {
+    @Test(
+        arguments: statefulNames.map { ($0, CacheFormat.f16) } + [
+            ("granite", .q8), ("qwen35", .q8),
+        ])
+    func `runs no row of a chat again that an earlier turn ran`(name: String, cache: CacheFormat)
+        throws
+    {
         let (model, pieces) = try ReferenceModels.random(name)
         let chain = try EngineChain(
             model, pieces: pieces, holderCount: 1, keepTime: .seconds(600))
         var (prompt, knownCount) = (Self.prompt, 0)
         for (turn, cutCount) in [0, 2, 0].enumerated() {
-            let expected = try Self.answerAlone(model, to: prompt, tokenCount: 40)
+            let expected = try Self.answerAlone(model, to: prompt, tokenCount: 40, cache: cache)
             let before = chain.sharedRowCount
             let answer = try chain.answer(
-                to: prompt, settings: try Self.settings(tokenCount: 40),
+                to: prompt, settings: try Self.settings(tokenCount: 40, cache: cache),
                 draftedBy: CarelessDrafter(prompt + expected))
             #expect(answer == expected && chain.losses.isEmpty)
             // Without a state to resume from, a stage can also reuse rows that it ran as drafts.

@@ -62,7 +62,7 @@ struct ImageModel {
         var settings = GenerationSettings(
             sampling: try SamplingSettings(temperature: 1, seed: 5), maximumTokenCount: 16,
             likelihoodCount: 0)
-        (settings.images, settings.activations) = (images, activations)
+        (settings.images, settings.precision.activations) = (images, activations)
         return settings
     }
 
@@ -77,7 +77,7 @@ struct ImageModel {
         var generation = try generation(settings)
         var run = LocalRun(
             model, kernels: Kernels(level: .detected), positionCount: generation.cachePositionCount,
-            rowCountMaximum: 16, activations: settings.activations)
+            rowCountMaximum: 16, precision: settings.precision)
         run.run(&generation, drafting: drafting)
         return generation
     }

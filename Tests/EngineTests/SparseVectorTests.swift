@@ -32,6 +32,28 @@ import Wire
         }
     }
 
+    @Test func `shapes with Mamba-2, Kimi Delta and compressed attention are read`() throws {
+        let mamba = try ModelShape(decoding: vectors["shapeWithMamba"])
+        let space = Kernels.StateSpace(headCount: 4, headSize: 16, stateSize: 24, groupCount: 2)
+        #expect(mamba.recurrence?.mamba == space && mamba.rotatedSize == 0)
+        #expect(mamba.feedForward.absentLayers == [false, true, false])
+        #expect(mamba.feedForward.activation == .squaredRelu)
+        #expect(mamba.feedForward.experts.latentSize == 32)
+        let kimi = try ModelShape(decoding: vectors["shapeWithKimiDelta"])
+        #expect(kimi.recurrence?.deltaNet?.decayBound == -5)
+        let shape = try ModelShape(decoding: vectors["shapeWithCompressedAttention"])
+        #expect(
+            shape.attention.compressed
+                == .init(
+                    queryRank: 24, window: 128, outputGroupCount: 2, outputRank: 16,
+                    groupSizes: [0, 4, 128]))
+        #expect(
+            shape.hyperConnections?.balancing
+                == .init(roundCount: 20, epsilon: 0.25, weighsHead: true))
+        #expect(shape.feedForward.limit == 10 && shape.feedForward.experts.usesRootSoftplus)
+        #expect(shape.rowSize == 4 * 64 + 2 && shape.tokenLayerCount == 1)
+    }
+
     @Test func `manifests of versions 5 and 6 are read`() throws {
         let indices = try ["manifest", "manifestWithMTPLayer", "manifestWithEncoder"].map {
             let manifest = try ModelManifest(decoding: vectors[$0])

@@ -59,9 +59,9 @@ import Wire
         mesh.add(1, holding: 0..<4)
         mesh.trust.privateLayerCount = 1
         #expect(mesh.planner.obstacle(to: all, isLoadingHere: false) == .holdersNotAllowed(all))
-        mesh.request.load.activations = .q8
+        mesh.request.load.precision.activations = .q8
         let obstacle = mesh.planner.obstacle(to: all, isLoadingHere: false)
-        #expect(obstacle == .holdersIncompatible(all, .q8))
+        #expect(obstacle == .holdersIncompatible(all, Precision(activations: .q8)))
     }
 
     @Test mutating func `a successor is a single node from outside the chain`() {

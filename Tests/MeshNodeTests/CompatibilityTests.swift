@@ -12,7 +12,7 @@ struct CompatibilityTests {
     private let network = NodeNetwork()
 
     /// Why a request can't run if its only holder has this record; nil if the holder is chosen.
-    private func obstacle(flags: RecordFlags, scheme: UInt8, _ format: ActivationFormat) throws
+    private func obstacle(flags: RecordFlags, scheme: UInt8, _ precision: Precision) throws
         -> RequestEnd?
     {
         let entry = network.add(1)
@@ -37,7 +37,7 @@ struct CompatibilityTests {
         let id = network.with(entry) {
             $0.receive(message: message.bytes, from: keys.id, at: network.now, into: &$1)
             return $0.openRequest(
-                model: network.digest, positionLimit: 16, load: RequestLoad(activations: format),
+                model: network.digest, positionLimit: 16, load: RequestLoad(precision: precision),
                 patience: .seconds(1), at: network.now, into: &$1)
         }
         network.run(for: .seconds(2))
@@ -48,13 +48,19 @@ struct CompatibilityTests {
     func `a node of an earlier release serves f32 only`(format: ActivationFormat, isNew: Bool)
         throws
     {
-        let end = try obstacle(flags: isNew ? [.linkAware] : [], scheme: 1, format)
+        let precision = Precision(activations: format)
+        let end = try obstacle(flags: isNew ? [.linkAware] : [], scheme: 1, precision)
         let isAble = isNew || format == .f32
-        #expect(end == (isAble ? nil : .holdersIncompatible([LayerRange(0, 4)], format)))
+        #expect(end == (isAble ? nil : .holdersIncompatible([LayerRange(0, 4)], precision)))
     }
 
     @Test func `a node of another scheme serves nothing`() throws {
-        let end = try obstacle(flags: [.linkAware], scheme: 2, .f32)
-        #expect(end == .holdersIncompatible([LayerRange(0, 4)], .f32))
+        let end = try obstacle(flags: [.linkAware], scheme: 2, .full)
+        #expect(end == .holdersIncompatible([LayerRange(0, 4)], .full))
+    }
+
+    @Test func `a node that does not announce it serves no q8 cache`() throws {
+        let end = try obstacle(flags: [.linkAware], scheme: 1, Precision(cache: .q8))
+        #expect(end == .holdersIncompatible([LayerRange(0, 4)], Precision(cache: .q8)))
     }
 }

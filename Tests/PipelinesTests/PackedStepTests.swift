@@ -101,7 +101,7 @@ private struct Stage: ~Copyable {
             rows: try vector("givenRows"))
         step.isLast = true
         let honest = testimony.honestTranscript(of: [step], outputs: [try vector("madeRows")])
-        #expect(honest == testimony.transcript && testimony.activations == .q8)
+        #expect(honest == testimony.transcript && testimony.precision.activations == .q8)
     }
 
     @Test(arguments: ["bf16", "q8", "float16", "quantized"])

@@ -122,6 +122,8 @@ private struct Scene {
             }
         }
         for block in 0..<outputs * blocks {
+            // The matrix's scale is then near 1/1024, of either sign.
+            if format == .nvfp4 { bytes[block * size + 3] = bytes[block * size + 3] & 0x80 | 0x3A }
             for at in format.factorOffsets {
                 let half = Kernels.halfBits(random.even() / 64)
                 bytes[block * size + at] = UInt8(truncatingIfNeeded: half)

@@ -83,10 +83,10 @@ func ulps(_ value: Float, _ reference: Double) -> Double {
 /// Creates a single-layer cache with all its pages allocated.
 func makeCache(
     headCount: Int, headSize: Int, valueSize: Int? = nil, capacity: Int,
-    pagePositionCount: Int = 64
+    pagePositionCount: Int = 64, format: CacheFormat = .f16
 ) -> KeyValueCache {
     let heads = CachedHeads(
-        count: headCount, keySize: headSize, valueSize: valueSize ?? headSize)
+        count: headCount, keySize: headSize, valueSize: valueSize ?? headSize, format: format)
     let layout = KeyValueLayout(layers: [heads], pagePositionCount: pagePositionCount)
     var cache = KeyValueCache(layout, capacity: capacity)
     while cache.pagedCount < cache.capacity { cache.addPage() }

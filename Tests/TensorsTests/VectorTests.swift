@@ -1,4 +1,5 @@
 import Foundation
+import Primitives
 import Tensors
 import Testing
 
@@ -198,7 +199,12 @@ private func floats(_ text: String) -> [Float] { words(text).map { Float(bitPatt
         }
     }
 
-    private func check(_ given: Vectors.Attention, step: Int) {
+    @Test(arguments: [1, 35, 70]) func `attention over a q8 cache gives its bits`(step: Int) throws
+    {
+        check(try load("quantized-cache.json"), step: step, format: .q8)
+    }
+
+    private func check(_ given: Vectors.Attention, step: Int, format: CacheFormat = .f16) {
         let rule = AttentionRule(
             scale: floats(given.scale)[0], window: given.window,
             cap: given.cap.map { floats($0)[0] })
@@ -209,7 +215,7 @@ private func floats(_ text: String) -> [Float] { words(text).map { Float(bitPatt
         for level in levels {
             var cache = makeCache(
                 headCount: given.heads, headSize: keySize, valueSize: valueSize,
-                capacity: given.positions)
+                capacity: given.positions, format: format)
             var scratch = FloatBuffer(
                 count: Kernels.attentionScratchCount(
                     queryHeadCount: given.queryHeads, cache: cache))

@@ -24,12 +24,18 @@ enum SmallShape: String, CaseIterable, Sendable {
     case streams, streamsTwoTerms
     /// Sparse latent attention. In the first, some layers reuse the selection of the layer before.
     case sparse, sparseTwoTerms
+    /// Mamba-2, a layer without a feed-forward network, and ungated experts in a latent space.
+    case mamba
+    /// Balanced hyper-connections, with Kimi Delta Attention and an indexer with gated keys, or
+    /// with compressed attention and hash routing.
+    case kimiDelta, compressed, compressedTwoTerms
 
     static let ofSecondVersion: [SmallShape] = [
         .deltaNet, .latent, .latentTwoTerms, .convolutions, .borrowing, .sinks,
     ]
     static let ofFourthVersion: [SmallShape] = [
-        .streams, .streamsTwoTerms, .sparse, .sparseTwoTerms,
+        .streams, .streamsTwoTerms, .sparse, .sparseTwoTerms, .mamba, .kimiDelta, .compressed,
+        .compressedTwoTerms,
     ]
 
     func make() throws -> ModelShape {
@@ -50,6 +56,8 @@ enum SmallShape: String, CaseIterable, Sendable {
                 keyValueHeadCount: 3, headSize: 34)
         case .sandwiched, .parallel, .experts, .someDense, .twoTerms: try makeUnusual()
         case .streams, .streamsTwoTerms, .sparse, .sparseTwoTerms: try makeOfFourthVersion()
+        case .mamba: try makeWithMamba()
+        case .kimiDelta, .compressed, .compressedTwoTerms: try makeBalanced()
         default: try makeOfSecondVersion()
         }
     }
@@ -192,6 +200,52 @@ enum SmallShape: String, CaseIterable, Sendable {
         }
     }
 
+    private func makeWithMamba() throws -> ModelShape {
+        try makeShape(layerCount: 4, feedForwardSize: 40, headSize: 32) {
+            $0.recurrence = .init(rowCount: 4, layers: [true, true, false, true], deltaNet: nil)
+            $0.recurrence?.mamba = .init(headCount: 6, headSize: 16, stateSize: 24, groupCount: 2)
+            $0.rotation = .absent
+            ($0.feedForward.isGated, $0.feedForward.activation) = (false, .squaredRelu)
+            $0.feedForward.absentLayers = [false, true, false, false]
+            ($0.feedForward.experts.count, $0.feedForward.experts.usedCount) = (6, 2)
+            ($0.feedForward.experts.latentSize, $0.feedForward.experts.sharedSize) = (20, 50)
+        }
+    }
+
+    private func makeBalanced() throws -> ModelShape {
+        var indexer = ModelShape.Attention.Indexer(headCount: 3, headSize: 16, budget: 12)
+        indexer.groupSize = 4
+        return try makeShape(
+            layerCount: 4, feedForwardSize: 40, headCount: 4, keyValueHeadCount: 1, headSize: 40
+        ) {
+            $0.hyperConnections = .init(streamCount: 3, rank: 0)
+            $0.hyperConnections?.balancing = .init(
+                roundCount: 20, epsilon: 1e-6, weighsHead: self != .kimiDelta)
+            ($0.feedForward.experts.count, $0.feedForward.experts.usedCount) = (6, 2)
+            ($0.feedForward.limit, $0.feedForward.experts.areIndependent) = (0.5, true)
+            if self == .kimiDelta {
+                var net = ModelShape.Recurrence.DeltaNet(
+                    keyHeadCount: 3, valueHeadCount: 3, headSize: 16, takesKeysInTurn: false)
+                (net.gatesWithSigmoid, net.decayBound) = (true, -5)
+                $0.recurrence = .init(
+                    rowCount: 4, layers: [true, false, true, false], deltaNet: net)
+                $0.attention.latent = .init(queryRank: 24, rank: 36, valueSize: 20)
+                ($0.rotation, indexer.keys) = (.absent, .gated)
+            } else {
+                $0.usesTwoTerms = self == .compressedTwoTerms
+                $0.attention.hasSinks = true
+                $0.attention.compressed = .init(
+                    queryRank: 24, window: 7, outputGroupCount: 2, outputRank: 18,
+                    groupSizes: [0, 4, 10, 4])
+                ($0.rotation.size, $0.rotation.localBase) = (8, 100)
+                (indexer.keys, indexer.style) = (.overlapping, .neighbouringPairs)
+                $0.feedForward.experts.usesRootSoftplus = true
+                $0.feedForward.experts.hashedLayerCount = 2
+            }
+            $0.attention.indexer = indexer
+        }
+    }
+
     func model() throws -> LocalModel { RandomModel.make(shape: try make(), seed: 11) }
 }
 
@@ -220,12 +274,12 @@ extension LocalModel {
 
     /// Returns the last layer's hidden states for `ids`, computed in steps of the given sizes.
     fileprivate func rows(
-        stepSizes: [Int], activations: ActivationFormat = .f32, kernels: Kernels = fastestKernels,
+        stepSizes: [Int], precision: Precision = .full, kernels: Kernels = fastestKernels,
         pool: some ParallelFor = SerialFor()
     ) -> [UInt32] {
         var run = LocalRun(
             self, kernels: kernels, positionCount: ids.count, rowCountMaximum: ids.count,
-            activations: activations)
+            precision: precision)
         var all: [UInt32] = []
         for size in stepSizes {
             let first = run.positionCount
@@ -259,15 +313,17 @@ extension LocalModel {
     {
         let model = try small.model()
         let shape = model.shape
-        let whole = model.rows(stepSizes: [70, 1, 4], activations: format)
+        let precision = Precision(activations: format)
+        let whole = model.rows(stepSizes: [70, 1, 4], precision: precision)
         #expect((whole == model.rows(stepSizes: [75])) == (format == .f32))
         for cut in 0...shape.layerCount {
             let forward = Forward(
                 shape: shape, kernels: fastestKernels, positionCountMaximum: ids.count)
             let (first, second) = (LayerRange(0, cut), LayerRange(cut, shape.layerCount))
-            let firstState = RequestKVCache(shape: shape, layers: first, capacity: ids.count)
-            let secondState = RequestKVCache(shape: shape, layers: second, capacity: ids.count)
-            (firstState.activations, secondState.activations) = (format, format)
+            let firstState = RequestKVCache(
+                shape: shape, layers: first, capacity: ids.count, precision: precision)
+            let secondState = RequestKVCache(
+                shape: shape, layers: second, capacity: ids.count, precision: precision)
             var scratch = ForwardScratch(shape: shape, rowCountMaximum: 40)
             var hidden = FloatBuffer(count: 40 * shape.rowSize)
             var bits: [UInt32] = []
@@ -288,6 +344,25 @@ extension LocalModel {
             }
             #expect(bits == whole, "cut at \(cut)")
         }
+    }
+
+    @Test(arguments: [
+        SmallShape.largeHeads, .oddHeads, .sandwiched, .twoTerms, .latent, .borrowing, .sinks,
+        .mamba,
+    ])
+    func `are as stable with a q8 cache, and close to those of f16`(small: SmallShape) throws {
+        let (model, q8) = (try small.model(), Precision(cache: .q8))
+        let whole = model.rows(stepSizes: [75], precision: q8, kernels: Kernels(level: .scalar))
+        for level in KernelLevel.allCases where level.isSupported {
+            let rows = model.rows(
+                stepSizes: [1, 30, 2, 1, 41], precision: q8, kernels: Kernels(level: level),
+                pool: ReversedFor())
+            #expect(rows == whole, "\(level)")
+        }
+        let exact = model.rows(stepSizes: [75]).map(Float.init(bitPattern:))
+        let errors = zip(whole.map(Float.init(bitPattern:)), exact).map { abs($0 - $1) }
+        let share = errors.reduce(0, +) / exact.reduce(0) { $0 + abs($1) }
+        #expect(share > 0 && share < 0.03)
     }
 
     @Test(arguments: SmallShape.allCases) func `do not depend on who computes which part`(
@@ -316,17 +391,18 @@ extension LocalModel {
     ) throws {
         let model = try small.model()
         let (shape, width) = (model.shape, model.shape.rowSize)
-        let wholes = ActivationFormat.allCases.map { model.rows(stepSizes: [75], activations: $0) }
+        let precisions = zip(ActivationFormat.allCases, [CacheFormat.f16, .q8, .f16]).map {
+            Precision(activations: $0, cache: $1)
+        }
+        let wholes = precisions.map { model.rows(stepSizes: [75], precision: $0) }
         let forward = Forward(
             shape: shape, kernels: fastestKernels, positionCountMaximum: ids.count)
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: ids.count)
         var hidden = FloatBuffer(count: ids.count * width)
         var random = SeededRandom(seed: 9)
         // Batch three requests with the same tokens but different formats and step sizes.
-        let states = ActivationFormat.allCases.map { format in
-            let state = RequestKVCache(shape: shape, layers: shape.layers, capacity: ids.count)
-            state.activations = format
-            return state
+        let states = precisions.map {
+            RequestKVCache(shape: shape, layers: shape.layers, capacity: ids.count, precision: $0)
         }
         while states.contains(where: { $0.positionCount < ids.count }) {
             let batch = states.map { state in

@@ -73,7 +73,10 @@ private struct Runner: ~Copyable {
     /// Recurrent layers are excluded, because their state migrates by a different path.
     @Test(
         arguments: SmallShape.allCases.filter {
-            ![.deltaNet, .convolutions, .streams].contains($0)
+            ![
+                .deltaNet, .convolutions, .streams, .mamba, .kimiDelta, .compressed,
+                .compressedTwoTerms,
+            ].contains($0)
         })
     func `goes to another holder as bytes`(
         small: SmallShape

@@ -114,6 +114,26 @@ private func message(_ name: String, _ file: String, _ old: String, _ new: Strin
     }
 }
 
+@Suite(.reference) struct `a model in NVFP4` {
+    @Test(arguments: [
+        ("nemotron-nvfp4", "weight_scale_2", "weight_other_2"),
+        ("nemotron-nvfp4", #"weight_scale""#, #"weight_other""#),
+        ("qwen3-nvfp4", "weight_global", "weight_others"),
+    ])
+    func `is refused if scales are missing`(name: String, old: String, new: String) throws {
+        let text = try message(name, "model.safetensors", old, new)
+        #expect(text.contains("only one of these scales"), "\(text)")
+    }
+
+    @Test func `keeps its format, which older nodes do not take`() throws {
+        var checkpoint = try MadeModels.checkpoints(try MadeModels.path("qwen3-nvfp4"))[0]
+        let builder = try PieceBuilder(checkpoint, tokenizerBytes: [])
+        #expect(builder.layout(of: 1).formats[.down] == .nvfp4 && builder.manifestVersion == 5)
+        checkpoint.storagePolicy = .compatible
+        #expect(try PieceBuilder(checkpoint, tokenizerBytes: []).manifestVersion == 1)
+    }
+}
+
 @Suite struct `a model with n-gram embeddings` {
     /// The values that Qwen3.8-Flash-Next's checkpoint stores.
     @Test func `derives the published hash constants from its configuration`() throws {

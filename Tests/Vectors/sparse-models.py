@@ -13,13 +13,16 @@ def varints(*numbers: int) -> bytes:
     return b"".join(varint(number) for number in numbers)
 
 
-def shape(parts: int, fields: bytes) -> bytes:
+def shape(
+    parts: int, fields: bytes, second: bytes = u32(0), options: int = 1, cached_heads: int = 4,
+    experts: bytes = bytes(2), base: float = 10_000,
+) -> bytes:
     """The example of "Shape" without its divisors, as version 4 with the given further parts."""
-    counts = varints(3, 64, 172, 8, 4, 8, 100, 128)
-    rotation = struct.pack("<f", 10_000) + bytes(2) + struct.pack("<2f", 0, 1) + bytes(2)
-    rest = struct.pack("<4f", 0, 0, 0, 1) + bytes(3)
-    first = b"\x04\x01" + u32(1) + counts + struct.pack("<f", 1e-5) + rotation + rest
-    return first + u32(0) + bytes(3) + u32(parts) + fields
+    counts = varints(3, 64, 172, 8, cached_heads, 8, 100, 128)
+    rotation = struct.pack("<f", base) + bytes(2) + struct.pack("<2f", 0, 1) + bytes(2)
+    rest = struct.pack("<4f", 0, 0, 0, 1) + bytes(1) + experts
+    first = b"\x04\x01" + u32(options) + counts + struct.pack("<f", 1e-5) + rotation + rest
+    return first + second + bytes(3) + u32(parts) + fields
 
 
 def manifest(version: int, *others: bytes) -> bytes:
@@ -31,11 +34,32 @@ def manifest(version: int, *others: bytes) -> bytes:
 
 REUSING = shape(0b1110, varints(2, 8, 16, 1) + b"\x06")
 NGRAMS = varints(1, 6, 10, 99, 3, 2) + u64(3) + u64(5) + u64(2**63 + 1) + varints(300, 307)
+
+
+def bit_set(*bits: int) -> int:
+    return sum(1 << bit for bit in bits)
+
+
+MAMBA = shape(
+    bit_set(6, 7, 12, 14, 15, 16), varints(4, 16, 24, 2) + b"\x02" + varint(32),
+    second=u32(bit_set(12)) + varint(4) + b"\x05", options=bit_set(0, 10), experts=varints(6, 2),
+    base=1)
+COMPRESSED = shape(
+    bit_set(0, 1, 2, 9, 11, 13, 17, 18),
+    varints(4, 0) + varints(2, 8, 16, 4) + varint(20) + struct.pack("<f", 0.25) + b"\x01"
+    + varints(24, 128, 2, 16) + varints(0, 4, 128) + struct.pack("<f", 10) + varint(1),
+    second=u32(bit_set(6, 18)), cached_heads=1, experts=varints(6, 2))
+KIMI_DELTA = shape(
+    bit_set(5, 8), struct.pack("<f", -5),
+    second=u32(bit_set(12, 13)) + varint(4) + b"\x05" + varints(2, 2, 16))
 VECTORS = {
+    "shapeWithMamba": MAMBA,
+    "shapeWithCompressedAttention": COMPRESSED,
+    "shapeWithKimiDelta": KIMI_DELTA,
     "shapeWithReusingLayers": REUSING,
     "shapeWithStreams": shape(0b10011, varints(4, 320) + varints(2, 8, 16, 4) + NGRAMS),
     "invalidShapeWithoutParts": shape(0, b""),
-    "invalidShapeWithUnknownPart": shape(0b1000001, varints(4, 320)),
+    "invalidShapeWithUnknownPart": shape(bit_set(0, 19), varints(4, 320)),
     "invalidShapeWithReusingFirstLayer": shape(0b1010, varints(2, 8, 16, 1) + b"\x01"),
     "manifest": manifest(5),
     "manifestWithMTPLayer": manifest(5, b"mtp"),

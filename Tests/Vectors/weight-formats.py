@@ -23,7 +23,9 @@ FORMATS = {
     "IQ2_XXS": (256, 66, 32, [0]), "IQ2_XS": (256, 74, 16, [0]), "IQ2_S": (256, 82, 16, [0]),
     "IQ1_S": (256, 50, 32, [0]), "IQ1_M": (256, 56, 16, [54]), "TQ1_0": (256, 54, 32, [52]),
     "TQ2_0": (256, 66, 32, [64]), "Q1_0": (128, 18, 32, [0]), "Q2_0": (64, 18, 32, [0]),
+    "NVFP4": (64, 40, 16, []),
 }
+DOUBLED_E2M1 = [0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12]
 LEVELS = [-127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113]
 
 
@@ -119,6 +121,10 @@ def weight(kind, block, i):
             return 2 * field(2, i, 1) - 1, half(0), 0.0
         case "Q2_0":
             return field(2, 2 * i, 2) - 1, half(0), 0.0
+        case "NVFP4":
+            stored = torch.tensor(field(4 + h, 0, 7), dtype=torch.uint8).view(torch.float8_e4m3fn)
+            q = DOUBLED_E2M1[field(8 + 8 * h + i % 8, 4 * (e % 2), 4)]
+            return q, multiply(struct.unpack_from("<f", block)[0], float(stored) / 2), 0.0
 
 
 def product(kind, weights, x):
@@ -144,11 +150,24 @@ def two_term_product(kind, weights, x):
 
 def panel_block(kind, blocks):
     """One block of a panel, from the blocks of its first outputs."""
-    size, at = FORMATS[kind][1], FORMATS[kind][3][0]
+    size = FORMATS[kind][1]
     blocks = blocks + [bytes(size)] * (32 - len(blocks))
     if size % 4:
+        at = FORMATS[kind][3][0]
         blocks = [block[:at] + block[at + 2 :] + block[at : at + 2] for block in blocks]
     return b"".join(block[start : start + 4] for start in range(0, size, 4) for block in blocks)
+
+
+def check(kind, blocks, values):
+    """Compares with the gguf library, whose NVFP4 blocks lack the matrix's scale."""
+    skipped = 4 if kind == "NVFP4" else 0
+    data = numpy.frombuffer(b"".join(block[skipped:] for block in blocks), dtype=numpy.uint8)
+    theirs = gguf.quants.dequantize(data, gguf.GGMLQuantizationType[kind])
+    if not skipped:
+        assert values == theirs.tolist(), kind
+        return
+    scales = numpy.repeat([struct.unpack_from("<f", block)[0] for block in blocks], 64)
+    assert numpy.allclose(values, theirs * scales, rtol=1e-6, atol=0)
 
 
 def vector(numbers, kind):
@@ -159,11 +178,12 @@ def vector(numbers, kind):
         block = bytearray(numbers.next() % 256 for _ in range(size))
         for at in factors:
             struct.pack_into("<H", block, at, half_bits(numbers.floats(1, 0.02)[0]))
+        if kind == "NVFP4":
+            block[:8] = struct.pack("<f", numbers.floats(1, 0.02)[0]) + bytes(n % 127 for n in block[4:8])
         blocks.append(bytes(block))
     read = [weight(kind, block, i) for block in blocks for i in range(inputs)]
     values = [add(multiply(float(q), scale), -minimum) for q, scale, minimum in read]
-    data = numpy.frombuffer(b"".join(blocks), dtype=numpy.uint8)
-    assert values == gguf.quants.dequantize(data, gguf.GGMLQuantizationType[kind]).tolist(), kind
+    check(kind, blocks, values)
     width = count * inputs
     weights = [read[o * width :][:width] for o in range(outputs)]
     x = numbers.floats(rows * width, 3.0)
@@ -208,5 +228,6 @@ if __name__ == "__main__":
     books = {
         name: [" ".join(map(str, entry)) for entry in book] for name, book in CODEBOOKS.items()
     }
-    vectors = [vector(seeded, kind) for kind in FORMATS] + [float8_vector(seeded)]
+    vectors = [vector(seeded, kind) for kind in FORMATS if kind != "NVFP4"] + [float8_vector(seeded)]
+    vectors.append(vector(seeded, "NVFP4"))
     print(json.dumps({"quantized": vectors, "codebooks": books}, indent=0))

@@ -6,6 +6,11 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public let rawValue: UInt64
     public init(rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// The node's stages can keep a request's KV cache in 8 bits.
+    public static let quantizedCache = Capabilities(rawValue: 1 << 0)
+    /// The node reads experts from disk, so its memory does not tell how many layers it can hold.
+    public static let readsExperts = Capabilities(rawValue: 1 << 1)
+
     /// The tag of the capability field among the tagged fields that end a record's extension.
     private static let tag: UInt8 = 1
 

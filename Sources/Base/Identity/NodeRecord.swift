@@ -82,9 +82,11 @@ public struct NodeRecord: Hashable, Sendable {
     public var isLinkAware: Bool { flags.contains(.linkAware) }
 
     /// Whether the peer that a node record describes computes the same bits as this node for
-    /// requests in the given activation format.
-    public func computes(_ activations: ActivationFormat) -> Bool {
-        scheme == ArithmeticScheme.exact1.rawValue && (activations == .f32 || isLinkAware)
+    /// requests of the given precision.
+    public func computes(_ precision: Precision) -> Bool {
+        scheme == ArithmeticScheme.exact1.rawValue
+            && (precision.activations == .f32 || isLinkAware)
+            && (precision.cache == .f16 || capabilities.contains(.quantizedCache))
     }
 
     /// Creates and signs the record in which a node announces its keys and addresses to peers.

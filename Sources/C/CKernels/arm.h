@@ -11,6 +11,9 @@
 #define BYTES_OFFSET 0
 #define SHORT_SUMS 0
 #define KEEP(sum) __asm__ volatile("" : "+w"(sum))
+#define VALUE_SUMS 16
+#define WEIGH(sum, weights, values) \
+    ((lanes_i)ADD_QUADS((int32x4_t)(sum), (int8x16_t)(weights), (int8x16_t)(values)))
 #define ROW_STREAMS 1
 #define PASS_STREAMS 1
 #define DOT_PREFETCH 0

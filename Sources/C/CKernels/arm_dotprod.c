@@ -14,5 +14,6 @@
 #define UNPACKED_SUMS 8
 #define PROBE_DOT(sum, weights, x) \
     ((lanes_i)vdotq_s32((int32x4_t)(sum), (int8x16_t)(weights), (int8x16_t)(x)))
+#define ADD_QUADS vdotq_s32
 #include "lanes.h"
 #endif

@@ -20,6 +20,11 @@
 #define DOT_SUMS 2
 #define UNPACKED_ROWS 3
 #define UNPACKED_SUMS 6
+#define ADD_QUADS add_quads
+static inline int32x4_t add_quads(int32x4_t sum, int8x16_t a, int8x16_t b) {
+    int32x4_t low = vpaddlq_s16(vmull_s8(vget_low_s8(a), vget_low_s8(b)));
+    return vaddq_s32(sum, vpaddq_s32(low, vpaddlq_s16(vmull_high_s8(a, b))));
+}
 // The peak throughput benchmark skips widening, which a matmul does only once per several products.
 #define PROBE_DOT(sum, weights, x) \
     ((lanes_i)add_all_products((int16x8_t)(sum), (int8x16_t)(weights), (int8x16_t)(x)))

@@ -37,6 +37,13 @@ void bored_split_half(int level, const float *x, size_t count, float *y, float *
     }
 }
 
+void bored_clamp(float lowest, float highest, size_t count, float *x) {
+    for (size_t i = 0; i < count; i++) {
+        float capped = highest < x[i] ? highest : x[i];
+        x[i] = lowest > capped ? lowest : capped;
+    }
+}
+
 void bored_scale(float factor, size_t count, float *x) {
     for (size_t i = 0; i < count; i++) x[i] = x[i] * factor;
 }
@@ -47,6 +54,13 @@ void bored_rotate_neighbours(float *head, const float *table, size_t pair_count)
         float a = head[2 * i], b = head[2 * i + 1];
         head[2 * i] = a * cosine - b * sine;
         head[2 * i + 1] = a * sine + b * cosine;
+    }
+}
+
+void bored_rotate_back(float *head, const float *table, size_t pair_count) {
+    for (size_t i = 0; i < pair_count; i++) {
+        const float back[2] = {table[2 * i], -table[2 * i + 1]};
+        bored_rotate_neighbours(head + 2 * i, back, 1);
     }
 }
 

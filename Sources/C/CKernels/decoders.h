@@ -196,6 +196,16 @@ SCALE_OF(IQ4_XS) {
     return float_of_half(word(b, 0)) * float_of(whole - 32u);
 }
 
+// Each half of a group has 8 bytes, whose low nibbles hold its first 8 weights.
+EACH_QUAD_OF(
+    NVFP4,
+    look_up(mxfp4_levels, bits_of_bytes(word(b, 2 + 4 * g + t / 4 * 2 + t % 2), t / 2 % 2 * 4, 4)))
+SCALE_OF(NVFP4) {
+    // The levels are doubled, so the scale is half of its E4M3 value.
+    lanes_u shrunk = shrunk_half_of_f8(field(word(b, 1), 8, k) & 127u);
+    return float_of_bits(word(b, 0)) * (float_of_half(shrunk) * (F8_SHRINKAGE / 2));
+}
+
 /// Extracts base-3 digit `index` from each byte. A byte is a fraction of 256, so multiplying it by
 /// three shifts the next digit out. Alternate bytes go separately, to leave room for the carries.
 INLINE lanes_u ternary_digits(lanes_u bytes, int index) {

@@ -6,7 +6,7 @@
 #include <sys/auxv.h>
 #endif
 
-static const struct bored_kernels *kernels_of(int level) {
+const struct bored_kernels *bored_kernels(int level) {
     switch (level) {
 #if defined(__x86_64__)
     case BORED_AVX2: return &bored_avx2_kernels;
@@ -21,13 +21,12 @@ static const struct bored_kernels *kernels_of(int level) {
     }
 }
 
-/// Returns the table with a target's quantized matmul, which is all that the ARM targets differ in.
-static const struct bored_kernels *quantized_kernels_of(int level) {
+const struct bored_kernels *bored_quantized_kernels(int level) {
 #if defined(__aarch64__)
     if (level == BORED_DOTPROD) return &bored_dotprod_kernels;
     if (level == BORED_I8MM) return &bored_i8mm_kernels;
 #endif
-    return kernels_of(level);
+    return bored_kernels(level);
 }
 
 int bored_level_supported(int level) {
@@ -82,7 +81,8 @@ __attribute__((constructor)) static void detect_gathers(void) {
 
 void bored_multiply(int level, const struct bored_product *product) {
     int is_float = bored_describe_format(product->format).traits & BORED_FLOATS;
-    const struct bored_kernels *kernels = (is_float ? kernels_of : quantized_kernels_of)(level);
+    const struct bored_kernels *kernels =
+        (is_float ? bored_kernels : bored_quantized_kernels)(level);
     if (kernels != &bored_scalar_kernels) {
         (is_float ? kernels->multiply : kernels->multiply_quantized)(product);
         return;
@@ -107,11 +107,11 @@ size_t bored_group_stride(size_t input_count) {
 
 void bored_quantize(
     int level, const float *x, size_t count, struct bored_input_group *groups) {
-    kernels_of(level)->quantize(x, count, groups);
+    bored_kernels(level)->quantize(x, count, groups);
 }
 
 void bored_attend(int level, const struct bored_attention *attention) {
-    kernels_of(level)->attend(attention);
+    bored_kernels(level)->attend(attention);
 }
 
 size_t bored_attention_scratch(
@@ -124,34 +124,34 @@ size_t bored_attention_scratch(
 
 void bored_rms_norm(
     int level, const float *x, const float *weight, float epsilon, size_t width, float *y) {
-    kernels_of(level)->rms_norm(x, weight, epsilon, width, y);
+    bored_kernels(level)->rms_norm(x, weight, epsilon, width, y);
 }
 
 void bored_exponential(int level, const float *x, size_t count, float *y) {
-    kernels_of(level)->exponential(x, count, y);
+    bored_kernels(level)->exponential(x, count, y);
 }
 
 void bored_layer_norm(
     int level, const float *x, const float *weight, const float *bias, float epsilon,
     size_t width, float *y) {
-    kernels_of(level)->layer_norm(x, weight, bias, epsilon, width, y);
+    bored_kernels(level)->layer_norm(x, weight, bias, epsilon, width, y);
 }
 
 void bored_activate(
     int level, int function, const float *x, const float *factors, size_t count, float *y) {
-    kernels_of(level)->activate(function, x, factors, count, y);
+    bored_kernels(level)->activate(function, x, factors, count, y);
 }
 
 void bored_soft_cap(int level, const float *x, float cap, size_t count, float *y) {
-    kernels_of(level)->soft_cap(x, cap, count, y);
+    bored_kernels(level)->soft_cap(x, cap, count, y);
 }
 
 void bored_half_from_float(int level, const float *x, size_t count, uint16_t *y) {
-    kernels_of(level)->half_from_float(x, count, y);
+    bored_kernels(level)->half_from_float(x, count, y);
 }
 
 void bored_float_from_half(int level, const uint16_t *x, size_t count, float *y) {
-    kernels_of(level)->float_from_half(x, count, y);
+    bored_kernels(level)->float_from_half(x, count, y);
 }
 
 void bored_cache_append(
@@ -161,39 +161,43 @@ void bored_cache_append(
     for (size_t first = 0; first < key_size; first += BORED_WIDTH) {
         size_t count = key_size - first < BORED_WIDTH ? key_size - first : BORED_WIDTH;
         uint16_t halves[BORED_WIDTH];
-        kernels_of(level)->half_from_float(key + first, count, halves);
+        bored_kernels(level)->half_from_float(key + first, count, halves);
         for (size_t i = 0; i < count; i++)
             keys[(first + i) * BORED_WIDTH + position % BORED_WIDTH] = halves[i];
     }
     uint16_t *values = head + run_size * key_size + position * BORED_WIDTH;
     for (size_t first = 0; first < value_size; first += BORED_WIDTH) {
         size_t count = value_size - first < BORED_WIDTH ? value_size - first : BORED_WIDTH;
-        kernels_of(level)->half_from_float(value + first, count, values + first * run_size);
+        bored_kernels(level)->half_from_float(value + first, count, values + first * run_size);
     }
 }
 
 uint64_t bored_read_probe(int level, const void *bytes, size_t byte_count) {
-    return kernels_of(level)->read_probe(bytes, byte_count);
+    return bored_kernels(level)->read_probe(bytes, byte_count);
 }
 
 size_t bored_multiply_probe(int level, int is_quantized, size_t rounds, int32_t *result) {
-    return quantized_kernels_of(level)->multiply_probe(is_quantized, rounds, result);
+    return bored_quantized_kernels(level)->multiply_probe(is_quantized, rounds, result);
 }
 
 void bored_read_delta(int level, const struct bored_delta *delta) {
-    kernels_of(level)->delta(delta);
+    bored_kernels(level)->delta(delta);
+}
+
+void bored_scan_states(int level, const struct bored_scan *scan) {
+    bored_kernels(level)->scan(scan);
 }
 
 void bored_convolve(int level, const struct bored_convolution *convolution) {
-    kernels_of(level)->convolve(convolution);
+    bored_kernels(level)->convolve(convolution);
 }
 
 void bored_multiply_floats(int level, const struct bored_float_product *product) {
-    kernels_of(level)->multiply_floats(product);
+    bored_kernels(level)->multiply_floats(product);
 }
 
 void bored_unpack_panel(
     int level, int format, const uint8_t *panel, size_t first, size_t count, float *y,
     size_t stride) {
-    kernels_of(level)->unpack_panel(format, panel, first, count, y, stride);
+    bored_kernels(level)->unpack_panel(format, panel, first, count, y, stride);
 }

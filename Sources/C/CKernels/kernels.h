@@ -10,6 +10,18 @@
 /// Number of partial sums in every reduction. Element i is added to lane i % 16.
 #define BORED_LANES 16
 
+/// The most rows in a `bored_value_sum`.
+enum { BORED_VALUE_ROWS = 8 };
+/// Arguments for adding 32 dimensions of an 8-bit cache's values, weighted, to each row of `y`.
+struct bored_value_sum {
+    const uint8_t *values;  // [group_count][8][32][4]
+    size_t group_count;
+    const struct bored_input_group *weights;  // row r, group g at r * weight_stride + g
+    size_t weight_stride, row_count;
+    float *y;
+    size_t y_stride;
+};
+
 /// Function table of one SIMD target. All other kernels are target-independent.
 struct bored_kernels {
     void (*multiply)(const struct bored_product *product);
@@ -31,11 +43,21 @@ struct bored_kernels {
     uint64_t (*read_probe)(const void *bytes, size_t byte_count);
     size_t (*multiply_probe)(int is_quantized, size_t rounds, int32_t *result);
     void (*delta)(const struct bored_delta *delta);
+    void (*scan)(const struct bored_scan *scan);
     void (*convolve)(const struct bored_convolution *convolution);
     void (*multiply_floats)(const struct bored_float_product *product);
     void (*unpack_panel)(
         int format, const uint8_t *panel, size_t first, size_t count, float *y, size_t stride);
+    /// The unnormalized softmax of one row's scores `visible ..< end`. Returns its denominator.
+    float (*soften)(
+        const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t visible,
+        size_t end);
+    void (*sum_values)(const struct bored_value_sum *sum);
 };
+
+const struct bored_kernels *bored_kernels(int level);
+/// Returns the table with a target's integer kernels, which are all that the ARM targets differ in.
+const struct bored_kernels *bored_quantized_kernels(int level);
 
 /// A group of 32 weights of one output. Weight i is quants[i] * scales[i / 16] - minimums[i / 16].
 struct bored_group {
@@ -53,7 +75,7 @@ extern const struct bored_kernels bored_avx2_kernels;
 extern const struct bored_kernels bored_avx512_kernels;
 extern const struct bored_kernels bored_avx512bw_kernels;
 extern const struct bored_kernels bored_neon_kernels;
-/// These two have only `multiply_quantized` and `multiply_probe`.
+/// These two have only `multiply_quantized`, `multiply_probe` and `sum_values`.
 extern const struct bored_kernels bored_dotprod_kernels, bored_i8mm_kernels;
 
 // Activation quantization flushes a group to zero if its largest magnitude is below 2^-100.
@@ -161,6 +183,16 @@ static inline size_t bored_count_together(
         if (page[1].run != page[0].run || page[1].position != page[0].position + a->page_size)
             return count;
     return to - from;
+}
+
+/// Divides each row of `sums` by its softmax denominator, and writes it to the attention's output.
+static inline void bored_write_attention(
+    const struct bored_attention *a, const float *sums, size_t stride, const float *totals) {
+    for (size_t i = 0; i < a->row_count * a->group_count; i++) {
+        float *target = a->output + i / a->group_count * a->output_stride
+            + i % a->group_count * a->value_size;
+        for (size_t d = 0; d < a->value_size; d++) target[d] = sums[i * stride + d] / totals[i];
+    }
 }
 
 static inline size_t bored_round_up(size_t count, size_t multiple) {

@@ -15,9 +15,9 @@
 //   PREFETCH_INPUTS, PAIR_PREFETCH_INPUTS
 //                    weight prefetch distance, in inputs, for a single pass of several rows
 //   PAST_CACHES      1 if the target has non-temporal stores, ordered by _mm_sfence
-//   DOT, KEEP ...    see lanes_decoding.h, lanes_tile.h and lanes_quantized.h
+//   DOT, KEEP ...    see lanes_decoding.h, lanes_tile.h, lanes_quantized.h and lanes_values.h
 //   LEVEL_KERNELS    name of the target's function table
-//   QUANTIZED_ONLY   optional: the table has only the quantized matmul and the throughput probe.
+//   QUANTIZED_ONLY   optional: the table has only the integer kernels and the throughput probe.
 //                    ROWS and the macros up to PAST_CACHES are then not needed
 //   PROBE_DOT        the fastest byte dot product, of PROBE_QUADS (1 by default) quads per lane
 // Each lane accumulates in the same order as scalar.c.
@@ -84,6 +84,7 @@ enum { STRETCH = 128, PAIR_STRETCH = 512, LONG_STRETCH = 1024, TURN = 32 };
 #include "lanes_recurrence.h"
 #endif
 #include "lanes_quantized.h"
+#include "lanes_values.h"
 #ifndef QUANTIZED_ONLY
 #include "lanes_training.h"
 #endif
@@ -164,9 +165,10 @@ FUNCTION size_t multiply_probe(int is_quantized, size_t rounds, int32_t *result)
 const struct bored_kernels LEVEL_KERNELS = {
 #ifdef QUANTIZED_ONLY
     .multiply_quantized = multiply_quantized, .multiply_probe = multiply_probe,
+    .sum_values = sum_values,
 #else
     multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
     activate, soft_cap_all, half_from_float, float_from_half, read_probe, multiply_probe,
-    delta, convolve, multiply_floats, unpack_panel,
+    delta, scan, convolve, multiply_floats, unpack_panel, soften, sum_values,
 #endif
 };

@@ -38,7 +38,7 @@ INLINE float soften_by(
     return sink ? sum + exponential(SPLAT(*sink - highest))[0] : sum;
 }
 
-INLINE float soften(
+FUNCTION float soften(
     const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t visible,
     size_t end) {
     return a->cap ? soften_by(1, a, index, scores, begin, visible, end)
@@ -95,10 +95,5 @@ FUNCTION void attend(const struct bored_attention *a) {
                 stride, output + index * value_stride + first, value_stride, 1);
         }
     }
-    for (size_t i = 0; i < rows; i++) {
-        float *target = a->output + i / a->group_count * a->output_stride
-            + i % a->group_count * a->value_size;
-        for (size_t d = 0; d < a->value_size; d++)
-            target[d] = output[i * value_stride + d] / sums[i];
-    }
+    bored_write_attention(a, output, value_stride, sums);
 }

@@ -124,6 +124,7 @@ INLINE lanes_f function_of(const int function, lanes_f x) {
         : function == BORED_GELU_TANH ? gelu_tanh(x)
         : function == BORED_GELU_ERF  ? gelu_erf(x)
         : function == BORED_SIGMOID   ? sigmoid(x)
+        : function == BORED_SQUARED_RELU ? SELECT(x < SPLAT(0.0f), SPLAT(0.0f), x * x)
                                       : clamped_silu(x);
 }
 
@@ -155,6 +156,7 @@ FUNCTION void activate(
     case BORED_GELU_TANH: activate_by(BORED_GELU_TANH, x, factors, count, y); break;
     case BORED_GELU_ERF: activate_by(BORED_GELU_ERF, x, factors, count, y); break;
     case BORED_SIGMOID: activate_by(BORED_SIGMOID, x, factors, count, y); break;
+    case BORED_SQUARED_RELU: activate_by(BORED_SQUARED_RELU, x, factors, count, y); break;
     case BORED_CLAMPED_SILU: activate_by(BORED_CLAMPED_SILU, x, factors, count, y); break;
     }
 }

@@ -183,7 +183,9 @@ static void multiply_quantized(const struct bored_product *p) {
 /// denominator, including the attention sink if there is one. `index` is the scores' row *
 /// group_count + head.
 static float soften(
-    const struct bored_attention *a, size_t index, float *scores, size_t begin, size_t end) {
+    const struct bored_attention *a, size_t index, float *scores, size_t padded, size_t begin,
+    size_t end) {
+    (void)padded;
     const float *sink = a->sinks ? a->sinks + index % a->group_count : NULL;
     for (size_t i = begin; i < end; i++) {
         scores[i] = scores[i] * a->scale;
@@ -211,7 +213,7 @@ static void attend_one(
         memset(scores + position, 0, BORED_WIDTH * sizeof(float));
         chain(bored_keys(a, position), query, a->key_size, scores + position);
     }
-    float sum = soften(a, index, scores, begin, end);
+    float sum = soften(a, index, scores, begin, begin, end);
     for (size_t first = 0; first < a->value_size; first += BORED_WIDTH) {
         float sums[BORED_WIDTH] = {0};
         for (size_t from = begin, count; from < end; from += count) {
@@ -232,6 +234,21 @@ static void attend(const struct bored_attention *a) {
                 row * a->group_count + g, begin, end,
                 a->output + row * a->output_stride + g * a->value_size);
     }
+}
+
+static void sum_values(const struct bored_value_sum *s) {
+    for (size_t row = 0; row < s->row_count; row++)
+        for (size_t g = 0; g < s->group_count; g++) {
+            const struct bored_input_group *x = s->weights + row * s->weight_stride + g;
+            const int8_t *values = (const int8_t *)s->values + g * QUADS * WORDS;
+            for (size_t lane = 0; lane < BORED_WIDTH; lane++) {
+                int32_t dot = 0;
+                for (size_t i = 0; i < GROUP; i++)
+                    dot += x->quants[i] * values[i / QUAD * WORDS + lane * QUAD + i % QUAD];
+                float *y = s->y + row * s->y_stride + lane;
+                *y = __builtin_fmaf((float)dot, x->scale, *y);
+            }
+        }
 }
 
 static void rms_norm(
@@ -272,6 +289,7 @@ static void activate(
             : function == BORED_GELU_TANH    ? gelu_tanh(x[i])
             : function == BORED_GELU_ERF     ? gelu_erf(x[i])
             : function == BORED_SIGMOID      ? 1.0f / (1.0f + exponential(-x[i]))
+            : function == BORED_SQUARED_RELU ? (x[i] < 0 ? 0 : x[i] * x[i])
                                              : clamped_silu(x[i]);
         float factor = factors ? factors[i] : 1.0f;
         if (factors && function == BORED_CLAMPED_SILU) factor = clamped_factor(factor);
@@ -317,19 +335,39 @@ static void delta(const struct bored_delta *d) {
     for (size_t row = 0; row < d->row_count; row++) {
         const float *before = row ? d->after : d->before;
         const float *key = d->keys + row * d->stride, *query = d->queries + row * d->stride;
-        float decay = d->decays[row * d->rate_stride], rate = d->rates[row * d->rate_stride];
+        const float *decays = d->decays + row * d->rate_stride;
+        float rate = d->rates[row * d->rate_stride];
         for (size_t column = 0; column < d->size; column++) {
             float sum = 0, result = 0;
             for (size_t i = 0; i < d->size; i++)
-                sum = __builtin_fmaf(before[i * d->size + column] * decay, key[i], sum);
+                sum = __builtin_fmaf(
+                    before[i * d->size + column] * decays[i * d->decay_step], key[i], sum);
             float change = (d->values[row * d->stride + column] - sum) * rate;
             for (size_t i = 0; i < d->size; i++) {
                 size_t place = i * d->size + column;
-                float state = __builtin_fmaf(key[i], change, before[place] * decay);
+                float state =
+                    __builtin_fmaf(key[i], change, before[place] * decays[i * d->decay_step]);
                 d->after[place] = state;
                 result = __builtin_fmaf(state, query[i], result);
             }
             d->output[row * d->output_stride + column] = result;
+        }
+    }
+}
+
+static void scan(const struct bored_scan *s) {
+    for (size_t row = 0; row < s->row_count; row++) {
+        const float *before = row ? s->after : s->before;
+        const float *writes = s->writes + row * s->stride, *reads = s->reads + row * s->stride;
+        float decay = s->decays[row * s->rate_stride], step = s->steps[row * s->rate_stride];
+        for (size_t column = 0; column < s->size; column++) {
+            float input = s->inputs[row * s->stride + column], result = 0;
+            for (size_t i = 0; i < s->state_size; i++) {
+                size_t place = i * s->size + column;
+                s->after[place] = __builtin_fmaf(writes[i], input * step, before[place] * decay);
+                result = __builtin_fmaf(s->after[place], reads[i], result);
+            }
+            s->output[row * s->output_stride + column] = __builtin_fmaf(input, s->skip, result);
         }
     }
 }
@@ -367,5 +405,5 @@ static void unpack_panel(
 const struct bored_kernels bored_scalar_kernels = {
     multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
     activate, soft_cap_all, half_from_float_all, float_from_half_all, read_probe,
-    multiply_probe, delta, convolve, multiply_floats, unpack_panel,
+    multiply_probe, delta, scan, convolve, multiply_floats, unpack_panel, soften, sum_values,
 };

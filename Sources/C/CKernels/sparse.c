@@ -3,10 +3,11 @@
 
 typedef uint16_t eight_halves __attribute__((vector_size(16)));
 
-/// Returns the first 32 elements at a position. The next 32 are `run_size * 32` elements further.
+/// Returns the first 32 elements at a position. The next 32 follow those of the whole run.
 static const uint16_t *row_at(const struct bored_cached_rows *rows, size_t position) {
     const struct bored_page *page = rows->pages + position / rows->page_size;
-    return page->run + rows->head + (page->position + position % rows->page_size) * BORED_WIDTH;
+    size_t place = page->position + position % rows->page_size;
+    return page->run + rows->head + place / rows->period * BORED_WIDTH;
 }
 
 /// Transposes an 8 x 8 block, by interleaving its upper and lower rows three times.
@@ -28,8 +29,9 @@ void bored_gather_keys(
     const uint16_t *sources[BORED_WIDTH];
     for (size_t i = 0; i < BORED_WIDTH; i++)
         sources[i] = row_at(rows, (size_t)positions[i < count ? i : count - 1]);
+    const size_t run_rows = rows->run_size / rows->period;
     for (size_t first = 0; first < size; first += 8) {
-        size_t offset = (first - first % BORED_WIDTH) * rows->run_size + first % BORED_WIDTH;
+        size_t offset = (first - first % BORED_WIDTH) * run_rows + first % BORED_WIDTH;
         for (size_t lane = 0; lane < BORED_WIDTH; lane += 8) {
             eight_halves block[8];
             for (size_t i = 0; i < 8; i++)
@@ -45,12 +47,39 @@ void bored_gather_keys(
 void bored_gather_values(
     const struct bored_cached_rows *rows, const int32_t *positions, size_t count, size_t size,
     size_t run_size, uint16_t *values) {
+    const size_t run_rows = rows->run_size / rows->period;
     for (size_t i = 0; i < count; i++) {
         const uint16_t *source = row_at(rows, (size_t)positions[i]);
         for (size_t first = 0; first < size; first += BORED_WIDTH)
             memcpy(
-                values + first * run_size + i * BORED_WIDTH, source + first * rows->run_size,
+                values + first * run_size + i * BORED_WIDTH, source + first * run_rows,
                 BORED_WIDTH * sizeof *values);
+    }
+}
+
+void bored_pool_rows(
+    int level, const float *const *rows, const float *const *biases, size_t count, size_t gates,
+    size_t size, float *y) {
+    enum { COLUMNS = 128 };
+    for (size_t first = 0; first < size; first += COLUMNS) {
+        const size_t width = size - first < COLUMNS ? size - first : COLUMNS;
+        float highest[COLUMNS], weights[COLUMNS], totals[COLUMNS] = {0}, sums[COLUMNS] = {0};
+        for (size_t i = 0; i < width; i++) highest[i] = -__builtin_inff();
+        for (size_t row = 0; row < count; row++)
+            for (size_t i = 0; i < width; i++) {
+                float logit = rows[row][gates + first + i] + biases[row][first + i];
+                highest[i] = logit > highest[i] ? logit : highest[i];
+            }
+        for (size_t row = 0; row < count; row++) {
+            for (size_t i = 0; i < width; i++)
+                weights[i] = (rows[row][gates + first + i] + biases[row][first + i]) - highest[i];
+            bored_exponential(level, weights, width, weights);
+            for (size_t i = 0; i < width; i++) {
+                totals[i] = totals[i] + weights[i];
+                sums[i] = sums[i] + weights[i] * rows[row][first + i];
+            }
+        }
+        for (size_t i = 0; i < width; i++) y[first + i] = sums[i] / totals[i];
     }
 }
 

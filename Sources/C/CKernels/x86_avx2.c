@@ -23,6 +23,7 @@
 #define GATHER(table, index) \
     ((lanes_u)_mm256_i32gather_epi32((const int *)(table), (__m256i)(index), 4))
 #define DOT_SUMS 12
+#define VALUE_SUMS 8
 #define UNPACKED_ROWS 4
 #define UNPACKED_SUMS 8
 #define KEEP(sum) __asm__ volatile("" : "+x"(sum))

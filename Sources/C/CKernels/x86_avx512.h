@@ -20,6 +20,7 @@
 #define ZIP_HIGH(a, b) ((lanes_u)_mm512_unpackhi_epi8((__m512i)(a), (__m512i)(b)))
 #define GATHER(table, index) ((lanes_u)_mm512_i32gather_epi32((__m512i)(index), table, 4))
 #define DOT_SUMS 12
+#define VALUE_SUMS 8
 #define UNPACKED_ROWS 6
 #define UNPACKED_SUMS 12
 #define ROW_STREAMS 1

@@ -98,3 +98,10 @@ void bored_thread_background(void) {
 }
 
 void bored_memory_return(void) { malloc_trim(0); }
+
+int bored_reopen_direct(int fd) {
+    char path[32];
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    int direct = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+    return direct < 0 ? -errno : direct;
+}

@@ -67,7 +67,8 @@ extension AnswerLoop {
         _ asked: AnswerRequest, of request: RunningRequest, _ model: OpenedModel
     ) {
         var completed = asked
-        completed.activations = completed.activations ?? settings.activations
+        completed.activations = completed.activations ?? settings.precision.activations
+        completed.kvCache = completed.kvCache ?? settings.precision.cache
         completed.leaveOut(damagedImages: request.damagedImages)
         let (asked, id) = (completed, request.id)
         let job: @Sendable () -> Void = { [messages, settings] in

@@ -9,8 +9,8 @@ public struct AnswerSettings: Sendable {
     /// The model for requests that name none. If nil, the client picks one from the local node's,
     /// the store's or the mesh's models.
     public var modelName: String?
-    /// The number format of the activations between stages, for requests that don't specify one.
-    public var activations = ActivationFormat.f32
+    /// The formats of the activations and the KV cache, for requests that do not specify them.
+    public var precision = Precision.full
     /// The most tokens that an image may take in a prompt, or nil for each model's default.
     public var imageTokenLimit: Int?
     public var draft = DraftSource.automatic

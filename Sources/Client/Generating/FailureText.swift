@@ -82,10 +82,10 @@ public enum FailureText {
         case .holdersIncompatible(let missing, let format):
             let layers = layerList(missing)
             let holders = "The nodes that hold layers \(layers) of \(model)"
-            return format == .f32
+            return format == .full
                 ? "\(holders) use a different arithmetic scheme. Run the same version everywhere."
-                : "\(holders) do not support \(format.name) activations. Upgrade them, or use "
-                    + "--activations f32."
+                : "\(holders) do not support \(format.newestPart.name). Upgrade them, or use "
+                    + "\(format.newestPart.remedy)."
         case .unconfirmed:
             return
                 "Can't verify the output of \(model): there is no second chain of nodes in other "
@@ -215,8 +215,8 @@ public enum WaitText {
             let layers = loss.layers.inclusiveText
             return "node \(names.label(of: loss.node)) with layers \(layers) is not responding: "
                 + "waiting for it or a replacement"
-        case .holdersIncompatible(_, let format) where format != .f32:
-            return "waiting for nodes that support \(format.name) activations"
+        case .holdersIncompatible(_, let format) where format != .full:
+            return "waiting for nodes that support \(format.newestPart.name)"
         default: return "waiting for nodes"
         }
     }
@@ -225,4 +225,13 @@ public enum WaitText {
 /// Formats layer ranges inclusively, such as `0-5, 9`.
 private func layerList(_ ranges: [LayerRange]) -> String {
     ranges.map(\.inclusiveText).joined(separator: ", ")
+}
+
+extension Precision {
+    /// The rounding that the fewest nodes support, and the option that turns it off.
+    fileprivate var newestPart: (name: String, remedy: String) {
+        cache == .f16
+            ? ("\(activations.name) activations", "--activations f32")
+            : ("a \(cache.name) KV cache", "--kv-cache f16")
+    }
 }

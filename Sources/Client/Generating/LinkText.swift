@@ -22,7 +22,7 @@ public enum LinkText {
             return nil
         }
         let remedy: String
-        switch answer.activations {
+        switch answer.precision.activations {
         case .f32: remedy = "--activations bf16 sends half as much, and --activations q8 a quarter"
         case .bf16: remedy = "--activations q8 sends half as much"
         case .q8: return nil

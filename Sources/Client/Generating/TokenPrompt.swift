@@ -51,7 +51,8 @@ extension OpenedModel {
                     stopIDs: text.stopIDs, stopStrings: request.stopStrings,
                     likelihoodCount: request.likelihoodCount)
                 settings.grammar = matcher
-                settings.activations = request.activations ?? .f32
+                settings.precision = Precision(
+                    activations: request.activations ?? .f32, cache: request.kvCache ?? .f16)
                 settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
                 prompts.append(TokenPrompt(ids: ids, settings: settings))
                 prompts[prompts.count - 1].images = images

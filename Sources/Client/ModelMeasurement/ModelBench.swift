@@ -1,5 +1,5 @@
 public import Platform
-import Primitives
+public import Primitives
 public import Tensors
 public import Transformers
 
@@ -25,8 +25,13 @@ public struct ModelBench {
     }
 
     private let costs: [LayerCost]
+    private let precision: Precision
 
-    public init(_ model: LocalModel, kernels: Kernels, pool: ThreadPool, limits: MachineLimits) {
+    public init(
+        _ model: LocalModel, kernels: Kernels, pool: ThreadPool, limits: MachineLimits,
+        precision: Precision = .full
+    ) {
+        self.precision = precision
         self.model = model
         self.kernels = kernels
         self.pool = pool
@@ -57,6 +62,14 @@ public struct ModelBench {
             case .deltaNet(let net):
                 // The state is read to compute the update, updated, and read again.
                 sum + Double(3 * net.valueSize * net.headSize * count)
+            case .mamba(let space): sum + Double(2 * space.innerSize * space.stateSize * count)
+            case .compressedAttention:
+                sum
+                    + Double(2 * attention.querySize)
+                    * Double(
+                        (isLast ? count...count : 1...count).reduce(0) {
+                            $0 + shape.compressedCount(positionCount: $1, layer: layer)
+                        })
             case .convolution: sum
             }
         }
@@ -68,7 +81,8 @@ public struct ModelBench {
         let rowCount = min(count, Limits.rowsPerStep)
         var best = Double.infinity
         var run = LocalRun(
-            model, kernels: kernels, positionCount: count, rowCountMaximum: rowCount)
+            model, kernels: kernels, positionCount: count, rowCountMaximum: rowCount,
+            precision: precision)
         let ids = ids(0, count)
         // The first run also allocates memory.
         for _ in 0..<4 {
@@ -101,31 +115,42 @@ public struct ModelBench {
     /// Benchmarks the decoding of `requestCount` concurrent requests, one token each per step, and
     /// reports medians. Memory bandwidth is measured between steps, and the hardware limit is the
     /// slower of memory reads and compute. A nil `requestCount` measures a single request.
-    public func decode(_ count: Int, requestCount: Int? = nil) -> Result {
+    ///
+    /// - Parameter depth: the number of tokens that each request has in its cache at the start.
+    public func decode(_ count: Int, requestCount: Int? = nil, depth: Int = 0) -> Result {
         let (shape, isAlone) = (model.shape, requestCount == nil)
         let requestCount = requestCount ?? 1
         let prompt = min(Self.promptRowCount, shape.contextLength - 1)
-        let count = min(count, shape.contextLength - prompt)
+        let depth = max(prompt, min(depth, shape.contextLength - count) / prompt * prompt)
+        let count = min(count, shape.contextLength - depth)
         let forward = Forward(
-            shape: shape, kernels: kernels, positionCountMaximum: prompt + count)
+            shape: shape, kernels: kernels, positionCountMaximum: depth + count)
         let states = (0..<requestCount).map { _ in
-            RequestKVCache(shape: shape, layers: shape.layers, capacity: prompt + count)
+            RequestKVCache(
+                shape: shape, layers: shape.layers, capacity: depth + count, precision: precision)
         }
         let rowCount = max(prompt, requestCount)
         var hidden = FloatBuffer(count: rowCount * shape.rowSize)
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: rowCount)
         var ends = HeadScratch(shape: shape, rowCountMaximum: requestCount)
         for state in states {
-            model.ends.embed(ids(0, prompt), into: &hidden, kernels: kernels)
-            forward.run(
-                model.layers, hidden: &hidden, startPosition: 0, rowCount: prompt, cache: state,
-                scratch: &scratch, pool: pool)
+            while state.positionCount < depth {
+                // Copies of the first positions take as long to read as any others.
+                let start = state.positionCount
+                if start > 0, !state.hasStates, state.append(bytes: state.bytes(of: 0..<prompt)) {
+                    continue
+                }
+                model.ends.embed(ids(start, prompt), into: &hidden, kernels: kernels)
+                forward.run(
+                    model.layers, hidden: &hidden, startPosition: start, rowCount: prompt,
+                    cache: state, scratch: &scratch, pool: pool)
+            }
         }
         let batch = states.map { Segment(cache: $0, rowCount: 1) }
         let work = Double(requestCount) * (layerWork + headWork)
         let peak = model.isQuantized ? limits.byteOperationsPerSecond : limits.operationsPerSecond
         let byteCount =
-            Double(model.readByteCount)
+            Double(model.readByteCount + cacheByteCount(depth: depth > prompt ? depth : 0))
             - costs.reduce(0) { $0 + $1.unreadByteCount(rowCount: requestCount) }
         var (times, shares): ([Double], [Double]) = ([], [])
         for index in 0..<count {
@@ -144,12 +169,25 @@ public struct ModelBench {
             shares.append(max(byteCount / probe, 2 * work / peak) / seconds)
         }
         return Result(
-            test: isAlone ? "decode" : "decode of \(requestCount)",
+            test: (isAlone ? "decode" : "decode of \(requestCount)")
+                + (depth > prompt ? " after \(depth)" : ""),
             tokensPerSecond: Double(requestCount) / times.sorted()[count / 2],
             share: shares.sorted()[count / 2],
             limit: isAlone
                 ? "memory read between its tokens" : "slower of reading memory and multiplying",
             limitLabel: isAlone ? "memory bandwidth" : "the bandwidth or compute limit")
+    }
+
+    /// The bytes of KV cache that a token reads after `depth` others, in layers that read it all.
+    private func cacheByteCount(depth: Int) -> Int {
+        let (shape, attention) = (model.shape, model.shape.attention)
+        guard depth > 0, attention.indexer == nil, attention.compressed == nil else { return 0 }
+        return shape.layers.range.filter { !attention.hasWindow(layer: $0) }.reduce(0) {
+            $0
+                + RequestKVCache.byteCount(
+                    shape: shape, layers: LayerRange($1, $1 + 1), positionCount: depth,
+                    format: precision.cache)
+        }
     }
 
     private var headWork: Double {

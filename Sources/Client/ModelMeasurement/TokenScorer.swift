@@ -8,15 +8,15 @@ public struct TokenScorer {
     private let model: LocalModel
     private let kernels: Kernels
     private let pool: ThreadPool
-    private let activations: ActivationFormat
+    private let precision: Precision
 
     public init(
-        _ model: LocalModel, kernels: Kernels, pool: ThreadPool, activations: ActivationFormat
+        _ model: LocalModel, kernels: Kernels, pool: ThreadPool, precision: Precision
     ) {
         self.model = model
         self.kernels = kernels
         self.pool = pool
-        self.activations = activations
+        self.precision = precision
     }
 
     /// Runs a token sequence through the model, and calls `body` with the logits of each
@@ -28,7 +28,7 @@ public struct TokenScorer {
         let rowCount = min(ids.count, 64)
         var run = LocalRun(
             model, kernels: kernels, positionCount: ids.count, rowCountMaximum: rowCount,
-            activations: activations)
+            precision: precision)
         for first in stride(from: 0, to: ids.count, by: rowCount) {
             let step = ids.dropFirst(first).prefix(rowCount)
             let skipped = (0..<step.count).first { isWanted(first + $0) } ?? step.count

@@ -27,7 +27,7 @@ public struct Answer: Sendable {
     /// The effective sampling settings: the request's, with the model's recommendations as
     /// defaults.
     public var sampling = SamplingSettings.greedy
-    public var activations = ActivationFormat.f32
+    public var precision = Precision.full
     public var model: ModelManifest
     /// The stages that computed a response, in order. Empty if everything was computed in this
     /// process.
@@ -97,7 +97,7 @@ extension Answer {
         text = writer.text
         likelihoods = generation.likelihoods
         sampling = generation.settings.sampling
-        activations = generation.settings.activations
+        precision = generation.settings.precision
         stats.draftedCount = generation.draftedCount
         stats.acceptedDraftCount = generation.heldDraftCount
         finish = generation.finishReason == .stop || writer.isStopped ? .stop : .length

@@ -128,7 +128,7 @@ public struct DistributedGeneration {
         self.pace = pace
     }
 
-    private var activations: ActivationFormat { generation.settings.activations }
+    private var precision: Precision { generation.settings.precision }
 
     /// Whether the first and last layers of a response run in this process, outside its chain.
     public var hasPrivateLayers: Bool { privateLayers != nil }
@@ -177,7 +177,7 @@ public struct DistributedGeneration {
         let limit = generation.cachePositionCount
         openedPositionCount = limit
         var load = RequestLoad(
-            activations: activations, promptTokenCount: generation.ids.count,
+            precision: precision, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
         load.customer = customer
         load.imageValueCount = imageValueCount
@@ -203,7 +203,7 @@ public struct DistributedGeneration {
         privateSequence.take()?.end(on: loop)
         guard let privateLayers else { return }
         privateSequence = PrivateSequence(
-            privateLayers, positionLimit: openedPositionCount, activations: activations,
+            privateLayers, positionLimit: openedPositionCount, precision: precision,
             customer: customer, on: loop)
     }
 

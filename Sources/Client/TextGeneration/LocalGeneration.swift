@@ -41,7 +41,7 @@ public enum LocalGeneration {
         var run = LocalRun(
             local, kernels: kernels, positionCount: generation.cachePositionCount,
             rowCountMaximum: max(settings.prefillRowCount, 1 + settings.draftCountMaximum),
-            activations: settings.activations)
+            precision: settings.precision)
         let start = SystemClock.now()
         var first: Instant?
         let drafting = drafter.map { drafter in

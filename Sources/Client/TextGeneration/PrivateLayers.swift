@@ -64,7 +64,7 @@ final class PrivateSequence {
     private let layers: PrivateLayers
     private let number: UInt64
     private let positionLimit: Int
-    private let activations: ActivationFormat
+    private let precision: Precision
     private let customer: CustomerID
     /// Steps that the compute thread has run through the private first or last layers; nil for one
     /// that did not fit in memory.
@@ -82,11 +82,11 @@ final class PrivateSequence {
     private var hasCaches = false
 
     init(
-        _ layers: PrivateLayers, positionLimit: Int, activations: ActivationFormat,
+        _ layers: PrivateLayers, positionLimit: Int, precision: Precision,
         customer: CustomerID, on loop: borrowing NodeLoop
     ) {
         self.customer = customer
-        (self.layers, self.positionLimit, self.activations) = (layers, positionLimit, activations)
+        (self.layers, self.positionLimit, self.precision) = (layers, positionLimit, precision)
         number = layers.newSequence()
         outputs = Mailbox(capacity: 1, doorbell: loop.doorbell)
     }
@@ -134,11 +134,11 @@ final class PrivateSequence {
         guard !isComputing, let step = queued.first else { return }
         let stage = step.isLast ? layers.last : layers.first
         isComputing = loop.compute.submit {
-            [outputs, number, positionLimit, activations, customer] in
+            [outputs, number, positionLimit, precision, customer] in
             // If the KV cache can't be allocated, the step reports the error.
             if step.position == 0 {
                 try? stage.begin(
-                    number, first: step, positionLimit: positionLimit, activations: activations,
+                    number, first: step, positionLimit: positionLimit, precision: precision,
                     customer: customer)
             }
             var output = step

@@ -78,13 +78,13 @@ extension PanelMatrix {
         let (places, mask): ([Int], UInt8) =
             switch format {
             case .mxfp4: ([0, 17], 0x7F)
-            case .float8: ([3], 0xBF)
+            case .float8, .nvfp4: ([3], 0xBF)
             default: (format.factorOffsets.map { $0 + 1 }, 0xBF)
             }
         for block in stride(from: 0, to: byteCount, by: format.blockByteCount) {
             for place in places { rows[block + place] &= mask }
-            // Keep FP8's weights from rounding to zero.
-            if format == .float8 { rows[block + 3] |= 0x38 }
+            // Keep the weights from rounding to zero.
+            if [.float8, .nvfp4].contains(format) { rows[block + 3] |= 0x38 }
         }
         let panels = pack(
             bytes: rows, outputCount: outputCount, inputCount: inputCount, format: format)

@@ -32,7 +32,7 @@ public struct LocalStage: Sendable {
     ///
     /// - Parameter first: the sequence's first step, which shows whether it has image values.
     public func begin(
-        _ sequence: UInt64 = 0, first: Step?, positionLimit: Int, activations: ActivationFormat,
+        _ sequence: UInt64 = 0, first: Step?, positionLimit: Int, precision: Precision,
         customer: CustomerID = .owner
     ) throws(StageRefusal) {
         end(sequence)
@@ -40,7 +40,7 @@ public struct LocalStage: Sendable {
         try engine.open(
             request(sequence), model: model.digest, layers: layers,
             hiddenSize: model.hiddenSize + (isWide ? imageValueCount : 0),
-            positionLimit: positionLimit, allowsPrefixCache: false, activations: activations,
+            positionLimit: positionLimit, allowsPrefixCache: false, precision: precision,
             customer: customer)
     }
 

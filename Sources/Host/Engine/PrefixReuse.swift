@@ -184,11 +184,11 @@ struct RowPrefix {
     ///   - hasImageValues: whether the request's tokens carry image values, which makes their
     ///     cached outputs wider.
     init(
-        _ request: RequestID, model: Digest, layers: LayerRange, activations: ActivationFormat,
+        _ request: RequestID, model: Digest, layers: LayerRange, precision: Precision,
         isLong: Bool, hasImageValues: Bool, customer: CustomerID
     ) {
         hashes = PrefixHashes(
-            entry: request.entry, model: model, layer: layers.lower, activations: activations)
+            entry: request.entry, model: model, layer: layers.lower, precision: precision)
         var scope = ByteWriter()
         scope.write(Digest.of(hashes.origin, layers.upper, for: .prefix))
         scope.write(customer.rawValue)

@@ -120,7 +120,7 @@ public final class StageEngine: Sendable {
             self.number = number
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
-                activations: kvCache.activations, isLong: forward.isLong(kvCache),
+                precision: kvCache.precision, isLong: forward.isLong(kvCache),
                 hasImageValues: hiddenSize > forward.shape.rowSize, customer: customer)
             recent = RecentOutput(rowByteCount: rowByteCount, pageSize: kvCache.pagePositionCount)
             self.workspace = workspace
@@ -223,14 +223,22 @@ public final class StageEngine: Sendable {
     /// Loads a model's layers, replacing any loaded earlier. Running requests keep the weights that
     /// they started with.
     ///
+    /// - Parameter memory: the bytes that each layer may take. Experts beyond that stay on disk.
     /// - Returns: the microseconds per layer and token. If the machine's owner interrupts the
     ///   measurement, it is estimated from a memory bandwidth of 4 GB/s.
     public func load(
-        _ model: Digest, shape: ModelShape, layers: LayerRange, pieces: [WeightBytes]
+        _ model: Digest, shape: ModelShape, layers: LayerRange, pieces: [WeightBytes],
+        memory: [Int]? = nil
     ) throws(ModelError) -> Int {
         var weights: [LayerWeights] = []
         for (layer, piece) in zip(layers.range, pieces) {
-            weights.append(try LayerWeights(piece, layer: layer, shape: shape))
+            var own = try LayerWeights(piece, layer: layer, shape: shape)
+            if let byteCount = memory?[layer - layers.lower], byteCount < piece.byteCount,
+                let store = DiskExperts(own, piece: piece, byteCount: byteCount)
+            {
+                own.takeExperts(from: store)
+            }
+            weights.append(own)
         }
         let forward = Forward(
             shape: shape, kernels: kernels, positionCountMaximum: Limits.cachePositionCount)
@@ -319,7 +327,7 @@ extension StageEngine {
             offer.request, model: offer.model, layers: offer.layers,
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
-            activations: offer.activations, party: offer.party, customer: offer.customer)
+            precision: offer.precision, party: offer.party, customer: offer.customer)
     }
 
     /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
@@ -331,7 +339,7 @@ extension StageEngine {
     public func open(
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
         resumePosition: Int = 0, allowsPrefixCache: Bool = true,
-        activations: ActivationFormat = .f32, party: Party? = nil, customer: CustomerID = .owner
+        precision: Precision = .full, party: Party? = nil, customer: CustomerID = .owner
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -349,8 +357,7 @@ extension StageEngine {
                 let memory = try state.openMemory(
                     for: party, shape: loaded.forward.shape, layers: layers,
                     capacity: positionLimit, firstCount: min(resumePosition + 1, positionLimit),
-                    at: clock())
-                memory.activations = activations
+                    precision: precision, at: clock())
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
@@ -627,12 +634,13 @@ extension StageEngine.State {
     /// Allocates a KV cache for a new request, evicting other requests if necessary.
     mutating func openMemory(
         for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int,
-        at now: Instant
+        precision: Precision, at now: Instant
     ) throws(KeyValueRefusal) -> RequestKVCache {
         while true {
             do {
                 return try pool.open(
-                    shape: shape, layers: layers, capacity: capacity, firstCount: firstCount)
+                    shape: shape, layers: layers, capacity: capacity, firstCount: firstCount,
+                    precision: precision)
             } catch {
                 // Do not evict for a request so large that it would be evicted itself.
                 guard error.neededByteCount <= pool.byteLimit / (party.isPublic ? 2 : 1),

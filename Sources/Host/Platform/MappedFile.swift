@@ -12,23 +12,36 @@ public final class MappedFile: Sendable {
     private let address: UInt
     private let byteCount: Int
     private let guardPlace: Int32
+    /// A descriptor for reads that bypass the page cache. Negative unless they are wanted and
+    /// possible.
+    private let direct: CInt
+
+    /// The alignment that such reads need, in the file and in memory.
+    package static let pageByteCount = 4_096
 
     package var isLost: Bool { bored_mapping_is_lost(guardPlace) != 0 }
 
     /// Maps a file; nil if it is empty. The mapping outlives the file descriptor.
-    package init?(_ file: borrowing File, isGuarded: Bool = false) throws(SystemError) {
-        byteCount = try file.byteCount
+    ///
+    /// - Parameter isCopied: whether parts of it will be read with `copy`.
+    package init?(
+        _ file: borrowing File, isGuarded: Bool = false, isCopied: Bool = false
+    ) throws(SystemError) {
+        let byteCount = try file.byteCount
         guard byteCount > 0 else { return nil }
         let mapping = unsafe mmap(nil, byteCount, PROT_READ, MAP_SHARED, file.number, 0)
         guard let mapping = unsafe mapping, unsafe mapping != MAP_FAILED else {
             throw .last("mmap \(file.path)")
         }
+        self.byteCount = byteCount
         address = UInt(bitPattern: mapping)
+        direct = isCopied ? bored_reopen_direct(file.number) : -1
         bored_mapping_explain_faults()
         guardPlace = isGuarded ? bored_mapping_guard(address, byteCount) : -1
     }
 
     deinit {
+        if direct >= 0 { close(direct) }
         bored_mapping_release(guardPlace)
         // Mapped in `init` and unmapped only here. Every user of the bytes retains this object.
         _ = unsafe munmap(UnsafeMutableRawPointer(bitPattern: address), byteCount)
@@ -41,9 +54,34 @@ public final class MappedFile: Sendable {
             start: UnsafeRawPointer(bitPattern: address), count: byteCount)
     }
 
-    /// Starts reading the whole file. Reading a page that has not arrived yet blocks.
-    package func prefetch() {
-        // The mapping has this size.
-        _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: address), byteCount, MADV_WILLNEED)
+    /// Starts reading the file, or a range of it. Reading a page that has not arrived yet blocks.
+    package func prefetch(_ range: Range<Int>? = nil) {
+        let range = range?.clamped(to: 0..<byteCount) ?? 0..<byteCount
+        let start = range.lowerBound - range.lowerBound % Int(getpagesize())
+        // Inside the mapping.
+        _ = unsafe madvise(
+            UnsafeMutableRawPointer(bitPattern: address + UInt(start)), range.upperBound - start,
+            MADV_WILLNEED)
+    }
+
+    /// Stops counting the pages that have been read so far as this process's memory.
+    package func forgetPages() {
+        // The mapping has this size, and its pages are read from the file again when touched.
+        _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: address), byteCount, MADV_DONTNEED)
+    }
+
+    /// Copies whole pages of the file, of which the last may be cut short by its end. Where
+    /// possible they come straight from the disk, and so take no memory in the page cache.
+    package func copy(_ pages: Range<Int>, to target: UnsafeMutableRawPointer) {
+        let count = pages.clamped(to: 0..<byteCount).count
+        // The caller provides room for all pages.
+        if direct >= 0,
+            unsafe pread(direct, target, pages.count, off_t(pages.lowerBound)) == count
+        {
+            return
+        }
+        // If the disk has failed, this is where the mapping notices.
+        unsafe UnsafeMutableRawBufferPointer(start: target, count: count).copyMemory(
+            from: UnsafeRawBufferPointer(rebasing: bytes[pages.lowerBound...].prefix(count)))
     }
 }

@@ -54,6 +54,9 @@ public struct NodeLoopSettings: Sendable {
     public var asksRouter = false
     /// Whose sandboxed programs the node runs.
     public var jobs = JobPermission.nobody
+    /// The percentage of each mixture-of-experts layer that stays in memory if its model is larger
+    /// than the node's memory. Below 100, the other experts are read from disk.
+    public var expertMemoryPercent = 100
 
     public init(node: NodeSettings, listen: PeerAddress) {
         self.node = node
@@ -73,6 +76,17 @@ public struct NodeLoopSettings: Sendable {
         settings.ownerRules = ownerRules
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
+        guard expertMemoryPercent < 100 else { return settings }
+        settings.layerMemory = { [percent = expertMemoryPercent, memory = node.memoryByteCount] in
+            let sizes = $0.layerPieces.map(\.byteCount)
+            guard sizes.reduce(0, +) > memory,
+                let shape = try? ModelShape(decoding: $0.shape), shape.layerCount == sizes.count
+            else { return nil }
+            return sizes.enumerated().map { layer, size in
+                UInt64(
+                    shape.residentByteCount(ofLayer: layer, byteCount: Int(size), percent: percent))
+            }
+        }
         return settings
     }
 }
@@ -592,15 +606,18 @@ extension NodeLoop {
 
     private func load(_ model: Digest, _ layers: LayerRange) {
         let manifest = node.manifest(model)?.manifest
-        compute.require { [engine, store, answers] in
+        compute.require { [engine, store, answers, settings = node.settings] in
             var microseconds: Int?
             if let manifest, let store, let shape = try? ModelShape(decoding: manifest.shape) {
-                let pieces = layers.range.map { layer in
-                    try? store.readPiece(manifest.piece(ofLayer: layer), isGuarded: true)
+                let sizes = settings.layerMemory?(manifest) ?? manifest.layerPieces.map(\.byteCount)
+                let memory = sizes[layers.range]
+                let pieces = zip(layers.range.map(manifest.piece(ofLayer:)), memory).map {
+                    try? store.readPiece($0, isGuarded: true, isCopied: $1 < $0.byteCount)
                 }
                 if !pieces.contains(where: { $0 == nil }) {
                     microseconds = try? engine.load(
-                        model, shape: shape, layers: layers, pieces: pieces.compactMap { $0 })
+                        model, shape: shape, layers: layers, pieces: pieces.compactMap { $0 },
+                        memory: memory.map { Int($0) })
                 }
                 if microseconds == nil {
                     answers.post(.disk(.piecesFound(model, store.statuses(of: manifest))))

@@ -13,12 +13,13 @@ extension MappedFile {
 
     /// Maps and prefetches the weights of a piece, whose file may be replaced or removed but is
     /// never modified.
-    static func weights(_ file: borrowing File, isGuarded: Bool) throws(SystemError) -> WeightBytes
-    {
-        guard let mapping = try MappedFile(file, isGuarded: isGuarded),
+    static func weights(
+        _ file: borrowing File, isGuarded: Bool, isCopied: Bool = false
+    ) throws(SystemError) -> WeightBytes {
+        guard let mapping = try MappedFile(file, isGuarded: isGuarded, isCopied: isCopied),
             let base = unsafe mapping.bytes.baseAddress
         else { return WeightBytes(copying: []) }
-        mapping.prefetch()
+        if !isCopied { mapping.prefetch() }
         // The mapping covers whole pages, which the owner retains until the last view is gone.
         return unsafe WeightBytes(owner: mapping, base: base, byteCount: mapping.bytes.count)
     }

@@ -18,13 +18,15 @@ extension ModelStore {
     /// only its bad chunks are fetched again. A piece of the built-in model is restored from the
     /// executable instead.
     ///
-    /// - Parameter isGuarded: lets a `StageEngine` survive a later disk failure.
-    public func readPiece(_ entry: PieceEntry, isGuarded: Bool = false) throws(DataError)
-        -> WeightBytes
-    {
-        do { return try mapPiece(entry, isGuarded: isGuarded) } catch {
+    /// - Parameters:
+    ///   - isGuarded: lets a `StageEngine` survive a later disk failure.
+    ///   - isCopied: leaves the piece on disk, because its experts will be read as they are needed.
+    public func readPiece(
+        _ entry: PieceEntry, isGuarded: Bool = false, isCopied: Bool = false
+    ) throws(DataError) -> WeightBytes {
+        do { return try mapPiece(entry, isGuarded: isGuarded, isCopied: isCopied) } catch {
             guard (try? restoreFromProgram(entry)) == true else { throw error }
-            return try mapPiece(entry, isGuarded: isGuarded)
+            return try mapPiece(entry, isGuarded: isGuarded, isCopied: isCopied)
         }
     }
 
@@ -50,7 +52,9 @@ extension ModelStore {
     }
 
     /// Maps a piece's file, and verifies it if it has changed since the last verification.
-    private func mapPiece(_ entry: PieceEntry, isGuarded: Bool) throws(DataError) -> WeightBytes {
+    private func mapPiece(_ entry: PieceEntry, isGuarded: Bool, isCopied: Bool) throws(DataError)
+        -> WeightBytes
+    {
         guard let place = place(of: entry) else {
             throw DataError(
                 "A piece of the model is missing (\(entry.root.short)): it was removed or never "
@@ -60,10 +64,11 @@ extension ModelStore {
         var badChunk: Int?
         let weights = try attempt { () throws(SystemError) in
             let file = try File(files.complete(entry.root), O_RDONLY)
-            let weights = try MappedFile.weights(file, isGuarded: isGuarded)
+            let weights = try MappedFile.weights(file, isGuarded: isGuarded, isCopied: isCopied)
             if try !files.isChecked(entry.root, file) {
                 badChunk = try place.firstBadChunk(of: entry, weights)
                 if badChunk == nil { files.noteChecked(entry.root, file) }
+                if isCopied { (weights.owner as? MappedFile)?.forgetPages() }
             }
             return weights
         }

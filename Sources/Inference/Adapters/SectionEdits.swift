@@ -23,6 +23,10 @@ struct SectionEdits {
     {
         (self.adapter, self.shape) = (adapter, shape)
         pieces = Array(repeating: [:], count: layouts.count)
+        // Its checkpoints number their blocks differently from its layers.
+        guard shape.architecture != .nemotronH else {
+            throw .unsupported("Adapters are not supported for nemotron_h models")
+        }
         let architecture = adapter.weights.traits.architecture
         guard adapter.weights.format != .gguf || architecture == shape.architecture.name else {
             throw otherBase(

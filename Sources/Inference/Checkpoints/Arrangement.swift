@@ -119,8 +119,8 @@ public struct StoredScales: Hashable, Sendable {
     /// The index in `Checkpoint.files` of the file with a quantized tensor's block scales.
     public var fileIndex: Int
     public var byteRange: Range<Int>
-    /// The dimensions of the blocks that share a scale in an FP8 matrix. Nil for MXFP4, which has
-    /// one scale byte per 32 elements of a row.
+    /// The dimensions of the blocks that share a scale in an FP8 matrix. Nil for FP4, which has one
+    /// scale byte per 32 (MXFP4) or 16 (NVFP4) elements of a row.
     public var block: Block?
 }
 
@@ -129,7 +129,7 @@ public enum NumberChange: Hashable, Sendable {
     case none
     /// Adds 1 to each value, for norm weights that a checkpoint stores zero-centered.
     case plusOne
-    /// Maps each value x to -e^x, for Gated DeltaNet decay rates that are stored as logarithms.
+    /// Maps each value x to -e^x, for decay rates that are stored as logarithms.
     case negativeExponential
 
     @inline(always)

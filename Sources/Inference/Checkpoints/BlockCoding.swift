@@ -7,10 +7,12 @@ extension ElementType {
     /// because checkpoints keep its scales in another tensor.
     var weightFormat: WeightFormat? { self == .f8e4m3 ? nil : WeightFormat(named: rawValue) }
 
-    /// Dequantizes whole GGML blocks of this element type. Traps if it is not decodable.
+    /// Dequantizes whole GGML blocks of this element type, which for NVFP4 are each preceded by the
+    /// matrix's scale. Traps if the type is not decodable.
     func values(of blocks: [UInt8]) -> [Float] {
         if self == .q8_K { return eachBlock(of: blocks, Self.values(ofQ8K:)) }
         guard let format = weightFormat else { preconditionFailure("\(rawValue) is not decodable") }
+        if self == .nvfp4 { return format.values(of: blocks) }
         // The kernels read MXFP4 in pairs of blocks.
         let padding = [UInt8](repeating: 0, count: blocks.count % format.blockByteCount)
         let count = blocks.count / block.byteCount * block.elementCount
@@ -19,6 +21,10 @@ extension ElementType {
 
     /// Whether the Float16 factors of all GGML blocks of this element type are finite.
     func hasFiniteScales(_ blocks: [UInt8]) -> Bool {
+        if self == .nvfp4 {
+            return stride(from: 0, to: blocks.count, by: WeightFormat.nvfp4.blockByteCount)
+                .allSatisfy { blocks[$0 + 3] & 0x7F != 0x7F }
+        }
         let (offsets, size) = (weightFormat?.factorOffsets ?? [], block.byteCount)
         return stride(from: 0, to: blocks.count, by: size).allSatisfy { start in
             // IQ1_M keeps only the top three bits of its exponent there, so decode the rare block

@@ -19,6 +19,8 @@ public struct TensorEntry: Hashable, Sendable {
     public var arrangement: Arrangement?
     /// The location of a quantized tensor's block scales, if its checkpoint stores them separately.
     public var scales: StoredScales?
+    /// The location of an NVFP4 tensor's scales for whole matrices. They are 1 if this is nil.
+    public var matrixScales: MatrixScales?
     /// The transform that converts a tensor's stored values to GGUF's convention as they are read.
     public var change = NumberChange.none
 
@@ -92,6 +94,14 @@ public struct Checkpoint: Sendable {
                 file: metadata.file, offset: 0,
                 expected: "at most \(Limits.checkpointTensorCount) tensors",
                 found: "\(tensors.count)")
+        }
+        var (tensors, metadata) = (tensors, metadata)
+        let traits = ArchitectureTraits.resolve(architecture).traits
+        if format == .gguf {
+            MatrixScales.join(in: &tensors, areExpertsScaled: traits.expertsHaveNorms)
+        }
+        if traits.hasSingleBlocks {
+            try SingleBlocks.join(&tensors, &metadata, architecture: architecture)
         }
         var positions: [String: Int] = [:]
         for (index, tensor) in tensors.enumerated() {

@@ -7,6 +7,7 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
     case bf16 = "BF16"
     case f8e4m3 = "F8_E4M3"
     case f8e5m2 = "F8_E5M2"
+    case f8e8m0 = "F8_E8M0"
     case i8 = "I8"
     case i16 = "I16"
     case i32 = "I32"
@@ -59,7 +60,7 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         case .f64, .i64, .u64: (1, 8)
         case .f32, .i32, .u32: (1, 4)
         case .f16, .bf16, .i16, .u16: (1, 2)
-        case .f8e4m3, .f8e5m2, .i8, .u8, .bool: (1, 1)
+        case .f8e4m3, .f8e5m2, .f8e8m0, .i8, .u8, .bool: (1, 1)
         case .q4_0, .iq4_nl: (32, 18)
         case .q4_1: (32, 20)
         case .q5_0: (32, 22)

@@ -29,6 +29,11 @@ public enum ExactMath {
         return sum * Double(bitPattern: UInt64(bitPattern: Int64(n) + 1_023) << 52)
     }
 
+    /// Computes ln(1 + e^x) for a finite x.
+    public static func softplus(_ x: Double) -> Double {
+        max(x, 0) + logarithm(1 + exponential(-abs(x)))
+    }
+
     /// Computes the natural logarithm of a positive, finite, normal x (see arithmetic.md).
     ///
     /// The error is below 2 ulp.

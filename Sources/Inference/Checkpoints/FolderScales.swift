@@ -1,29 +1,33 @@
 /// Support for FP8 matrices (OCP 8-bit Floating Point 1.0, E4M3), as published by DeepSeek, MiniMax
 /// and Mistral. Each block of a matrix has a scale, stored in a separate tensor.
 extension FolderTensors {
-    private static let scaleEnd = "_scale_inv"
+    /// The ends of the names of scales for activations and KV caches, neither of which is FP8 here.
+    private static let unusedEnds = [
+        "activation_scale", ".input_scale", ".input_global_scale", ".k_scale", ".v_scale",
+    ]
 
     /// Attaches scales to FP8 matrices, which then appear as Float32. `block` is a block's row and
-    /// column count, or nil if each matrix has a single scale.
+    /// column count, or nil if each matrix or each row has a single scale.
     mutating func joinScales(block: [Int]?) throws(CheckpointError) {
-        var scales: [String: TensorEntry] = [:]
-        for entry in entries where entry.name.hasSuffix(Self.scaleEnd) {
-            scales[entry.name.replacingEnd(Self.scaleEnd, by: "")] = entry
-        }
-        // Activation scales are dropped too, because activations are not quantized to FP8.
-        entries.removeAll {
-            $0.name.hasSuffix(Self.scaleEnd) || $0.name.hasSuffix("activation_scale")
-        }
-        for index in entries.indices where entries[index].type == .f8e4m3 {
-            let entry = entries[index]
-            guard let own = scales[entry.name] else { continue }
-            let size = block ?? entry.shape
+        let byName = Dictionary(entries.map { ($0.name, $0) }) { first, _ in first }
+        var joined: Set<String> = []
+        for (index, entry) in entries.enumerated() where entry.type == .f8e4m3 {
+            let names = [
+                entry.name + "_scale_inv", entry.name + "_scale",
+                entry.name.replacingEnd(".weight", by: ".scale"),
+            ]
+            guard let own = names.lazy.filter({ $0 != entry.name }).compactMap({ byName[$0] }).first
+            else { continue }
+            let isByRow = own.shape == [entry.rowCount, 1] || own.shape == [entry.rowCount]
+            let size = isByRow ? [1, entry.columnCount] : block ?? entry.shape
             guard entry.shape.count == 2, size.count == 2, size[0] > 0, size[1] > 0 else {
                 throw wrong(entry, "a matrix in blocks of two dimensions")
             }
             let shape = zip(entry.shape, size).map { ($0 + $1 - 1) / $1 }
-            guard own.shape.reduce(1, *) == shape.reduce(1, *), [.f32, .bf16].contains(own.type)
+            guard own.shape.reduce(1, *) == shape.reduce(1, *),
+                [.f32, .bf16, .f16, .f8e8m0].contains(own.type)
             else { throw wrong(own, "scales of shape \(shape)") }
+            joined.insert(own.name)
             entries[index].type = .f32
             entries[index].scales = StoredScales(
                 fileIndex: own.fileIndex, byteRange: own.byteRange,
@@ -31,10 +35,27 @@ extension FolderTensors {
                     type: own.type, rowCount: size[0], columnCount: size[1],
                     matrixColumnCount: entry.columnCount))
         }
+        entries.removeAll {
+            joined.contains($0.name) || $0.name.hasSuffix("_scale_inv")
+                || Self.unusedEnds.contains(where: $0.name.hasSuffix)
+        }
     }
 }
 
 extension StoredScales.Block {
+    /// Reads the scale at a byte offset in a file.
+    func scale(in file: Region, at offset: Int) -> Float {
+        switch type {
+        case .f32: Float(bitPattern: file.integer(UInt32.self, at: offset))
+        case .bf16: Float(bitPattern: UInt32(file.integer(UInt16.self, at: offset)) << 16)
+        case .f16: float(halfBits: file.integer(UInt16.self, at: offset))
+        default:
+            Float(
+                sign: .plus, exponent: Int(file.integer(UInt8.self, at: offset)) - 127,
+                significand: 1)
+        }
+    }
+
     /// Returns the index of the block scale for an FP8 matrix's element at offset `place`, and the
     /// number of consecutive elements from there that share the scale.
     func scale(at place: Int) -> (index: Int, count: Int) {

@@ -30,6 +30,13 @@ struct FolderTensors {
         }
     }
 
+    /// Converts the decay rates of recurrent layers, which Hugging Face stores as logarithms.
+    mutating func exponentiateDecays() {
+        for index in entries.indices where entries[index].name.hasSuffix(".ssm_a") {
+            entries[index].change = .negativeExponential
+        }
+    }
+
     func wrong(_ entry: TensorEntry, _ expected: String) -> CheckpointError {
         .tensor(
             file: files[entry.fileIndex].name, name: entry.name, expected: expected,
@@ -38,12 +45,17 @@ struct FolderTensors {
 }
 
 extension TensorEntry {
-    /// Whether the tensor belongs to a layer whose index is at least `layerCount`.
-    func isBehind(_ layerCount: Int) -> Bool {
-        let parts = name.split(separator: ".")
-        guard parts.count > 1, parts[0] == "blk", let layer = Int(parts[1]) else { return false }
-        return layer >= layerCount
+    /// The index of the tensor's layer and the rest of its name, or nil if it belongs to no layer.
+    var nameInLayer: (layer: Int, name: String)? {
+        let parts = name.split(separator: ".", maxSplits: 2)
+        guard parts.count == 3, parts[0] == "blk", let layer = Int(parts[1]), layer >= 0 else {
+            return nil
+        }
+        return (layer, String(parts[2]))
     }
+
+    /// Whether the tensor belongs to a layer whose index is at least `layerCount`.
+    func isBehind(_ layerCount: Int) -> Bool { nameInLayer.map { $0.layer >= layerCount } ?? false }
 
     /// Drops a convolution weight tensor's middle dimension of size 1, leaving a matrix.
     mutating func dropMiddleDimension() {

@@ -76,10 +76,16 @@ struct HuggingFaceConfiguration {
     }
 
     /// Returns the quantization method that `config.json` names, or nil if the weights are not
-    /// quantized.
+    /// quantized. Every method that stores FP8 or FP4 weights with plain scales counts as `fp8`.
     private static func quantizer(_ json: JSONValue) -> String? {
-        if let method = json["quantization_config"]?["quant_method"], method != .null {
-            return method.string ?? method.kind
+        let fields = json["quantization_config"]
+        if let method = fields?["quant_method"], method != .null {
+            let floats = [
+                "FP8", "NVFP4", "W4A16_NVFP4", "MIXED_PRECISION", "float-quantized",
+                "nvfp4-pack-quantized", "mxfp4-pack-quantized",
+            ]
+            let format = (fields?["quant_algo"] ?? fields?["format"])?.string ?? ""
+            return floats.contains(format) ? "fp8" : method.string ?? method.kind
         }
         return json["quantization"]?["bits"] == nil ? nil : "MLX"
     }

@@ -5,6 +5,7 @@ import Primitives
 enum ExpertGating: Int {
     case softmax = 1
     case sigmoid = 2
+    case rootSoftplus = 4
 }
 
 /// Readers for the `config.json` settings that model families have in common: layer types, sliding
@@ -32,11 +33,20 @@ extension HuggingFaceConfiguration {
         case nil: break
         case "softmax": add(ExpertGating.softmax.rawValue, for: "expert_gating_func")
         case "sigmoid": add(ExpertGating.sigmoid.rawValue, for: "expert_gating_func")
+        case "sqrtsoftplus": add(ExpertGating.rootSoftplus.rawValue, for: "expert_gating_func")
         case .some(let other):
             throw .unsupported(
                 file: "config.json", what: "scoring_func", found: other,
-                supported: ["softmax", "sigmoid"])
+                supported: ["softmax", "sigmoid", "sqrtsoftplus"])
         }
+    }
+
+    /// Translates any fields of DeepSeek's sparse attention indexer to GGUF metadata.
+    mutating func readIndexer() throws(CheckpointError) {
+        for (field, key) in [
+            ("index_n_heads", "head_count"), ("index_head_dim", "key_length"),
+            ("index_topk", "top_k"),
+        ] { add(try integer(field), for: "attention.indexer." + key) }
     }
 
     /// Records the number of multi-token prediction layers in the GGUF metadata, which counts them

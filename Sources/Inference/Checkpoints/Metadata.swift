@@ -56,6 +56,11 @@ public struct Metadata: Sendable {
         return true
     }
 
+    /// Changes the value under a key, if the key exists.
+    mutating func replace(_ value: MetadataValue, for key: String) {
+        if values[key] != nil { values[key] = value }
+    }
+
     /// Returns the metadata string under `key`, or nil if the key is absent. Throws if the value
     /// has another type.
     public func string(_ key: String) throws(CheckpointError) -> String? {

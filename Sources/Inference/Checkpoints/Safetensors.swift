@@ -45,6 +45,7 @@ public enum SafetensorsDirectory {
         var folder = FolderTensors(
             entries: try readTensors(of: directory), files: files, configuration: configuration)
         if configuration.family.quantizations.contains("fp8") {
+            try folder.joinFourBitScales()
             try folder.joinScales(block: configuration.scaledBlock)
         }
         try requireNoQuantization(folder.entries, files)
@@ -53,13 +54,12 @@ public enum SafetensorsDirectory {
         try requireAllParts(of: folder.entries, configuration, files)
         if configuration.isEncoder { folder.entries += try readDense(of: directory) }
         try configuration.family.arrange(&folder)
+        try folder.requireWholeFourBitGroups()
         var (files, tensors) = (files, folder.entries)
         let ends = tensors.filter { ["token_embd.weight", "output.weight"].contains($0.name) }
         let isTied = tieEmbeddings(&tensors, isTied: configuration.isTied, files)
         for (name, numbers) in configuration.tables {
-            let bytes = numbers.flatMap { value in
-                (0..<4).map { UInt8(truncatingIfNeeded: value.bitPattern >> UInt32(8 * $0)) }
-            }
+            let bytes = numbers.flatMap(\.littleEndianBytes)
             tensors.append(
                 TensorEntry(
                     name: name, shape: [numbers.count], type: .f32, fileIndex: files.count,

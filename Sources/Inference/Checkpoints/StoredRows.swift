@@ -8,16 +8,26 @@ struct StoredRows {
     /// if the whole row is contiguous.
     private let runs: [Range<Int>]
     private let scales: Region?
+    private let matrixScales: Region?
 
     init(of entry: TensorEntry, in checkpoint: Checkpoint) {
         self.entry = entry
         region = checkpoint.files[entry.fileIndex].region
         scales = entry.scales.map { checkpoint.files[$0.fileIndex].region }
+        matrixScales = entry.matrixScales.map { checkpoint.files[$0.fileIndex].region }
         runs = entry.arrangement.map { $0.columns.runs(count: entry.columnCount) } ?? []
     }
 
     /// Calls `body` with the bytes of one row of a checkpoint tensor. The pointer must not escape.
     func withBytes<Result>(
+        ofRow row: Int, _ body: (UnsafeRawBufferPointer) -> Result
+    ) -> Result {
+        guard entry.type == .nvfp4 else { return unsafe withGGMLBytes(ofRow: row, body) }
+        let blocks = unsafe withGGMLBytes(ofRow: row) { unsafe Array($0) }
+        return unsafe withMatrixScale(blocks, row: row).withUnsafeBytes(body)
+    }
+
+    private func withGGMLBytes<Result>(
         ofRow row: Int, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
         if let scales, let own = entry.scales {
@@ -52,7 +62,7 @@ struct StoredRows {
         var blocks: [UInt8] = []
         forEachScale(ofRow: row) { scale, bytes in
             for start in stride(from: 0, to: bytes.count, by: count) {
-                blocks += (0..<4).map { UInt8(truncatingIfNeeded: scale.bitPattern >> (8 * $0)) }
+                blocks += scale.littleEndianBytes
                 blocks += bytes[start..<start + count]
             }
         }
@@ -81,38 +91,66 @@ struct StoredRows {
             let end = start + run.upperBound
             while place < end {
                 let (index, count) = block.scale(at: place)
-                let bits =
-                    block.type == .f32
-                    ? scales.integer(UInt32.self, at: scaleStart + 4 * index)
-                    : UInt32(scales.integer(UInt16.self, at: scaleStart + 2 * index)) << 16
+                let scale = block.scale(
+                    in: scales, at: scaleStart + block.type.block.byteCount * index)
                 let first = entry.byteRange.lowerBound + place
                 let next = min(place + count, end)
-                body(Float(bitPattern: bits), region.bytes(in: first..<first + next - place))
+                body(scale, region.bytes(in: first..<first + next - place))
                 place = next
             }
         }
     }
 
-    /// Repacks an MXFP4 row in GGUF's layout: each block has its scale, then 16 bytes with elements
-    /// 0 … 15 in the low nibbles and 16 … 31 in the high ones. Hugging Face checkpoints pack
-    /// adjacent elements into each byte instead.
+    /// Repacks an FP4 row in GGUF's layout. A block has the scales of its groups and then their
+    /// weights, with a group's first half in the low nibbles and its second half in the high ones.
+    /// Hugging Face checkpoints pack adjacent elements into each byte instead.
     private func joined(_ row: Int, _ scales: Region, _ scaleStart: Int) -> [UInt8] {
-        let first = (entry.arrangement?.rows(row) ?? row * entry.columnCount) / 32
-        let count = entry.columnCount / 32
-        let start = entry.byteRange.lowerBound + 16 * first
-        let numbers = region.bytes(in: start..<start + 16 * count)
-        let own = scales.bytes(in: scaleStart + first..<scaleStart + first + count)
+        let groupSize = entry.type == .mxfp4 ? 32 : 16
+        let rowStart = entry.arrangement?.rows(row) ?? row * entry.columnCount
+        var (numbers, own): ([UInt8], [UInt8]) = ([], [])
+        for run in runs.isEmpty ? [0..<entry.columnCount] : runs {
+            let place = rowStart + run.lowerBound
+            let (first, scale) = (
+                entry.byteRange.lowerBound + place / 2, scaleStart + place / groupSize
+            )
+            region.append(bytesIn: first..<first + run.count / 2, to: &numbers)
+            scales.append(bytesIn: scale..<scale + run.count / groupSize, to: &own)
+        }
+        let (groupsPerBlock, half) = (entry.type.block.elementCount / groupSize, groupSize / 4)
         var row: [UInt8] = []
-        row.reserveCapacity(17 * count)
-        for block in 0..<count {
-            row.append(own[block])
-            for pair in 16 * block..<16 * block + 8 {
-                let (low, high) = (numbers[pair], numbers[pair + 8])
+        row.reserveCapacity(numbers.count + own.count)
+        for group in own.indices {
+            if group % groupsPerBlock == 0 { row += own[group..<group + groupsPerBlock] }
+            for pair in 2 * half * group..<2 * half * group + half {
+                let (low, high) = (numbers[pair], numbers[pair + half])
                 row.append(low & 15 | high << 4)
                 row.append(low >> 4 | high & 0xF0)
             }
         }
         return row
+    }
+
+    /// Puts the matrix's scale before each GGML block of an NVFP4 row, as the weight format has it.
+    private func withMatrixScale(_ blocks: [UInt8], row: Int) -> [UInt8] {
+        var scale: Float = 1
+        if let own = entry.matrixScales, let matrixScales {
+            let index = row / (entry.rowCount / (own.byteRange.count / 4))
+            let bits = matrixScales.integer(UInt32.self, at: own.byteRange.lowerBound + 4 * index)
+            scale = own.areInverse ? 1 / Float(bitPattern: bits) : Float(bitPattern: bits)
+        }
+        let (size, first) = (entry.type.block.byteCount, scale.littleEndianBytes)
+        var row: [UInt8] = []
+        for start in stride(from: 0, to: blocks.count, by: size) {
+            row += first
+            row += blocks[start..<start + size]
+        }
+        return row
+    }
+}
+
+extension Float {
+    var littleEndianBytes: [UInt8] {
+        (0..<4).map { UInt8(truncatingIfNeeded: bitPattern >> (8 * $0)) }
     }
 }
 

@@ -124,9 +124,16 @@ extension Kernels {
                 unsafe part.length = view.end
                 unsafe part.window = view.window
                 unsafe part.sees_all = view.isCommon ? 1 : 0
-                unsafe bored_attend(code, &part)
+                unsafe attend(&part, over: heads.format)
                 row += unsafe part.row_count
             }
+        }
+    }
+
+    private func attend(_ part: inout bored_attention, over format: CacheFormat) {
+        switch format {
+        case .f16: unsafe bored_attend(code, &part)
+        case .q8: unsafe bored_attend_quantized(code, &part)
         }
     }
 }

@@ -14,6 +14,8 @@ public enum Activation: Sendable, CaseIterable {
     /// Clamped SwiGLU (gpt-oss): g * sigmoid(1.702 * g) * (u + 1), with the gate g capped at 7 and
     /// the up projection u clamped to ±7.
     case clampedSilu
+    /// max(x, 0)^2 (Nemotron).
+    case squaredRelu
 
     /// The constant that identifies an activation function to the C kernels.
     public var code: CInt {
@@ -23,6 +25,7 @@ public enum Activation: Sendable, CaseIterable {
         case .geluErf: CInt(BORED_GELU_ERF)
         case .sigmoid: CInt(BORED_SIGMOID)
         case .clampedSilu: CInt(BORED_CLAMPED_SILU)
+        case .squaredRelu: CInt(BORED_SQUARED_RELU)
         }
     }
 }
@@ -61,6 +64,16 @@ extension Kernels {
                 unsafe bored_activate(
                     code, activation.code, gate, gate + width, width, to + row * width)
             }
+        }
+    }
+
+    /// Caps the gates at `limit` and clamps the up values to ±`limit`, in rows as `gate` reads
+    /// them.
+    public func limit(gateAndUp x: inout FloatBuffer, width: Int, rowCount: Int, to limit: Float) {
+        precondition(2 * width * rowCount <= x.count)
+        for row in 0..<rowCount {
+            unsafe bored_clamp(-.infinity, limit, width, x.base + 2 * row * width)
+            unsafe bored_clamp(-limit, limit, width, x.base + (2 * row + 1) * width)
         }
     }
 

@@ -197,18 +197,32 @@ public struct KeyValueCache: ~Copyable {
     ) {
         let (run, position) = unsafe place(of: count + row)
         for head in 0..<heads.count {
-            unsafe bored_cache_append(
-                level.code, keys + head * heads.keySize, heads.keySize,
-                values + head * heads.valueSize, heads.valueSize, position, runSize,
-                UnsafeMutablePointer(mutating: run + head * stride))
+            let (key, value) = unsafe (keys + head * heads.keySize, values + head * heads.valueSize)
+            if heads.format == .q8 {
+                var place = unsafe quantizedPlace(count + row, head: head)
+                unsafe bored_quantized_append(level.code, &place, key, value)
+            } else {
+                unsafe bored_cache_append(
+                    level.code, key, heads.keySize, value, heads.valueSize, position / heads.period,
+                    runSize / heads.period, UnsafeMutablePointer(mutating: run + head * stride))
+            }
         }
     }
 
-    /// Visits every element of one position in a layer's KV cache: the keys of all heads, then the
-    /// values.
+    private func quantizedPlace(_ position: Int, head: Int) -> bored_quantized_place {
+        let (run, place) = unsafe place(of: position)
+        return unsafe bored_quantized_place(
+            head: UnsafeMutablePointer(mutating: run + head * stride), position: place,
+            run_size: runSize, key_size: heads.keySize, value_size: heads.valueSize)
+    }
+
+    /// Visits every element of one position in a layer's Float16 cache: the keys of all heads, then
+    /// the values.
     public func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
         let width = PanelMatrix.panelWidth
-        let (first, place) = unsafe place(of: position)
+        precondition(heads.format == .f16)
+        let (first, index) = unsafe place(of: position)
+        let (place, runSize) = (index / heads.period, runSize / heads.period)
         let run = unsafe UnsafeMutablePointer(mutating: first)
         for head in 0..<heads.count {
             let keys = unsafe run + head * stride + place / width * width * heads.keySize
@@ -225,25 +239,55 @@ public struct KeyValueCache: ~Copyable {
 
 // MARK: serialization for another stage
 
+extension CacheLayer {
+    /// Serializes one position to `heads.positionByteCount` zeroed bytes. A row that several
+    /// positions share belongs to the last of them.
+    fileprivate func save(_ position: Int, to bytes: UnsafeMutableRawPointer) {
+        guard (position + 1) % heads.period == 0 else { return }
+        guard heads.format == .q8 else {
+            var next = unsafe bytes
+            return unsafe visit(position) { number in
+                unsafe next.storeBytes(of: number.pointee.littleEndian, as: UInt16.self)
+                unsafe next += 2
+            }
+        }
+        for head in 0..<heads.count {
+            var place = unsafe quantizedPlace(position, head: head)
+            let own = unsafe bytes + head * heads.positionByteCount / heads.count
+            unsafe bored_quantized_save(&place, own.assumingMemoryBound(to: UInt8.self))
+        }
+    }
+
+    /// Stores a position that `save` serialized.
+    fileprivate func load(_ position: Int, from bytes: UnsafeRawPointer) {
+        guard (position + 1) % heads.period == 0 else { return }
+        guard heads.format == .q8 else {
+            var next = unsafe bytes
+            return unsafe visit(position) { number in
+                unsafe number.pointee = UInt16(littleEndian: next.loadUnaligned(as: UInt16.self))
+                unsafe next += 2
+            }
+        }
+        for head in 0..<heads.count {
+            var place = unsafe quantizedPlace(position, head: head)
+            let own = unsafe bytes + head * heads.positionByteCount / heads.count
+            unsafe bored_quantized_load(&place, own.assumingMemoryBound(to: UInt8.self))
+        }
+    }
+}
+
 extension KeyValueCache {
     /// Serializes the keys and values of `positions` in little-endian order: by position, then by
     /// layer, with the keys of all heads before the values. The result does not depend on paging.
     public func bytes(of positions: Range<Int>) -> [UInt8] {
         precondition(positions.lowerBound >= 0 && positions.upperBound <= count)
-        return unsafe [UInt8](
-            unsafeUninitializedCapacity: positions.count * layout.positionByteCount
-        ) { target, written in
-            var offset = 0
-            for position in positions {
-                unsafe visit(position) { number in
-                    // In bounds: the capacity was computed for exactly these elements.
-                    unsafe UnsafeMutableRawBufferPointer(target).storeBytes(
-                        of: number.pointee.littleEndian, toByteOffset: offset, as: UInt16.self)
-                    offset += 2
-                }
-            }
-            written = offset
+        var bytes = [UInt8](repeating: 0, count: positions.count * layout.positionByteCount)
+        unsafe bytes.withUnsafeMutableBytes { target in
+            guard let start = target.baseAddress else { return }
+            // In bounds: the size was computed for exactly these positions.
+            forEachLayer(at: positions) { unsafe $0.save($1, to: start + $2) }
         }
+        return bytes
     }
 
     /// Appends serialized keys and values from another node to the KV cache. Returns false and
@@ -254,135 +298,26 @@ extension KeyValueCache {
             dividingBy: max(1, layout.positionByteCount))
         guard rest == 0, rowCount <= pagedCount - count else { return false }
         unsafe bytes.withUnsafeBytes { source in
-            var offset = 0
-            for position in count..<count + rowCount {
-                unsafe visit(position) { number in
-                    // In bounds: `rowCount` was derived from the byte count.
-                    unsafe number.pointee = UInt16(
-                        littleEndian: source.loadUnaligned(
-                            fromByteOffset: offset, as: UInt16.self))
-                    offset += 2
-                }
-            }
+            guard let start = source.baseAddress else { return }
+            // In bounds: `rowCount` was derived from the byte count.
+            forEachLayer(at: count..<count + rowCount) { unsafe $0.load($1, from: start + $2) }
         }
         count += rowCount
         return true
     }
 
-    /// Visits the cached keys and values of one token position in all layers, in serialization
-    /// order.
-    private func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
-        for layer in layout.layers.indices {
-            unsafe CacheLayer(layer, of: self, mirror: nil).visit(position, body)
+    /// Visits each position of each layer in serialization order, with its byte offset.
+    private func forEachLayer(
+        at positions: Range<Int>, _ body: (CacheLayer, _ position: Int, _ offset: Int) -> Void
+    ) {
+        var offset = 0
+        for position in positions {
+            for (index, heads) in layout.layers.enumerated() {
+                body(layer(index), position, offset)
+                offset += heads.positionByteCount
+            }
         }
     }
-}
-
-// MARK: layout
-
-/// The KV heads that a layer caches for each position.
-public struct CachedHeads: Hashable, Sendable {
-    public var count: Int
-    /// The dimensions of a key head and of a value head in the KV cache.
-    public var keySize: Int
-    public var valueSize: Int
-
-    public init(count: Int, keySize: Int, valueSize: Int) {
-        precondition(count >= 0 && keySize >= 0 && valueSize >= 0)
-        precondition(count == 0 || valueSize > 0)
-        self.count = count
-        self.keySize = keySize
-        self.valueSize = valueSize
-    }
-
-    /// Heads that are stored as rows: one vector per position, in the layout of values. Unlike
-    /// keys, scattered rows can be read without their neighbors, as sparse attention needs.
-    public static func rows(count: Int = 1, size: Int) -> CachedHeads {
-        CachedHeads(count: count, keySize: 0, valueSize: size)
-    }
-
-    /// No KV heads, for a layer that has no attention or reads another layer's KV cache.
-    public static let none = CachedHeads(count: 0, keySize: 0, valueSize: 0)
-}
-
-/// The memory layout of the KV cache for a range of layers.
-///
-/// Memory is allocated in pages of 32 positions, but a request's consecutive pages are carved from
-/// one run of 1,024 positions, within which each head's data is contiguous. Attention therefore
-/// reads long ranges that the CPU prefetches automatically, and is as fast as with a contiguous
-/// cache. Individually allocated pages halve that speed, and larger pages, explicit prefetching and
-/// huge pages all fail to recover it.
-///
-/// A run stores its positions for every layer in Float16, ordered by layer and then by head: keys
-/// as `[position / 32][keySize][32]`, then values as `[valueSize / 32][position][32]`. Both are
-/// read as panel matrices.
-public struct KeyValueLayout: Hashable, Sendable {
-    /// The default number of token positions per KV cache page. Larger pages waste more memory at
-    /// the end of each request, and smaller ones interrupt attention's sum over values more often.
-    public static let pagePositionCountDefault = 32
-    /// The number of KV cache pages that are carved from one contiguous address range. Longer
-    /// ranges make attention barely faster.
-    public static let runPageCount = 32
-
-    public let layers: [CachedHeads]
-    /// The number of token positions per KV cache page, a multiple of 32.
-    public let pagePositionCount: Int
-    /// The prefix sums of the KV cache elements that each layer stores per position, ending with
-    /// the total. They give each layer's offset.
-    private let starts: [Int]
-
-    public init(
-        layers: [CachedHeads], pagePositionCount: Int = Self.pagePositionCountDefault
-    ) {
-        precondition(pagePositionCount > 0 && pagePositionCount % PanelMatrix.panelWidth == 0)
-        self.layers = layers
-        self.pagePositionCount = pagePositionCount
-        var starts = [0]
-        for heads in layers { starts.append(starts[starts.count - 1] + heads.count * heads.width) }
-        self.starts = starts
-    }
-
-    /// Creates a KV cache layout in which all layers have the same number and size of heads.
-    public init(
-        layerCount: Int, headCount: Int, headSize: Int,
-        pagePositionCount: Int = Self.pagePositionCountDefault
-    ) {
-        let heads = CachedHeads(count: headCount, keySize: headSize, valueSize: headSize)
-        self.init(
-            layers: Array(repeating: heads, count: layerCount),
-            pagePositionCount: pagePositionCount)
-    }
-
-    public var layerCount: Int { layers.count }
-    var runPositionCount: Int { Self.runPageCount * pagePositionCount }
-
-    // A layer's offset within a run and the stride between its heads, in Float16 elements.
-    func start(ofLayer layer: Int) -> Int { starts[layer] * runPositionCount }
-    func stride(of heads: CachedHeads) -> Int { heads.width * runPositionCount }
-
-    var runByteCount: Int { 2 * start(ofLayer: layerCount) }
-    /// The size of one KV cache page across all layers, in bytes.
-    public var pageByteCount: Int { runByteCount / Self.runPageCount }
-    /// The size of one position's keys and values across all layers, without padding.
-    public var positionByteCount: Int {
-        layers.reduce(0) { $0 + 2 * $1.count * ($1.keySize + $1.valueSize) }
-    }
-
-    public func pageCount(ofPositions count: Int) -> Int {
-        (count + pagePositionCount - 1) / pagePositionCount
-    }
-}
-
-extension CachedHeads {
-    /// The size of a value head in the KV cache, padded to a multiple of 32 for the kernels.
-    var paddedValueSize: Int {
-        let width = PanelMatrix.panelWidth
-        return (valueSize + width - 1) / width * width
-    }
-
-    /// The number of KV cache elements that one position occupies in one head: its key and its
-    /// padded value.
-    var width: Int { keySize + paddedValueSize }
 }
 
 // MARK: pages
@@ -480,26 +415,5 @@ public final class KeyValuePage {
             }
         }
         touched = held
-    }
-}
-
-extension KeyValueLayout {
-    /// Visits each contiguous segment of a KV cache page. All arguments are in Float16 elements:
-    /// the segment's base offset in the page's address range, its stride per position, and its
-    /// length per page.
-    fileprivate func forEachStretch(_ body: (_ start: Int, _ stride: Int, _ count: Int) -> Void) {
-        let width = PanelMatrix.panelWidth
-        for (layer, heads) in layers.enumerated() {
-            for head in 0..<heads.count {
-                let keys = start(ofLayer: layer) + head * stride(of: heads)
-                if heads.keySize > 0 {
-                    body(keys, heads.keySize, pagePositionCount * heads.keySize)
-                }
-                for first in Swift.stride(from: 0, to: heads.valueSize, by: width) {
-                    let values = keys + (heads.keySize + first) * runPositionCount
-                    body(values, width, pagePositionCount * width)
-                }
-            }
-        }
     }
 }

@@ -68,7 +68,8 @@ extension Kernels {
     /// Runs a matmul. Threads divide the work by input rows if there are many, and otherwise by
     /// panels, which are groups of 32 weight rows.
     func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
-        if let device, unsafe device.wants(matrix, rowCount: product.row_count),
+        if let device, !matrix.bytes.isReused,
+            unsafe device.wants(matrix, rowCount: product.row_count),
             unsafe device.multiply(DeviceProduct(matrix, product), pool: pool)
         {
             return
@@ -233,7 +234,9 @@ extension Kernels {
         scratch: inout ProductScratch, pool: some ParallelFor
     ) {
         let isForDevice = device.map { device in
-            list.entries.allSatisfy { device.wants($0.matrix, rowCount: $0.rowCount) }
+            list.entries.allSatisfy {
+                !$0.matrix.bytes.isReused && device.wants($0.matrix, rowCount: $0.rowCount)
+            }
         }
         guard !scratch.isTwoTerm, isForDevice != true else {
             for entry in list.entries {

@@ -54,6 +54,8 @@ extension Kernels {
         public var keyHeadCount: Int
         /// The dimension of a Gated DeltaNet head, a multiple of 16.
         public var headSize: Int
+        /// Whether each row of a head's state has a decay of its own (Kimi Delta Attention).
+        public var decaysByChannel = false
 
         public init(keyHeads: [Int], keyHeadCount: Int, headSize: Int) {
             precondition(keyHeads.allSatisfy { (0..<keyHeadCount).contains($0) })
@@ -83,15 +85,18 @@ extension Kernels {
         let keySize = heads.keyHeadCount * size
         layout.check(rowCount: rowCount, width: 2 * keySize + count * size, within: rows.count)
         outputLayout.check(rowCount: rowCount, width: count * size, within: output.count)
-        precondition(firstRow >= 0 && 2 * count * (firstRow + rowCount) <= rates.count)
+        let decayCount = heads.decaysByChannel ? size : 1
+        let rateStride = (decayCount + 1) * count
+        precondition(firstRow >= 0 && rateStride * (firstRow + rowCount) <= rates.count)
         precondition(
             offset >= 0 && count * size * size <= min(before.count, after.count) - offset)
         // Each part handles one head, so it writes only its own output columns and its own state.
         nonisolated(unsafe) let whole = unsafe bored_delta(
             queries: rows.base + layout.offset, keys: rows.base + layout.offset + keySize,
             values: rows.base + layout.offset + 2 * keySize, stride: layout.stride,
-            row_count: rowCount, size: size, decays: rates.base + 2 * firstRow * count,
-            rates: rates.base + (2 * firstRow + 1) * count, rate_stride: 2 * count,
+            row_count: rowCount, size: size, decays: rates.base + firstRow * rateStride,
+            rates: rates.base + (firstRow + 1) * rateStride - count, rate_stride: rateStride,
+            decay_step: heads.decaysByChannel ? 1 : 0,
             before: before.base + offset, after: after.base + offset,
             output: output.base + outputLayout.offset, output_stride: outputLayout.stride)
         pool.run(partCount: count, work: 4 * rowCount * count * size * size, isLocal: true) {
@@ -100,12 +105,99 @@ extension Kernels {
             unsafe own.queries += heads.keyHeads[head] * size
             unsafe own.keys += heads.keyHeads[head] * size
             unsafe own.values += head * size
-            unsafe own.decays += head
+            unsafe own.decays += head * decayCount
             unsafe own.rates += head
             unsafe own.before += head * size * size
             unsafe own.after += head * size * size
             unsafe own.output += head * size
             unsafe bored_read_delta(code, &own)
+        }
+    }
+
+    /// Turns each row's projections, in place, into the decays of Kimi Delta Attention:
+    /// exp(bound * sigmoid(-speed * (x + bias))), with a speed for each head.
+    public func makeDecays(
+        _ x: inout FloatBuffer, layout: RowLayout, rowCount: Int, bias: FloatVector,
+        speeds: FloatVector, bound: Float, pool: some ParallelFor
+    ) {
+        let (width, size) = (bias.count, bias.count / speeds.count)
+        layout.check(rowCount: rowCount, width: width, within: x.count)
+        nonisolated(unsafe) let start = unsafe x.base + layout.offset
+        pool.share(rowCount: rowCount, rowWork: 4 * width) { rows in
+            for row in rows {
+                let own = unsafe start + row * layout.stride
+                unsafe bored_add(bias.base, width, own)
+                for head in 0..<speeds.count {
+                    unsafe bored_scale(-speeds[head], size, own + head * size)
+                }
+                unsafe bored_activate(code, Activation.sigmoid.code, own, nil, width, own)
+                unsafe bored_scale(bound, width, own)
+                unsafe bored_exponential(code, own, width, own)
+            }
+        }
+    }
+
+    /// The sizes of a Mamba-2 layer (Dao and Gu 2024). Each head has a `stateSize` x `headSize`
+    /// state, and the heads of a group write and read it with the same vectors, B and C.
+    public struct StateSpace: Hashable, Sendable {
+        public var headCount: Int
+        /// A multiple of 16.
+        public var headSize: Int
+        public var stateSize: Int
+        public var groupCount: Int
+
+        public init(headCount: Int, headSize: Int, stateSize: Int, groupCount: Int) {
+            (self.headCount, self.headSize) = (headCount, headSize)
+            (self.stateSize, self.groupCount) = (stateSize, groupCount)
+        }
+
+        /// The total size of one token's heads.
+        public var innerSize: Int { headCount * headSize }
+        /// The number of channels in the convolution: all heads, then B and C of all groups.
+        public var mixedSize: Int { innerSize + 2 * groupCount * stateSize }
+    }
+
+    /// Runs Mamba-2's recurrence. The parameters are those of `readStates`, except that `rows` has
+    /// the convolution's channels, and that step sizes take the place of the update strengths.
+    ///
+    /// - Parameter skips: the factor by which each head's input is added to its output.
+    public func scanStates(
+        _ rows: borrowing FloatBuffer, layout: RowLayout, rates: borrowing FloatBuffer,
+        firstRow: Int, rowCount: Int, space: StateSpace, skips: FloatVector,
+        before: borrowing FloatBuffer, after: inout FloatBuffer, offset: Int,
+        into output: inout FloatBuffer, outputLayout: RowLayout, pool: some ParallelFor
+    ) {
+        let (count, size, stateSize) = (space.headCount, space.headSize, space.stateSize)
+        precondition(size % 16 == 0 && count % space.groupCount == 0 && skips.count == count)
+        layout.check(rowCount: rowCount, width: space.mixedSize, within: rows.count)
+        outputLayout.check(rowCount: rowCount, width: space.innerSize, within: output.count)
+        precondition(firstRow >= 0 && 2 * count * (firstRow + rowCount) <= rates.count)
+        precondition(
+            offset >= 0 && space.innerSize * stateSize <= min(before.count, after.count) - offset)
+        let first = unsafe rows.base + layout.offset
+        // Each part handles one head, so it writes only its own output columns and its own state.
+        nonisolated(unsafe) let whole = unsafe bored_scan(
+            inputs: first, writes: first + space.innerSize,
+            reads: first + space.innerSize + space.groupCount * stateSize, stride: layout.stride,
+            row_count: rowCount, size: size, state_size: stateSize,
+            decays: rates.base + 2 * firstRow * count,
+            steps: rates.base + (2 * firstRow + 1) * count, rate_stride: 2 * count, skip: 0,
+            before: before.base + offset, after: after.base + offset,
+            output: output.base + outputLayout.offset, output_stride: outputLayout.stride)
+        let work = 3 * rowCount * space.innerSize * stateSize
+        pool.run(partCount: count, work: work, isLocal: true) { head in
+            let group = head / (count / space.groupCount)
+            var own = unsafe whole
+            unsafe own.inputs += head * size
+            unsafe own.writes += group * stateSize
+            unsafe own.reads += group * stateSize
+            unsafe own.decays += head
+            unsafe own.steps += head
+            unsafe own.skip = skips[head]
+            unsafe own.before += head * size * stateSize
+            unsafe own.after += head * size * stateSize
+            unsafe own.output += head * size
+            unsafe bored_scan_states(code, &own)
         }
     }
 

@@ -111,9 +111,14 @@ extension Kernels {
 
     /// Applies RoPE in place to `headCount` consecutive heads of each row, where row r is at
     /// position `firstPosition + r`. Dimensions beyond the table's pairs are unchanged.
+    ///
+    /// - Parameters:
+    ///   - isTrailing: whether the last dimensions of each head are rotated instead of the first.
+    ///   - isBackward: whether to undo interleaved RoPE instead.
     public func rotate(
         _ x: inout FloatBuffer, layout: RowLayout, rowCount: Int, headCount: Int, headSize: Int,
-        firstPosition: Int, table: RotaryTable, pool: some ParallelFor = SerialFor()
+        firstPosition: Int, table: RotaryTable, isTrailing: Bool = false, isBackward: Bool = false,
+        pool: some ParallelFor = SerialFor()
     ) {
         layout.check(rowCount: rowCount, width: headCount * headSize, within: x.count)
         precondition(firstPosition >= 0 && firstPosition + rowCount <= table.positionCount)
@@ -122,14 +127,19 @@ extension Kernels {
         unsafe table.entries.withUnsafeBufferPointer { entries in
             guard let first = entries.baseAddress else { return }
             // The table and the buffer were bounds-checked above, and parts rotate disjoint rows.
-            nonisolated(unsafe) let base = unsafe x.base + layout.offset
+            nonisolated(unsafe) let base =
+                unsafe x.base + layout.offset + (isTrailing ? headSize - 2 * pairCount : 0)
             nonisolated(unsafe) let angles = unsafe first + 2 * pairCount * firstPosition
             pool.share(rowCount: rowCount, rowWork: headCount * headSize) { rows in
                 for row in rows {
                     let own = unsafe angles + 2 * pairCount * row
                     for head in 0..<headCount {
                         let start = unsafe base + row * layout.stride + head * headSize
-                        unsafe style.rotate(start, own, pairCount)
+                        if isBackward {
+                            unsafe bored_rotate_back(start, own, pairCount)
+                        } else {
+                            unsafe style.rotate(start, own, pairCount)
+                        }
                     }
                 }
             }

@@ -22,10 +22,14 @@ public import Primitives
         precondition(groupSize > 0 && budget >= groupSize && budget % groupSize == 0)
         (self.budget, self.groupSize) = (budget, groupSize)
         let capacity = budget + groupSize - 1
-        var cache = KeyValueCache(KeyValueLayout(layers: [heads]), capacity: capacity)
-        while cache.pagedCount < capacity { cache.addPage() }
-        gathered = cache
+        gathered = Self.emptyCache(KeyValueLayout(layers: [heads]), capacity: capacity)
         memory = OwnedMemory(byteCount: 4 * Self.rowCountMaximum * capacity)
+    }
+
+    private static func emptyCache(_ layout: KeyValueLayout, capacity: Int) -> KeyValueCache {
+        var cache = KeyValueCache(layout, capacity: capacity)
+        while cache.pagedCount < capacity { cache.addPage() }
+        return cache
     }
 
     /// The most positions that a token attends to: the budget, and its own incomplete group. Tokens
@@ -55,8 +59,12 @@ public import Primitives
         }
     }
 
-    /// Makes room for the scores of a sequence of up to `positionCount` tokens.
-    public mutating func reserve(positionCount: Int) {
+    /// Makes room for the scores of a sequence of up to `positionCount` tokens, and for
+    /// `gatheredCount` gathered keys and values.
+    public mutating func reserve(positionCount: Int, gatheredCount: Int = 0) {
+        if gathered.capacity < gatheredCount {
+            gathered = Self.emptyCache(gathered.layout, capacity: gatheredCount)
+        }
         let count = Self.rowCountMaximum * (positionCount / groupSize)
         if scores.count < count { scores = FloatBuffer(count: count) }
     }
@@ -108,33 +116,110 @@ public import Primitives
         }
     }
 
+    /// Adds rows that are both keys and values to `gathered`, after its first `firstRow` positions.
+    public mutating func gather(
+        _ rows: borrowing FloatBuffer, _ layout: RowLayout, rowCount: Int, firstRow: Int,
+        kernels: Kernels, pool: some ParallelFor
+    ) {
+        gathered.write(
+            layer: 0, keys: rows, keyLayout: layout, values: rows, valueLayout: layout,
+            firstRow: firstRow, rowCount: rowCount, kernels: kernels, pool: pool)
+    }
+
     /// Copies the keys and values at a token's first `count` positions to `gathered`. Both sources
     /// are stored as rows, and may be wider than the gathered heads.
+    ///
+    /// - Parameters:
+    ///   - row: the token whose selection is read, or nil for one that attends to everything.
+    ///   - period: copies only the last of every so many of those positions, `count` times.
     public mutating func gather(
-        row: Int, count: Int, keys: CacheLayer, values: CacheLayer, pool: some ParallelFor
+        row: Int?, count: Int, period: Int = 1, keys: CacheLayer, values: CacheLayer,
+        pool: some ParallelFor
     ) {
         let target = gathered.layer(0)
         let (heads, width) = (target.heads, PanelMatrix.panelWidth)
         precondition(keys.heads.count == heads.count && keys.heads.valueSize >= heads.keySize)
         precondition(values.heads.count == heads.count && values.heads.valueSize >= heads.valueSize)
         let range = 0..<min(keys.pagedCount, values.pagedCount)
-        for index in 0..<count { precondition(range.contains(self[row, index])) }
+        if let row {
+            for index in 0..<count {
+                precondition(range.contains(self[row, (index + 1) * period - 1]))
+            }
+        } else {
+            precondition(count * period <= range.upperBound)
+        }
         // The positions were checked above, and parts write disjoint panels.
-        nonisolated(unsafe) let positions = unsafe positions(ofRow: row)
+        nonisolated(unsafe) let selected = unsafe positions(ofRow: row ?? 0)
         let panelCount = (count + width - 1) / width
         pool.share(rowCount: panelCount, rowWork: width * heads.count * heads.width) { panels in
             for panel in panels {
                 let first = panel * width
-                let (own, count) = unsafe (positions + first, min(width, count - first))
-                for head in 0..<heads.count {
-                    let place = unsafe target.panels(at: first, ofHead: head)
-                    var source = unsafe keys.rows(ofHead: head)
-                    unsafe bored_gather_keys(&source, own, count, heads.keySize, place.keys)
-                    unsafe source = values.rows(ofHead: head)
-                    unsafe bored_gather_values(
-                        &source, own, count, heads.valueSize, target.runSize, place.values)
+                let count = min(width, count - first)
+                unsafe withUnsafeTemporaryAllocation(of: Int32.self, capacity: width) { buffer in
+                    guard let own = buffer.baseAddress else { return }
+                    for index in 0..<count {
+                        let last = (first + index + 1) * period - 1
+                        unsafe own[index] = row == nil ? Int32(last) : selected[last]
+                    }
+                    for head in 0..<heads.count {
+                        let place = unsafe target.panels(at: first, ofHead: head)
+                        var source = unsafe keys.rows(ofHead: head)
+                        unsafe bored_gather_keys(&source, own, count, heads.keySize, place.keys)
+                        unsafe source = values.rows(ofHead: head)
+                        unsafe bored_gather_values(
+                            &source, own, count, heads.valueSize, target.runSize, place.values)
+                    }
                 }
             }
+        }
+    }
+}
+
+/// The sizes of gated pooling, which reduces each group of consecutive positions to one vector.
+public struct GroupPooling: Hashable, Sendable {
+    public var groupSize: Int
+    public var size: Int
+    /// Whether a vector also draws on the group before its own. A position then has two sets of
+    /// values: the first for the next group's vector, and the second for its own group's.
+    public var overlaps: Bool
+
+    public init(groupSize: Int, size: Int, overlaps: Bool) {
+        (self.groupSize, self.size, self.overlaps) = (groupSize, size, overlaps)
+    }
+
+    /// The number of a position's values. As many logits follow them.
+    public var valueCount: Int { overlaps ? 2 * size : size }
+    /// The number of positions that a vector draws on.
+    public var span: Int { overlaps ? 2 * groupSize : groupSize }
+}
+
+extension Kernels {
+    /// Pools one group to the start of `y`.
+    ///
+    /// - Parameters:
+    ///   - rows: holds the values and logits of `pooling.span` positions, starting with `firstRow`.
+    ///   - biases: the biases of the logits, for each position in a group.
+    ///   - isFirst: whether the group begins the sequence, so that earlier rows are not read.
+    public func pool(
+        _ rows: borrowing FloatBuffer, firstRow: Int, _ pooling: GroupPooling, biases: FloatVector,
+        isFirst: Bool, into y: inout FloatBuffer
+    ) {
+        let (span, width) = (pooling.span, pooling.valueCount)
+        precondition(firstRow >= 0 && (firstRow + span) * 2 * width <= rows.count)
+        precondition(biases.count == pooling.groupSize * width && pooling.size <= y.count)
+        let (from, to) = unsafe (rows.base + firstRow * 2 * width, y.base)
+        let skipped = isFirst ? span - pooling.groupSize : 0
+        // Every pointer is to a row whose bounds were checked above.
+        unsafe withUnsafeTemporaryAllocation(of: UnsafePointer<Float>?.self, capacity: 2 * span) {
+            guard let list = $0.baseAddress else { return }
+            for row in 0..<span {
+                let (group, place) = row.quotientAndRemainder(dividingBy: pooling.groupSize)
+                unsafe list[row] = UnsafePointer(from + 2 * row * width + group * pooling.size)
+                unsafe list[span + row] = biases.base + place * width + group * pooling.size
+            }
+            unsafe bored_pool_rows(
+                code, list + skipped, list + span + skipped, span - skipped, width, pooling.size, to
+            )
         }
     }
 }
@@ -144,7 +229,8 @@ extension CacheLayer {
     fileprivate func rows(ofHead head: Int) -> bored_cached_rows {
         precondition(heads.keySize == 0 && head < heads.count)
         return unsafe bored_cached_rows(
-            pages: pages, page_size: pageSize, run_size: runSize, head: start + head * stride)
+            pages: pages, page_size: pageSize, run_size: runSize, head: start + head * stride,
+            period: heads.period)
     }
 
     /// Locates a head's key panel and first values for the 32 positions from `position` on.
@@ -161,7 +247,7 @@ extension CacheLayer {
 
     /// Reads the row at `position` of a layer that has one head and is stored as rows.
     public func read(_ position: Int, into y: inout FloatBuffer, at offset: Int, kernels: Kernels) {
-        precondition(heads.count == 1 && heads.keySize == 0)
+        precondition(heads.count == 1 && heads.keySize == 0 && heads.period == 1)
         RowLayout(offset: offset, stride: 0).check(
             rowCount: 1, width: heads.valueSize, within: y.count)
         let (row, width) = unsafe (panels(at: position, ofHead: 0).values, PanelMatrix.panelWidth)

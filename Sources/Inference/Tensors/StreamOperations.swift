@@ -46,6 +46,44 @@ extension Kernels {
         }
     }
 
+    /// Turns each token's projections, in place, into the weights of a balanced hyper-connection,
+    /// one for each of `biases`. With a `roundCount` of 0, there are only those that read streams.
+    public func balance(
+        _ weights: inout FloatBuffer, biases: FloatVector, scales: FloatVector, streamCount: Int,
+        roundCount: Int, epsilon: Float, rowCount: Int
+    ) {
+        precondition(biases.count == (roundCount > 0 ? 2 + streamCount : 1) * streamCount)
+        precondition(scales.count == (roundCount > 0 ? 3 : 1))
+        precondition(rowCount * biases.count <= weights.count)
+        for row in 0..<rowCount {
+            unsafe bored_balance_streams(
+                code, weights.base + row * biases.count, biases.base, scales.base, streamCount,
+                roundCount, epsilon)
+        }
+    }
+
+    /// Writes `sumCount` weighted sums of each token's streams to `y`. A token's weights are a
+    /// (streamCount, sumCount) matrix.
+    public func weigh(
+        streams x: borrowing FloatBuffer, by weights: borrowing FloatBuffer, _ layout: RowLayout,
+        streamCount: Int, sumCount: Int, width: Int, rowCount: Int, into y: inout FloatBuffer,
+        pool: some ParallelFor
+    ) {
+        precondition(rowCount * streamCount * width <= x.count)
+        precondition(rowCount * sumCount * width <= y.count)
+        layout.check(rowCount: rowCount, width: streamCount * sumCount, within: weights.count)
+        nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
+        nonisolated(unsafe) let weights = unsafe weights.base + layout.offset
+        pool.share(rowCount: rowCount * sumCount, rowWork: streamCount * width) { sums in
+            for sum in sums {
+                let (row, column) = sum.quotientAndRemainder(dividingBy: sumCount)
+                unsafe bored_weigh_streams(
+                    from + row * streamCount * width, weights + row * layout.stride + column,
+                    sumCount, streamCount, width, to + sum * width)
+            }
+        }
+    }
+
     /// Returns the dot product of the same range of two buffers, as the sum16 of the products.
     public func dot(_ x: borrowing FloatBuffer, _ y: borrowing FloatBuffer, _ range: Range<Int>)
         -> Float

@@ -31,6 +31,7 @@ public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
     public static var q5K: WeightFormat { .init(code: BORED_Q5_K) }
     public static var q6K: WeightFormat { .init(code: BORED_Q6_K) }
     public static var mxfp4: WeightFormat { .init(code: BORED_MXFP4) }
+    public static var nvfp4: WeightFormat { .init(code: BORED_NVFP4) }
 
     var code: CInt { CInt(rawValue) - 1 }
     private var row: bored_format { bored_describe_format(code) }
@@ -58,9 +59,9 @@ public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
     public var hasMinimums: Bool { Int(row.traits) & BORED_MINIMUMS != 0 }
 
     /// The byte offsets of the Float16 factors in a quantization block: the scale, then the factor
-    /// of the minimums if there are any. Empty for MXFP4 and FP8, whose scales have other types.
+    /// of the minimums if there are any. Empty for FP4 and FP8, whose scales have other types.
     public var factorOffsets: [Int] {
-        guard self != .mxfp4, self != .float8 else { return [] }
+        guard self != .mxfp4, self != .nvfp4, self != .float8 else { return [] }
         return [Int(row.scale_at)] + (hasMinimums ? [Int(row.scale_at) + 2] : [])
     }
 

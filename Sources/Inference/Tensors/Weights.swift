@@ -3,16 +3,29 @@ import CKernels
 /// Immutable, 64-byte aligned memory for weights, shared by views. It is either a mapped file or an
 /// owned allocation that requests huge pages.
 @safe public final class WeightBytes: Sendable {
-    // Written only before `init` returns, freed only in `deinit`: sharing it is safe.
+    // Written only before `init` returns unless it is reused, and freed only in `deinit`.
     nonisolated(unsafe) let base: UnsafeRawPointer
     public let byteCount: Int
     /// The object that keeps externally owned weight memory alive, such as a file mapping. Nil if
     /// the memory was allocated here.
     public let owner: (any AnyObject & Sendable)?
+    /// Whether other weights take the place of these from time to time, so that no copy may be
+    /// kept.
+    let isReused: Bool
+
+    /// Allocates memory that its user refills between matmuls, through `reusedBase`.
+    public convenience init(reusedByteCount: Int) {
+        self.init(byteCount: reusedByteCount, isReused: true) { _ in }
+    }
+
+    public var reusedBase: UnsafeMutableRawPointer {
+        precondition(isReused)
+        return unsafe UnsafeMutableRawPointer(mutating: base)
+    }
 
     /// Allocates zeroed memory for weights and initializes it with `fill`, rethrowing any error.
     public init<Failure: Error>(
-        byteCount: Int, fill: (inout MutableRawSpan) throws(Failure) -> Void
+        byteCount: Int, isReused: Bool = false, fill: (inout MutableRawSpan) throws(Failure) -> Void
     ) throws(Failure) {
         precondition(byteCount >= 0)
         guard let memory = unsafe bored_allocate(byteCount) else {
@@ -21,6 +34,7 @@ import CKernels
         unsafe base = UnsafeRawPointer(memory)
         self.byteCount = byteCount
         owner = nil
+        self.isReused = isReused
         var span = unsafe MutableRawSpan(_unsafeStart: memory, byteCount: byteCount)
         try fill(&span)
     }
@@ -38,6 +52,7 @@ import CKernels
         unsafe self.base = base
         self.byteCount = byteCount
         self.owner = owner
+        isReused = false
     }
 
     deinit {
@@ -95,6 +110,16 @@ extension MutableRawSpan {
         self.outputCount = outputCount
         self.inputCount = inputCount
         self.format = format
+    }
+
+    /// Where the matrix lies in `bytes`.
+    public var byteRange: Range<Int> { byteOffset..<byteOffset + panelCount * panelByteCount }
+
+    /// Returns the same matrix in a copy of its bytes, which starts `distance` bytes further on.
+    public func moved(to bytes: WeightBytes, by distance: Int) -> PanelMatrix {
+        PanelMatrix(
+            bytes: bytes, byteOffset: byteOffset + distance, outputCount: outputCount,
+            inputCount: inputCount, format: format)
     }
 
     public var panelCount: Int { (outputCount + Self.panelWidth - 1) / Self.panelWidth }

@@ -17,6 +17,11 @@ extension Limits {
     /// have up to 64 and 2,048.
     static let indexerHeadCount = 256
     static let indexerBudget = 1 << 15
+    /// The positions in a pooled group, and in the window of compressed attention. Published models
+    /// have up to 128.
+    static let recentRowCount = 1_024
+    /// The rounds that balance a hyper-connection. Published models have 20.
+    static let balancingRoundCount = 256
     /// The length of the longest n-gram with an embedding, and the number of heads over all
     /// lengths. Published models have 3 and 16.
     static let ngramLength = 8

@@ -20,7 +20,9 @@ extension Node {
         updateDiskRooms(at: now)
         var state = gossip.ownState
         let plans = placement.holdings.filter { !$0.isReady }
-        catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
+        catalog.describe(
+            in: &state, memory: { placement.byteCount(of: $0, layers: $1) },
+            pendingLayers: { model in plans.first { $0.model == model }?.layers })
         sharing.aliases.announce(in: &state)
         state.presence = announcedPresence
         state.activeRequestCount = stageCount

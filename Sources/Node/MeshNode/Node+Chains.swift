@@ -47,7 +47,7 @@ extension Node {
                 id, model: request.model, chain: stages,
                 hiddenSize: manifest.hiddenSize, imageValueCount: request.load.imageValueCount,
                 positionLimit: request.positionLimit,
-                activations: request.load.activations, isLocal: request.isLocal,
+                precision: request.load.precision, isLocal: request.isLocal,
                 customer: request.load.customer, at: now, into: &outgoing)
         case .missing(let missing):
             guard let twin = servedTwin(of: manifest, for: request, at: now) else {

@@ -165,7 +165,7 @@ extension Node {
         giveBackOwnLayers(of: model, at: now)
         if entry.isServed, presence == .idle {
             placement.unwant(model)
-            placement.want(WantedModel(entry.manifest.manifest), at: now)
+            placement.want(settings.wanted(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: model), at: now)
             updatePins()
         }
@@ -232,7 +232,7 @@ extension Node {
             for piece in active { pieceCore.cancel(root: piece.root) }
             if !active.isEmpty { emit(.storeManifest(manifest)) }
         case .serve(let manifest):
-            if presence == .idle { placement.want(WantedModel(manifest), at: now) }
+            if presence == .idle { placement.want(settings.wanted(manifest), at: now) }
             updatePins()
         case .layersOnDisk(let model, let layers): placement.setOnDisk(model, layers: layers)
         case .layersUnavailable(let model): placement.loadFailed(model: model, at: now)

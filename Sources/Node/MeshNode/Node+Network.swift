@@ -112,7 +112,7 @@ extension Node {
         record = NodeRecord(
             keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,
             region: settings.region, reach: reachability.reach, uplink: uplink.claim,
-            software: settings.software)
+            software: settings.software, capabilities: settings.capabilities)
         sessions.update(record: record)
         kademlia.update(record: record)
         gossip.update(record: record, at: now, into: &outgoing)

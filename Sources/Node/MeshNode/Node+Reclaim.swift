@@ -80,7 +80,7 @@ extension Node {
     private mutating func resume(at now: Instant) {
         deadlines.release = .never
         for entry in catalog.servedEntries {
-            placement.want(WantedModel(entry.manifest.manifest), at: now)
+            placement.want(settings.wanted(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
         }
         updatePins()

@@ -25,7 +25,7 @@ public import Wire
 public struct Node: ~Copyable, Core {
     public let keys: NodeKeys
     public internal(set) var record: NodeRecord
-    let settings: NodeSettings
+    public let settings: NodeSettings
     var sessions: SessionCore
     var kademlia: KademliaCore
     var gossip: GossipCore
@@ -83,7 +83,7 @@ public struct Node: ~Copyable, Core {
         let record = NodeRecord(
             keys: keys, sequence: settings.firstSequence, addresses: reachability.addresses,
             flags: settings.recordFlags, region: settings.region, reach: Reach(),
-            software: settings.software)
+            software: settings.software, capabilities: settings.capabilities)
         self.reachability = reachability
         self.keys = keys
         self.record = record

@@ -55,6 +55,9 @@ public struct NodeSettings: Sendable {
     /// Derives the work of each of a model's layers from its manifest. If it returns nil, the node
     /// neither claims nor pays for work on that model.
     public var layerWork: @Sendable (ModelManifest) -> [LayerWork]? = { _ in nil }
+    /// Derives from a manifest the memory that each of a model's layers takes here. Returns nil if
+    /// each takes its full size. It is set only if the node may read experts from disk.
+    public var layerMemory: (@Sendable (ModelManifest) -> [UInt64]?)?
     public var trust = TrustSettings()
     public var circle = CircleSettings()
     /// The hours, threads and daily traffic to which the owner limits the node. The driver enforces
@@ -69,6 +72,17 @@ public struct NodeSettings: Sendable {
         flags.union([.linkAware, .keepsAccounts, .separatesCaches])
             .union(sessions.door == nil ? [] : .followsPolicies)
             .union(taskSlotCount == 0 || flags.contains(.transient) ? [] : .runsTasks)
+    }
+
+    var capabilities: Capabilities {
+        layerMemory == nil ? [.quantizedCache] : [.quantizedCache, .readsExperts]
+    }
+
+    /// Describes a model to this node's layer placement.
+    func wanted(_ manifest: ModelManifest) -> WantedModel {
+        var model = WantedModel(manifest)
+        model.layerByteCounts = layerMemory?(manifest) ?? model.layerByteCounts
+        return model
     }
 
     /// The maximum number of peers whose gossiped state is kept. A client that surveys a whole

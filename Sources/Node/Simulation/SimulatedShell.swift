@@ -159,7 +159,7 @@ extension World {
     func openCache(_ offer: StageOffer, of simulated: SimulatedNode) {
         let hashes = PrefixHashes(
             entry: offer.request.entry, model: offer.model, layer: offer.layers.lower,
-            activations: offer.activations)
+            precision: offer.precision)
         simulated.caches[offer.request] = SimulatedCache(layers: offer.layers, hashes: hashes)
         // The cached steps may belong to other entries, which exercises cache misses on hashes.
         simulated.machine?.node.finish(

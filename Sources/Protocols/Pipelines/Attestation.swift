@@ -53,16 +53,16 @@ public struct Attestation: Hashable, Sendable {
     /// The maximum context length of the request whose work a stage attests. It affects the output,
     /// because some models use different RoPE parameters for long contexts.
     public let positionLimit: Int
-    public let activations: ActivationFormat
+    public let precision: Precision
     public let transcript: Transcript
     /// A stage's signed statement of its inputs and outputs in wire format, signature included.
     public let encoded: [UInt8]
 
     public init(
         request: RequestID, model: Digest, layers: LayerRange, positionLimit: Int,
-        activations: ActivationFormat = .f32, transcript: Transcript, keys: NodeKeys
+        precision: Precision = .full, transcript: Transcript, keys: NodeKeys
     ) {
-        self.activations = activations
+        self.precision = precision
         (self.request, self.model, self.layers) = (request, model, layers)
         (self.positionLimit, self.transcript) = (positionLimit, transcript)
         var writer = ByteWriter(reserving: 256)
@@ -74,8 +74,8 @@ public struct Attestation: Hashable, Sendable {
         }
         writer.write(transcript.inputChain)
         writer.write(transcript.outputChain)
-        if activations != .f32 || transcript.hashedStepCount > 0 {
-            writer.write(activations.rawValue)
+        if precision != .full || transcript.hashedStepCount > 0 {
+            writer.write(precision.rawValue)
             writer.writeVarint(transcript.hashedStepCount)
         }
         writer.write(keys.sign(writer.bytes).bytes)
@@ -92,13 +92,13 @@ public struct Attestation: Hashable, Sendable {
         guard lower < upper else { throw .invalid }
         layers = LayerRange(lower, upper)
         positionLimit = try reader.readCount(limit: Limits.positionCount)
-        var (transcript, format) = (try Transcript(from: &reader), ActivationFormat?.some(.f32))
+        var (transcript, format) = (try Transcript(from: &reader), Precision?.some(.full))
         if reader.remaining > 64 {
-            format = ActivationFormat(rawValue: try reader.readUInt8())
+            format = Precision(rawValue: try reader.readUInt8())
             transcript.hashedStepCount = try reader.readCount(limit: transcript.stepCount)
         }
         guard let format else { throw .invalid }
-        (self.transcript, activations) = (transcript, format)
+        (self.transcript, precision) = (transcript, format)
         guard reader.remaining == 64 else { throw .truncated }
         encoded = bytes
     }
@@ -107,7 +107,7 @@ public struct Attestation: Hashable, Sendable {
     /// and their correct outputs.
     public func honestTranscript(of steps: [Step], outputs: [[UInt8]]) -> Transcript {
         var hashes = PrefixHashes(
-            entry: request.entry, model: model, layer: layers.lower, activations: activations)
+            entry: request.entry, model: model, layer: layers.lower, precision: precision)
         var honest = Transcript()
         for (step, output) in zip(steps, outputs) {
             // Hashes replace activations only in a contiguous run from position 0.

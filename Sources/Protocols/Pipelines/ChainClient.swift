@@ -488,7 +488,7 @@ struct ClientRequest: Sendable {
     var model: Digest
     var hiddenSize: Int
     var positionLimit: Int
-    var activations: ActivationFormat
+    var precision: Precision
     /// Expands the compactly encoded results of a request's steps.
     var unpacker: RowUnpacker
     var customer = CustomerID.owner

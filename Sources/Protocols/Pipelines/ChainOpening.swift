@@ -18,17 +18,17 @@ extension ChainClient {
     ///     tell layers about images.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
-        imageValueCount: Int = 0, positionLimit: Int, activations: ActivationFormat = .f32,
+        imageValueCount: Int = 0, positionLimit: Int, precision: Precision = .full,
         isLocal: Bool = false, customer: CustomerID = .owner, at now: Instant,
         into outgoing: inout MessageQueue
     ) {
         precondition(!chain.isEmpty && chain.count <= Limits.chainStageCount)
         senders[id.number] = HopSender(
-            id, seat: 0, hop: StageHop(record: chain[0].record, seat: 1), activations: activations,
+            id, seat: 0, hop: StageHop(record: chain[0].record, seat: 1), precision: precision,
             hasImageValues: imageValueCount > 0)
         var request = ClientRequest(
             id: id, model: model, hiddenSize: hiddenSize + imageValueCount,
-            positionLimit: positionLimit, activations: activations,
+            positionLimit: positionLimit, precision: precision,
             unpacker: RowUnpacker(grantedByteCount: nil, hasImageValues: imageValueCount > 0),
             askAt: now,
             idleDeadline: now + PipelineSettings.requestIdleTimeout)
@@ -78,7 +78,7 @@ extension ChainClient {
             previousSeat: previous?.seat ?? 0, next: next, source: source,
             allowsPrefixCache: allowsPrefixCache && hasOwnCache)
         if hasOwnCache { offer.customer = request.customer }
-        offer.activations = request.activations
+        offer.precision = request.precision
         offer.hasImageValues = request.hasImageValues
         let bytes = offer.encode(keys: keys)
         stage.offerDigest = StageAnswer.digest(ofOffer: bytes)
@@ -197,7 +197,7 @@ extension ChainClient {
         if !wasOpened, request.stages[0].hasCachedRows {
             let hashes = PrefixHashes(
                 entry: keys.id, model: request.model, layer: request.stages[0].layers.lower,
-                activations: request.activations)
+                precision: request.precision)
             senders.update(number) { $0.beginHashing(hashes) }
         }
         if wasOpened { counters.requestsRepaired += 1 }

@@ -204,7 +204,7 @@ extension ChainClient {
         request.toldFirst = nil
         senders[number] = HopSender(
             request.id, seat: 0, hop: StageHop(record: nil, seat: 0),
-            activations: request.activations, hasImageValues: request.hasImageValues)
+            precision: request.precision, hasImageValues: request.hasImageValues)
         lose(Array(request.stages.indices), .givenUp, of: &request, at: now)
         requests[number] = request
     }

@@ -23,10 +23,10 @@ struct HopSender: Sendable {
     private(set) var cachedRowCount = 0
 
     init(
-        _ request: RequestID, seat: Int, hop: StageHop, activations: ActivationFormat,
+        _ request: RequestID, seat: Int, hop: StageHop, precision: Precision,
         hasImageValues: Bool
     ) {
-        packer = RowPacker(activations, hasImageValues: hasImageValues)
+        packer = RowPacker(precision.activations, hasImageValues: hasImageValues)
         self.request = request
         self.seat = seat
         kept = ReplayBuffer(hop: hop, keepsStepsWhole: hasImageValues)

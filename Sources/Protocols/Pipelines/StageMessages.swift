@@ -106,7 +106,7 @@ public struct StageOffer: Hashable, Sendable {
     /// Whether the entry may send the same prompt prefix again, which makes it worthwhile for a
     /// stage to cache it.
     public var allowsPrefixCache: Bool
-    public var activations = ActivationFormat.f32
+    public var precision = Precision.full
     /// The entry's customer whose prefix cache a request uses. Only stages with the record flag
     /// `separatesCaches` can read an offer that names anyone but the owner.
     public var customer = CustomerID.owner
@@ -138,7 +138,8 @@ public struct StageOffer: Hashable, Sendable {
         next.write(into: &writer)
         var options: UInt8 = (source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0)
         if hasImageValues { options |= 32 }
-        writer.write(options | activations.rawValue << 2 | (customer == .owner ? 0 : 16))
+        options |= precision.activations.rawValue << 2 | precision.cache.rawValue << 6
+        writer.write(options | (customer == .owner ? 0 : 16))
         if let source { writer.write(source) }
         if customer != .owner { writer.write(customer.rawValue) }
         writer.write(keys.sign(writer.bytes).bytes)
@@ -164,8 +165,10 @@ public struct StageOffer: Hashable, Sendable {
         previousSeat = try reader.readCount(limit: Limits.seatNumber)
         next = try StageHop(from: &reader)
         let options = try reader.readUInt8()
-        guard let format = ActivationFormat(rawValue: (options & ~48) >> 2) else { throw .invalid }
-        activations = format
+        guard let format = Precision(rawValue: options >> 2 & 3 | (options >> 6) << 2) else {
+            throw .invalid
+        }
+        precision = format
         source = options & 1 == 0 ? nil : try reader.read32(NodeID.self)
         allowsPrefixCache = options & 2 != 0
         hasImageValues = options & 32 != 0
@@ -466,7 +469,7 @@ public struct StageReceipt: Hashable, Sendable {
     /// A hash chain over all of a stage's output activations for a request: `link = H(link,
     /// output)`, starting from 32 zero bytes.
     public var outputChain: Digest
-    public var activations = ActivationFormat.f32
+    public var precision = Precision.full
     /// A stage's receipt for its work on a request in wire format, including the signature.
     public var encoded: [UInt8] = []
 
@@ -504,7 +507,7 @@ public struct StageReceipt: Hashable, Sendable {
         writer.writeVarint(positionCount)
         writer.writeVarint(computeMicroseconds)
         writer.write(outputChain)
-        if activations != .f32 { writer.write(activations.rawValue) }
+        if precision != .full { writer.write(precision.rawValue) }
         writer.write(keys.sign(writer.bytes).bytes)
         return writer.bytes
     }
@@ -523,9 +526,9 @@ public struct StageReceipt: Hashable, Sendable {
         computeMicroseconds = try reader.readVarint()
         outputChain = try reader.read32(Digest.self)
         if reader.remaining > 64 {
-            guard let format = ActivationFormat(rawValue: try reader.readUInt8()), format != .f32
+            guard let format = Precision(rawValue: try reader.readUInt8()), format != .full
             else { throw .invalid }
-            activations = format
+            precision = format
         }
         guard reader.remaining == 64 else { throw .truncated }
     }

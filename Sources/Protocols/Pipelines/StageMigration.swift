@@ -274,7 +274,7 @@ extension StageServer {
         var (sender, budget) = (
             HopSender(
                 id, seat: request.seat, hop: request.offer.next,
-                activations: request.offer.activations,
+                precision: request.offer.precision,
                 hasImageValues: request.offer.hasImageValues), budget
         )
         let first = end.results.first

@@ -75,7 +75,7 @@ struct StageRequest: Sendable {
         nextStepIndex = offer.resumeIndex
         receipt = StageReceipt(
             request: offer.request, model: offer.model, layers: offer.layers, seat: offer.seat)
-        receipt.activations = offer.activations
+        receipt.precision = offer.precision
         self.deadline = deadline
         migrationIn = offer.source.map { MigrationIn(source: $0) }
     }

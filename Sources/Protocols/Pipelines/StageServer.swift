@@ -206,12 +206,12 @@ public struct StageServer: ~Copyable {
             tableByteCount: tableGrant(for: offer),
             deadline: now + PipelineSettings.stageIdleTimeout)
         var sender = HopSender(
-            offer.request, seat: offer.seat, hop: offer.next, activations: offer.activations,
+            offer.request, seat: offer.seat, hop: offer.next, precision: offer.precision,
             hasImageValues: offer.hasImageValues)
         sender.beginHashing(
             PrefixHashes(
                 entry: entry.id, model: offer.model, layer: offer.layers.upper,
-                activations: offer.activations))
+                precision: offer.precision))
         senders[offer.request] = sender
         if let next = offer.next.record { emit(.meet(next)) }
         emit(.stage(.openCache(offer)))
@@ -225,7 +225,7 @@ public struct StageServer: ~Copyable {
             offer.previousSeat == 0 || offer.previous != keys.id
         else { return .badOffer }
         let records = [offer.entryRecord, offer.next.record].compactMap { $0 }
-        guard records.allSatisfy({ $0.computes(offer.activations) }) else { return .badOffer }
+        guard records.allSatisfy({ $0.computes(offer.precision) }) else { return .badOffer }
         let isHeld = holdings.contains {
             $0.model == offer.model && $0.layers.contains(offer.layers)
         }
@@ -641,7 +641,7 @@ public struct StageServer: ~Copyable {
         if offer.source == nil {
             let testimony = Attestation(
                 request: offer.request, model: offer.model, layers: offer.layers,
-                positionLimit: offer.positionLimit, activations: offer.activations,
+                positionLimit: offer.positionLimit, precision: offer.precision,
                 transcript: request.transcript, keys: keys)
             outgoing.send(testimony.encoded, to: peer)
         }

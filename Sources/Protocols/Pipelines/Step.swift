@@ -221,15 +221,15 @@ struct StepFailure: Hashable, Sendable {
 /// cannot reveal one client's prompt to another.
 public struct PrefixHashes: Sendable {
     /// The seed of the hash chain that gives a request's prefix cache keys. It depends on the
-    /// entry, model, layer and activation format.
+    /// entry, model, layer and precision.
     public let origin: Digest
     /// A request's prefix cache keys, one hash per token position.
     public private(set) var digests: [Digest] = []
 
-    /// Starts the prefix cache keys for a request's input to `layer`. The activation format is part
-    /// of the seed, because the same embeddings give different results in different formats.
-    public init(entry: NodeID, model: Digest, layer: Int, activations: ActivationFormat = .f32) {
-        let format = activations == .f32 ? [] : [activations.rawValue]
+    /// Starts the prefix cache keys for a request's input to `layer`. The precision is part of the
+    /// seed, because the same embeddings give different results in different formats.
+    public init(entry: NodeID, model: Digest, layer: Int, precision: Precision = .full) {
+        let format = precision == .full ? [] : [precision.rawValue]
         let scope = Digest.of(entry.bytes + model.bytes + format, for: .prefix)
         origin = Digest.of(scope, layer, for: .prefix)
     }

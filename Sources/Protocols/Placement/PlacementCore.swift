@@ -31,6 +31,11 @@ public struct PlacementCore: ~Copyable {
 
     // MARK: queries
 
+    /// The memory that layers of a model take on this node, or nil if the model is not wanted.
+    public func byteCount(of model: Digest, layers: LayerRange) -> UInt64? {
+        placements[model]?.byteCount(of: layers)
+    }
+
     /// The memory that the layers of all models but one take on this node.
     public func byteCountTaken(besides model: Digest) -> UInt64 {
         zip(placements.keys, placements.values).reduce(0) {

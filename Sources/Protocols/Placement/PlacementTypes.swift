@@ -56,6 +56,8 @@ public struct Neighbor: Hashable, Sendable {
     /// For each layer range that a neighbor holds, the recent number of concurrent requests, in
     /// tenths.
     public var demands: [Int]
+    /// Whether a neighbor reads experts from disk, and so may hold more than its memory suggests.
+    public var readsExperts = false
 
     /// Describes a neighboring node for layer placement. If `domain` is nil, the node is assumed to
     /// fail independently of all others.

@@ -86,10 +86,11 @@ INLINE float gelu_by_erf(float x) {
     return x * (x < 0.0f ? below : 1.0f - below);
 }
 
-enum { SILU, GELU_TANH, GELU_ERF, SIGMOID, CLAMPED_SILU };
+enum { SILU, GELU_TANH, GELU_ERF, SIGMOID, CLAMPED_SILU, SQUARED_RELU };
 
 INLINE float activation(uint function, float x) {
     if (function == GELU_ERF) return gelu_by_erf(x);
+    if (function == SQUARED_RELU) return x < 0.0f ? 0.0f : x * x;
     if (function == CLAMPED_SILU) x = 7.0f < x ? 7.0f : x;
     float power = function == GELU_TANH ? x * fma(x * x, -0x1.2444f2p-4f, -0x1.988454p0f)
         : function == CLAMPED_SILU      ? x * -0x1.b3b646p0f

@@ -7,7 +7,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "quantized_cache.h"
 #include "sparse.h"
+#include "streams.h"
 #include "training.h"
 #include "weight_formats.h"
 
@@ -122,7 +124,9 @@ struct bored_attention {
     size_t bias_reach, position;
 };
 void bored_attend(int level, const struct bored_attention *attention);
-/// Scratch space required by one call of `bored_attend`, in floats.
+/// The same over an 8-bit cache (quantized_cache.h).
+void bored_attend_quantized(int level, const struct bored_attention *attention);
+/// Scratch space required by one call of either, in floats.
 size_t bored_attention_scratch(
     size_t row_count, size_t group_count, size_t key_size, size_t value_size, size_t capacity);
 
@@ -144,6 +148,7 @@ enum {
     BORED_SIGMOID = 3,
     /// gpt-oss's SwiGLU: SiLU(min(x, 7)) with a steeper sigmoid, times (clamp(factor, -7, 7) + 1).
     BORED_CLAMPED_SILU = 4,
+    BORED_SQUARED_RELU = 5,
 };
 /// y = function(x) * factors, or y = function(x) if `factors` is null.
 void bored_activate(
@@ -160,6 +165,8 @@ void bored_add(const float *x, size_t count, float *y);
 void bored_add_scaled(const float *x, float factor, size_t count, float *y);
 /// Returns the sum16 of the rounded products x[i] * y[i].
 float bored_dot(const float *x, const float *y, size_t count);
+/// Limits x to `lowest ... highest`. NaN stays NaN.
+void bored_clamp(float lowest, float highest, size_t count, float *x);
 /// x *= factor
 void bored_scale(float factor, size_t count, float *x);
 /// Round one row of the residual stream to an activation format, in place.
@@ -169,6 +176,8 @@ void bored_round_q8(size_t count, float *x);
 /// Apply RoPE to one head in place. `table` holds a cosine and a sine for each pair.
 void bored_rotate_neighbours(float *head, const float *table, size_t pair_count);
 void bored_rotate_halves(float *head, const float *table, size_t pair_count);
+/// Undoes `bored_rotate_neighbours`.
+void bored_rotate_back(float *head, const float *table, size_t pair_count);
 
 void bored_half_from_float(int level, const float *x, size_t count, uint16_t *y);
 void bored_float_from_half(int level, const uint16_t *x, size_t count, float *y);
@@ -209,12 +218,28 @@ struct bored_delta {
     size_t stride, row_count, size;
     const float *decays, *rates;  // row r at r * rate_stride
     size_t rate_stride;
+    size_t decay_step;  // 1 if each row of the state has a decay of its own, and otherwise 0
     const float *before;
     float *after;
     float *output;
     size_t output_stride;
 };
 void bored_read_delta(int level, const struct bored_delta *delta);
+
+/// Arguments for one Mamba-2 head over `row_count` consecutive positions. Its state is a
+/// `state_size` x `size` matrix; `size` is a multiple of 16. `before` and `after` are as above.
+struct bored_scan {
+    const float *inputs, *writes, *reads;  // x, B and C; row r at r * stride
+    size_t stride, row_count, size, state_size;
+    const float *decays, *steps;  // row r at r * rate_stride
+    size_t rate_stride;
+    float skip;
+    const float *before;
+    float *after;
+    float *output;
+    size_t output_stride;
+};
+void bored_scan_states(int level, const struct bored_scan *scan);
 
 /// Arguments of an in-place causal depthwise convolution over the last `tap_count` rows. It covers
 /// the channels `begin ..< end`; both bounds are multiples of 16.

@@ -8,10 +8,11 @@
 enum { BORED_INDEXER_KEY_SIZE = 512 };
 
 /// One head's vectors in a paged cache, stored as values are (see `bored_attention`). A position
-/// then has cache lines of its own, whereas keys share each line among 32 positions.
+/// then has cache lines of its own, whereas keys share each line among 32 positions. Every `period`
+/// consecutive positions share one row.
 struct bored_cached_rows {
     const struct bored_page *pages;
-    size_t page_size, run_size, head;
+    size_t page_size, run_size, head, period;
 };
 
 /// Copies the first `size` elements at each of 1 to 32 positions to a key panel.
@@ -23,6 +24,13 @@ void bored_gather_keys(
 void bored_gather_values(
     const struct bored_cached_rows *rows, const int32_t *positions, size_t count, size_t size,
     size_t run_size, uint16_t *values);
+
+/// Pools a group of `count` rows to `size` values. A row holds `size` values and, `gates` elements
+/// further, a logit for each, to which the row's `size` biases are added. Each result is the mean
+/// of one column's values, weighted by the softmax of its logits.
+void bored_pool_rows(
+    int level, const float *const *rows, const float *const *biases, size_t count, size_t gates,
+    size_t size, float *y);
 
 /// Arguments for scoring groups of `group_size` positions. A group's key is cached at its last
 /// position.

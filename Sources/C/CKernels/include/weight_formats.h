@@ -21,8 +21,9 @@ enum {
 };
 
 // A weight is scale * (quant - zero point) - minimum. "Scale at" is the byte offset of the Float16
-// that scales a whole GGML block. Two MXFP4 blocks count as one, to fill whole cache lines. X marks
-// the quantized formats, and F those with floating-point weights.
+// that scales a whole GGML block. Two MXFP4 blocks count as one, to fill whole cache lines. An
+// NVFP4 block follows its matrix's Float32 scale. X marks the quantized formats, and F those with
+// floating-point weights.
 //
 //    name     inputs bytes scale at  zero point largest  traits
 #define BORED_FORMATS(X, F)                                                                    \
@@ -50,7 +51,8 @@ enum {
     X(TQ2_0,      256,  66,       64,          1,      3, 0)                                   \
     X(Q1_0,       128,  18,        0,          1,      2, 0)                                   \
     X(Q2_0,        64,  18,        0,          1,      3, 0)                                   \
-    F(F8_E4M3,     64,  68,        0,          0,      0, BORED_REGROUPED | BORED_FLOATS)
+    F(F8_E4M3,     64,  68,        0,          0,      0, BORED_REGROUPED | BORED_FLOATS)      \
+    X(NVFP4,       64,  40,        0,         12,     24, BORED_HALF_SCALES)
 
 #define BORED_NO_FORMAT(...)
 #define BORED_QUANTIZED_FORMATS(X) BORED_FORMATS(X, BORED_NO_FORMAT)

@@ -154,4 +154,7 @@ void bored_event_count_advance(bored_event_count *count);
 void bored_event_count_wait(
     bored_event_count *count, uint32_t seen, int spins, uint64_t nanoseconds);
 
+// Opens an open file again for reads that bypass the page cache. Returns a descriptor or -errno.
+int bored_reopen_direct(int fd);
+
 #endif

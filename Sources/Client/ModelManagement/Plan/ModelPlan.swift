@@ -9,6 +9,8 @@ public struct ModelPlan: Sendable {
     public let placement: MeshPlan
     /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
     public let speed: SpeedForecast?
+    /// A slower way to run a model that does not fit, if there is one.
+    public let diskOffer: DiskOffer?
     private let nodes: [PlanNode]
     /// The number of a mesh's nodes that are too old to run the planned model.
     public let outdatedCount: Int
@@ -26,7 +28,8 @@ public struct ModelPlan: Sendable {
         let mesh = isLocal ? MeshCapacity(localMemoryByteCount: mesh.localMemoryByteCount) : mesh
         let workload = model.workload
         self.model = model
-        nodes = mesh.nodes(for: model)
+        let nodes = mesh.nodes(for: model)
+        self.nodes = nodes
         outdatedCount = mesh.outdatedIDs(for: model).count
         isAlone = mesh.isAlone
         let isTimed = !isLocal && MeshPlan(workload, nodes: nodes).fits
@@ -34,6 +37,12 @@ public struct ModelPlan: Sendable {
         let placement = MeshPlan(workload, nodes: nodes, speed: here)
         self.placement = placement
         speed = here.map { SpeedForecast(workload, stages: placement.stages, here: $0) }
+        diskOffer =
+            placement.fits || isLocal
+            ? nil
+            : try DiskOffer(workload, shape: model.outline.shape, nodes: nodes) {
+                try measure?(model.outline)
+            }
     }
 
     public var option: QuantizationOption {

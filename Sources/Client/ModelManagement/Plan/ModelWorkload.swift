@@ -17,6 +17,21 @@ public struct ModelWorkload: Hashable, Sendable {
         public var prefillByteCount: Double
         /// A layer's multiply-adds per prompt token, including attention.
         public var multiplyCount: Double
+        /// The share of a layer's experts that one token uses, and that one batch of a prompt uses.
+        var tokenShare = 1.0
+        var batchShare = 1.0
+        /// The bytes that come from disk for a generated token, and per prompt token.
+        public private(set) var decodeDiskByteCount = 0.0
+        public private(set) var prefillDiskByteCount = 0.0
+
+        /// Leaves the experts beyond `residentByteCount` on disk. Routing is taken to be uniform,
+        /// which is the worst case.
+        public mutating func keepResident(_ residentByteCount: Int) {
+            let absent = Double(byteCount - residentByteCount)
+            decodeDiskByteCount = absent * tokenShare
+            prefillDiskByteCount = absent * batchShare / Double(Limits.promptStepRowCount)
+            byteCount = residentByteCount
+        }
 
         public init(
             byteCount: Int, decodeByteCount: Double, prefillByteCount: Double, multiplyCount: Double
@@ -78,6 +93,7 @@ extension ModelWorkload.Layer {
         let usedByBatch = 1 - (0..<batchSize).reduce(1.0) { unused, _ in unused * (1 - used) }
         let scale = Double(byteCount) / Double(layout.byteCount)
         self.init(byteCount: byteCount, decodeByteCount: 0, prefillByteCount: 0, multiplyCount: 0)
+        (tokenShare, batchShare) = (used, usedByBatch)
         for section in layout.sections where section.format.weightFormat != nil {
             let isExpert = [.gate, .up, .down].contains(section.role)
             let bytes = Double(section.byteCount) * scale

@@ -38,9 +38,13 @@ public struct SpeedForecast: Hashable, Sendable {
                 here.multipliesPerSecond * (Self.similarSpeeds.contains(ratio) ? 1 : ratio)
             let layers = model.layers[stage.layers]
             token += layers.reduce(0) { $0 + $1.decodeByteCount } / bandwidth
+            token += layers.reduce(0) { $0 + $1.decodeDiskByteCount } / DiskOffer.bytesPerSecond
             pipeline.append(
                 layers.reduce(0) { sum, layer in
-                    sum + max(layer.multiplyCount / compute, layer.prefillByteCount / bandwidth)
+                    let disk = layer.prefillDiskByteCount / DiskOffer.bytesPerSecond
+                    return sum
+                        + max(
+                            layer.multiplyCount / compute, layer.prefillByteCount / bandwidth, disk)
                 })
         }
         let hops = Self.hops(stages.map(\.node).filter { $0.id != nil })

@@ -18,7 +18,7 @@ enum ServiceOptions {
         [
             .peers, .swarm, .data,
             .init("alone", .flag, "run the whole model in this process, without a mesh"),
-            .usualModel, .wait, .activations,
+            .usualModel, .wait, .activations, .kvCache,
             .init(
                 "as", .value("NAME"),
                 "use a persistent identity, so nodes can reuse the KV caches of its last run"),
@@ -57,7 +57,7 @@ enum ServiceOptions {
             try settings.nameOfModel(pulledElsewhere: $0)
                 ?? session.store.nameOfModel($0, keys: session.storeKeys)
         }
-        answering.activations = try settings.activations()
+        answering.precision = try settings.precision()
         answering.imageTokenLimit = try settings.integer(
             "image-tokens", in: 1...Limits.positionCount)
         answering.draft = try draft(settings, session.store)

@@ -35,6 +35,10 @@ extension OptionSpecification {
         "activations", .value("FORMAT"),
         "precision of the activations: f32, bf16 or q8. Smaller formats are faster on slow links, "
             + "and change the output slightly", standard: "f32")
+    static let kvCache = OptionSpecification(
+        "kv-cache", .value("FORMAT"),
+        "precision of the KV cache: f16 or q8. q8 takes half the memory and is faster in long "
+            + "contexts, and changes the output slightly", standard: "f16")
     static let wait = OptionSpecification(
         "wait", .value("SECONDS"),
         "how long to wait for busy nodes and missing layers; if not set, a node that goes silent "
@@ -204,12 +208,16 @@ extension Settings {
         return level
     }
 
-    func activations() throws(UsageError) -> ActivationFormat {
+    func precision() throws(UsageError) -> Precision {
         let name = string("activations") ?? ActivationFormat.f32.name
         guard let format = ActivationFormat(name: name.lowercased()) else {
             throw UsageError("--activations takes f32, bf16 or q8, not '\(name)'.")
         }
-        return format
+        let cacheName = string("kv-cache") ?? CacheFormat.f16.name
+        guard let cache = CacheFormat(name: cacheName.lowercased()) else {
+            throw UsageError("--kv-cache takes f16 or q8, not '\(cacheName)'.")
+        }
+        return Precision(activations: format, cache: cache)
     }
 
     func threadCount() throws -> Int {

@@ -16,7 +16,8 @@ enum BenchCommand: Command {
                 "use a model with random weights: llama-1b or llama-110m"),
             .init("tokens", .value("N"), "tokens to generate", standard: "32"),
             .init("requests", .value("N,.."), "also measure these numbers of concurrent requests"),
-            .threads, .kernel, .data, .config, .json,
+            .init("depth", .value("N"), "also measure decoding after this many tokens"),
+            .kvCache, .threads, .kernel, .data, .config, .json,
         ],
         notes: [
             "First measures this machine's peak compute and memory bandwidth. Prefill is compared",
@@ -26,6 +27,7 @@ enum BenchCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let tokenCount = try settings.integer("tokens", in: 8...4_096) ?? 32
+        let depth = try settings.integer("depth", in: 32...Limits.contextLength)
         let kernels = try settings.kernels()
         let pool = try ThreadPool(threadCount: try settings.threadCount())
         let (name, model) = try model(settings)
@@ -39,7 +41,9 @@ enum BenchCommand: Command {
                 "peak compute \(decimal(limits.operationsPerSecond / 1e9, 0)) GFLOP/s, int8 "
                     + "\(decimal(limits.byteOperationsPerSecond / 1e9, 0)) Gop/s")
         }
-        let bench = ModelBench(model, kernels: kernels, pool: pool, limits: limits)
+        let bench = ModelBench(
+            model, kernels: kernels, pool: pool, limits: limits, precision: try settings.precision()
+        )
         var isAboveLimit = false
         func take(_ result: ModelBench.Result) {
             isAboveLimit = isAboveLimit || result.share > 1
@@ -49,6 +53,7 @@ enum BenchCommand: Command {
             take(bench.prefill(count))
         }
         take(bench.decode(tokenCount))
+        if let depth { take(bench.decode(tokenCount, depth: depth)) }
         for count in try requestCounts(settings) {
             take(bench.decode(tokenCount, requestCount: count))
         }

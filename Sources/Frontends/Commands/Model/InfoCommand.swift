@@ -33,6 +33,8 @@ enum InfoCommand: Command {
         let layerByteCounts = Array(outline.pieceByteCounts.dropFirst())
         let cacheByteCount = RequestKVCache.byteCount(
             shape: shape, layers: shape.layers, positionCount: 1_024)
+        let stateByteCount = RequestKVCache.byteCount(
+            shape: shape, layers: shape.layers, positionCount: 0)
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("name", name)
@@ -81,7 +83,12 @@ enum InfoCommand: Command {
             ["memory per layer", range(of: layerByteCounts)],
             ["MTP layer memory", optionalSize(outline.mtpByteCount)],
             ["vision encoder memory", optionalSize(outline.visionByteCount)],
-            ["KV cache per 1024 tokens", size(UInt64(cacheByteCount))],
+            [
+                "KV cache per 1024 tokens",
+                size(UInt64(cacheByteCount - stateByteCount))
+                    + (stateByteCount == 0
+                        ? "" : ", and \(size(UInt64(stateByteCount))) per request"),
+            ],
             ["license", outline.license.isEmpty ? "-" : outline.license],
             ["recommended sampling", sampling(outline.advisedSampling)],
         ]

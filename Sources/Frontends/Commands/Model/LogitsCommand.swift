@@ -15,7 +15,7 @@ enum LogitsCommand: Command {
             .init(
                 "top", .value("K"),
                 "print only the top K (default: all, in token ID order)"),
-            .activations, .data, .threads, .kernel, .config, .json,
+            .activations, .kvCache, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
 
     static func run(_ settings: Settings) throws -> Int32 {

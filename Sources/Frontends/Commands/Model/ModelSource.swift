@@ -156,12 +156,12 @@ struct OfflineModel {
     let model: LocalModel
     let kernels: Kernels
     let pool: ThreadPool
-    let activations: ActivationFormat
+    let precision: Precision
 
     /// Loads the model named by the command's first positional argument into this process, with the
     /// kernels and threads that the options select.
     init(_ settings: Settings) throws {
-        activations = try settings.activations()
+        precision = try settings.precision()
         let source = try ModelSource.open(settings.operands[0], settings)
         name = source.name
         model = try source.localModel()
@@ -177,7 +177,7 @@ struct OfflineModel {
     }
 
     var scorer: TokenScorer {
-        TokenScorer(model, kernels: kernels, pool: pool, activations: activations)
+        TokenScorer(model, kernels: kernels, pool: pool, precision: precision)
     }
 }
 

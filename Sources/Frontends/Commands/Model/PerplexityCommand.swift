@@ -20,7 +20,7 @@ enum PerplexityCommand: Command {
                 "window", .value("TOKENS"),
                 "split longer text into windows of this size and score each separately (default: "
                     + "the context length)"),
-            .activations, .data, .threads, .kernel, .config, .json,
+            .activations, .kvCache, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
 
     static func run(_ settings: Settings) throws -> Int32 {

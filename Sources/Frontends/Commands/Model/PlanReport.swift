@@ -19,7 +19,7 @@ extension ModelPlan {
         let nodes = counted(outdatedCount, "node")
         let outdated =
             if model.outline.manifestVersion >= 5 {
-                " The model's architecture is too new for \(nodes). Upgrade to use them."
+                " The model is too new for \(nodes). Upgrade to use them."
             } else if model.outline.visionByteCount > 0 {
                 " Models with a vision encoder are too new for \(nodes). "
                     + "Upgrade, or import the model with --text-only."
@@ -38,7 +38,17 @@ extension ModelPlan {
             "The model does not fit \(place): \(sizeText(placement.missingByteCount)) of memory is "
             + "missing. \(offer) Add a computer, offer more with "
             + "\(Installation.command(setting: "--memory SIZE")), or choose a "
-            + "smaller model."
+            + "smaller model." + (diskOffer.map { " " + text($0) } ?? "")
+    }
+
+    private func text(_ offer: DiskOffer) -> String {
+        let speed = offer.speed.map {
+            ", at about \(Self.text($0.generation)) tokens/s if SSDs read "
+                + "\(decimal(DiskOffer.bytesPerSecond / 1e9, 1)) GB/s"
+        }
+        return "It still runs with some of its experts read from disk\(speed ?? ""). For that, "
+            + (isAlone ? "the node" : "each node")
+            + " needs \(Installation.command(setting: "--expert-memory \(offer.percent)")) or less."
     }
 
     /// The lines that describe a model's plan to the user.
@@ -166,6 +176,15 @@ extension ModelPlan {
         if let speed {
             line.add("promptTokensPerSecond", speed.prompt)
             line.add("tokensPerSecond", speed.generation)
+        }
+        if let diskOffer {
+            var offer = JSONLine()
+            offer.add("expertMemory", diskOffer.percent)
+            if let speed = diskOffer.speed {
+                offer.add("promptTokensPerSecond", speed.prompt)
+                offer.add("tokensPerSecond", speed.generation)
+            }
+            line.add("fromDisk", raw: offer.text)
         }
         line.add("stages", placement.stages.map(object))
         return line

@@ -41,6 +41,10 @@ extension NodeCommand {
                 "memory", .value("SIZE"),
                 "memory for weights (default: half of RAM)"),
             .init(
+                "expert-memory", .value("PERCENT"),
+                "for MoE models larger than --memory: keep this share of each layer in memory, "
+                    + "and read the other experts from disk", standard: "100"),
+            .init(
                 "disk", .value("SIZE"),
                 "disk space for models fetched from peers (default: unlimited)"
             ),
@@ -86,6 +90,7 @@ extension NodeCommand {
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
+        loop.expertMemoryPercent = try settings.integer("expert-memory", in: 1...100) ?? 100
         loop.jobs = try settings.jobPermission()
         loop.cacheByteLimit =
             try settings.byteCount("cache")

@@ -118,7 +118,9 @@ final class AnswerPrinter {
         words += ["temperature \(sampling.temperature)", "top-p \(sampling.topP)"]
         if sampling.topK > 0 { words.append("top-k \(sampling.topK)") }
         if sampling.minP > 0 { words.append("min-p \(sampling.minP)") }
-        if answer.activations != .f32 { words.append("\(answer.activations.name) activations") }
+        let (activations, cache) = (answer.precision.activations, answer.precision.cache)
+        if activations != .f32 { words.append("\(activations.name) activations") }
+        if cache != .f16 { words.append("\(cache.name) KV cache") }
         for hop in stats.hops { Console.note("(\(text(of: hop)))") }
         Console.note("(\(words.joined(separator: ", ")), seed \(answer.seed))")
     }
@@ -160,7 +162,8 @@ final class AnswerPrinter {
         line.add("promptIds", answer.promptIDs)
         line.add("finish", answer.finish.rawValue)
         line.add("seed", raw: String(answer.seed))
-        line.add("activations", answer.activations.name)
+        line.add("activations", answer.precision.activations.name)
+        line.add("kvCache", answer.precision.cache.name)
         line.add("model", answer.model.name)
         line.add("modelDigest", answer.model.digest.description)
         line.add("chain", objects(of: answer.chain))

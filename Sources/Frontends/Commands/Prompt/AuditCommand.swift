@@ -136,7 +136,7 @@ enum AuditCommand: Command {
             pool: try ThreadPool(threadCount: try settings.threadCount()))
         try stage.begin(
             first: evidence.steps.first, positionLimit: testimony.positionLimit,
-            activations: testimony.activations)
+            precision: testimony.precision)
         var outputs: [[UInt8]] = []
         for step in evidence.steps {
             guard let output = stage.run(step) else { return .unrelated }

@@ -54,7 +54,7 @@ enum PromptCommand: Command {
         }
         let text = try PromptText(settings)
         let sampling = try samplingSettings(settings)
-        _ = try settings.activations()
+        _ = try settings.precision()
         let (peers, name) = try route(settings, needsVision: text.hasImages)
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
@@ -102,7 +102,7 @@ enum PromptCommand: Command {
             maximumTokenCount: maximum, stopIDs: model.stopIDs,
             stopStrings: settings.list("stop"),
             likelihoodCount: try settings.likelihoodCount())
-        generation.activations = try settings.activations()
+        generation.precision = try settings.precision()
         return generation
     }
 

@@ -135,7 +135,7 @@ extension RequestFields {
         model: String, _ prompts: [AnswerRequest.Prompt], drawnSeed: UInt64
     ) throws(GatewayError) -> AnswerRequest {
         try OtherServersFields.refuse(in: self)
-        let (overrides, format) = (try samplingOverrides(), try activations())
+        let (overrides, format, cache) = (try samplingOverrides(), try activations(), try kvCache())
         let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
         let budget = try reasoningBudget(for: prompts)
         do throws(GenerationError) {
@@ -143,7 +143,7 @@ extension RequestFields {
                 advised: SamplingOverrides(), biases: biases, seed: seed)
             var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
             request.overrides = overrides
-            request.activations = format
+            (request.activations, request.kvCache) = (format, cache)
             request.reasoningTokenCount = budget
             return request
         } catch {
@@ -185,6 +185,13 @@ extension RequestFields {
         overrides.frequencyPenalty = try number("frequency_penalty", in: -limit...limit)
         overrides.presencePenalty = try number("presence_penalty", in: -limit...limit)
         return overrides
+    }
+
+    private func kvCache() throws(GatewayError) -> CacheFormat? {
+        guard let value = self["kv_cache"] else { return nil }
+        if let format = value.string.flatMap(CacheFormat.init(name:)) { return format }
+        throw GatewayError(
+            .invalidRequest, "'kv_cache' must be \"f16\" or \"q8\".", parameter: "kv_cache")
     }
 
     /// Parses a request's `activations` field: the number format (f32, bf16 or q8) in which

@@ -178,6 +178,7 @@ public final class ModelStream {
         for tensor in tensors {
             add(tensor.byteRange, tensor.fileIndex)
             if let scales = tensor.scales { add(scales.byteRange, scales.fileIndex) }
+            if let scales = tensor.matrixScales { add(scales.byteRange, scales.fileIndex) }
         }
         return bytes
     }

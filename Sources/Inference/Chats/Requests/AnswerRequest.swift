@@ -27,6 +27,8 @@ public struct AnswerRequest: Hashable, Sendable {
     /// The number format in which activations travel between nodes (f32, bf16 or q8), or nil for
     /// the server's default.
     public var activations: ActivationFormat?
+    /// The format of the request's KV cache, or nil for the server's.
+    public var kvCache: CacheFormat?
     /// The token limit per response, or nil to generate until the context is full.
     public var maximumTokenCount: Int?
     /// The most tokens that the model may spend on reasoning in a chat, or nil for any number.

@@ -2,7 +2,7 @@
 /// They also apply to Hugging Face directories, which are translated to GGUF metadata.
 public struct ArchitectureTraits: Sendable {
     /// An architecture's default feed-forward activation function.
-    public enum Activation: Sendable { case silu, geluTanh, geluErf, clampedSilu }
+    public enum Activation: Sendable { case silu, geluTanh, geluErf, clampedSilu, squaredRelu }
 
     /// The name of another GGUF architecture that has the same text layers, and that this one runs
     /// as. Any extra parts of a layer are detected from its tensors.
@@ -11,6 +11,8 @@ public struct ArchitectureTraits: Sendable {
     /// Whether RoPE rotates adjacent dimensions, in GGUF order, rather than the two halves of a
     /// head.
     public var rotatesNeighbours = false
+    /// Whether any layer applies RoPE.
+    public var isRotated = true
     /// The period of the layers without RoPE: every n-th layer skips it, or none if this is 0.
     public var unrotatedPeriod = 0
     /// Whether only sliding-window layers apply RoPE.
@@ -55,6 +57,10 @@ public struct ArchitectureTraits: Sendable {
     public var expertsHaveNorms = false
     /// Whether layers without attention mix tokens with only a short convolution (LFM 2).
     public var hasShortConvolutions = false
+    /// Whether the `ssm` metadata describes Mamba-2 layers, if there are any, not Gated DeltaNet.
+    public var mayHaveMamba = false
+    /// Whether a checkpoint's blocks are each either a token mixer or a feed-forward network.
+    public var hasSingleBlocks = false
     /// Whether Gated DeltaNet's value head i uses key head i modulo the number of key heads.
     public var takesKeysInTurn = true
     /// Whether Gated DeltaNet's output gate is a sigmoid rather than SiLU.
@@ -92,10 +98,9 @@ public struct ArchitectureTraits: Sendable {
     init(_ set: (inout ArchitectureTraits) -> Void = { _ in }) { set(&self) }
 }
 
-extension Checkpoint {
-    /// The architecture that a checkpoint runs as, after resolving aliases, and the properties that
-    /// GGUF files of that architecture leave implicit.
-    public var traits: (architecture: String, traits: ArchitectureTraits) {
+extension ArchitectureTraits {
+    /// Resolves an architecture's name to the one that it runs as, with that one's properties.
+    static func resolve(_ architecture: String) -> (architecture: String, traits: Self) {
         let own = ModelFamilies.traits[architecture] ?? ArchitectureTraits()
         guard let name = own.sameAs else { return (architecture, own) }
         var traits = ModelFamilies.traits[name] ?? ArchitectureTraits()
@@ -103,5 +108,13 @@ extension Checkpoint {
         traits.indexerRotatesNeighbours = own.indexerRotatesNeighbours
         traits.unstatedReuse = own.unstatedReuse
         return (name, traits)
+    }
+}
+
+extension Checkpoint {
+    /// The architecture that a checkpoint runs as, after resolving aliases, and the properties that
+    /// GGUF files of that architecture leave implicit.
+    public var traits: (architecture: String, traits: ArchitectureTraits) {
+        ArchitectureTraits.resolve(architecture)
     }
 }

@@ -3,10 +3,6 @@ import JSON
 /// DeepSeek V2, V3 and R1, Kimi K2 and GLM-4.7-Flash: multi-head latent attention, with a few dense
 /// layers followed by mixture-of-experts layers. DeepSeek V3.2 and GLM-5 add an indexer that
 /// selects the positions each layer attends to.
-///
-/// The keys and values of all heads derive from one latent vector. GGUF uses the absorbed form,
-/// which projects queries into the latent space instead. It has a single KV head and splits the
-/// up-projection into two matrices, with the key part transposed.
 struct DeepSeek2: ModelFamily {
     static let members = [
         DeepSeek2(
@@ -79,14 +75,7 @@ struct DeepSeek2: ModelFamily {
     /// The expert router's gating function, softmax or sigmoid, if `config.json` names none.
     var gating = ExpertGating.sigmoid
     let defaults: ConfigurationFields
-    let names = [
-        "self_attn.q_a_proj": "attn_q_a", "self_attn.q_a_layernorm": "attn_q_a_norm",
-        "self_attn.q_b_proj": "attn_q_b", "self_attn.kv_a_proj_with_mqa": "attn_kv_a_mqa",
-        "self_attn.kv_a_layernorm": "attn_kv_a_norm", "self_attn.kv_b_proj": "attn_kv_b",
-        "self_attn.indexer.wq_b": "indexer.attn_q_b", "self_attn.indexer.wk": "indexer.attn_k",
-        "self_attn.indexer.k_norm": "indexer.k_norm",
-        "self_attn.indexer.weights_proj": "indexer.proj",
-    ]
+    let names = LatentAttention.names
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
         let json = configuration.json
@@ -94,23 +83,7 @@ struct DeepSeek2: ModelFamily {
             throw .unsupported(
                 file: "config.json", what: "rope_interleave", found: "false", supported: ["true"])
         }
-        let heads = try Heads(configuration)
-        configuration.turnedCount = heads.turnedSize
-        configuration.add(1, for: "attention.head_count_kv")
-        configuration.add(try configuration.integer("q_lora_rank"), for: "attention.q_lora_rank")
-        configuration.add(heads.rank, for: "attention.kv_lora_rank")
-        configuration.add(heads.rank + heads.turnedSize, for: "attention.key_length")
-        configuration.add(heads.rank, for: "attention.value_length")
-        let keySize = heads.keySize + heads.turnedSize
-        configuration.add(keySize, for: "attention.key_length_mla")
-        configuration.add(heads.valueSize, for: "attention.value_length_mla")
-        for (field, key) in [
-            ("index_n_heads", "head_count"), ("index_head_dim", "key_length"),
-            ("index_topk", "top_k"),
-        ] {
-            configuration.add(
-                try configuration.integer(field), for: "attention.indexer." + key)
-        }
+        try LatentAttention(configuration).addMetadata(to: &configuration)
         if architecture == "glm-dsa" {
             configuration.metadata.add(
                 .bools(try selectingLayers(configuration)),
@@ -156,61 +129,8 @@ struct DeepSeek2: ModelFamily {
     }
 
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
-        let heads = try Heads(tensors.configuration)
         let layerCount = try tensors.configuration.size("num_hidden_layers")
-        var arranged: [TensorEntry] = []
-        for entry in tensors.entries where hasMTPLayers || !entry.isBehind(layerCount) {
-            if entry.name.hasSuffix("attn_kv_b.weight") {
-                arranged += try heads.split(entry, tensors)
-            } else {
-                arranged.append(entry)
-            }
-        }
-        tensors.entries = arranged
-    }
-
-    /// The head dimensions of latent attention.
-    private struct Heads {
-        let count: Int
-        /// The size of latent attention's compressed KV vector, excluding the RoPE dimensions.
-        let rank: Int
-        /// The number of RoPE dimensions per head.
-        let turnedSize: Int
-        /// The number of non-RoPE dimensions per key head.
-        let keySize: Int
-        let valueSize: Int
-
-        init(_ configuration: HuggingFaceConfiguration) throws(CheckpointError) {
-            count = try configuration.size("num_attention_heads")
-            rank = try configuration.size("kv_lora_rank")
-            turnedSize = try configuration.size("qk_rope_head_dim")
-            keySize = try configuration.size("qk_nope_head_dim")
-            valueSize = try configuration.size("v_head_dim")
-        }
-
-        /// Splits latent attention's fused up-projection, `attn_kv_b`, into key and value tensors.
-        /// In the fused tensor, each head's key rows are followed by its value rows.
-        func split(
-            _ both: TensorEntry, _ tensors: FolderTensors
-        ) throws(CheckpointError) -> [TensorEntry] {
-            let rowCount = keySize + valueSize
-            guard both.shape == [count * rowCount, rank] else {
-                throw tensors.wrong(both, "shape \([count * rowCount, rank])")
-            }
-            var (keys, values) = (both, both)
-            keys.name = both.name.replacingEnd("attn_kv_b.weight", by: "attn_k_b.weight")
-            keys.shape = [count, rank, keySize]
-            keys.arrangement = Arrangement(
-                rows: Places(digits: [
-                    .init(count: rank, step: 1), .init(step: rowCount * rank),
-                ]), columns: Places(unit: rank))
-            values.name = both.name.replacingEnd("attn_kv_b.weight", by: "attn_v_b.weight")
-            values.shape = [count, valueSize, rank]
-            let places = Places(
-                start: keySize,
-                digits: [.init(count: valueSize, step: 1), .init(step: rowCount)])
-            values.arrangement = .rows(places, columnCount: rank)
-            return [keys, values]
-        }
+        if !hasMTPLayers { tensors.entries.removeAll { $0.isBehind(layerCount) } }
+        try LatentAttention(tensors.configuration).splitUpProjections(of: &tensors)
     }
 }

@@ -61,12 +61,10 @@ struct GatedDeltaNet {
     /// weights zero-centered, except for the value heads' norm, and decay rates as logarithms.
     static func changeNumbers(of tensors: inout FolderTensors) {
         tensors.addOneToNorms(except: ["ssm_norm.weight"])
-        for index in tensors.entries.indices {
-            let name = tensors.entries[index].name
-            if name.hasSuffix(".ssm_a") { tensors.entries[index].change = .negativeExponential }
-            if name.hasSuffix("ssm_conv1d.weight") {
-                tensors.entries[index].dropMiddleDimension()
-            }
+        tensors.exponentiateDecays()
+        for index in tensors.entries.indices
+        where tensors.entries[index].name.hasSuffix("ssm_conv1d.weight") {
+            tensors.entries[index].dropMiddleDimension()
         }
     }
 }

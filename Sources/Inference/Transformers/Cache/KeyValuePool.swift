@@ -77,11 +77,13 @@ public final class KeyValuePool {
     ///   If other requests are running, some headroom must also be free, because admitting a
     ///   request only to evict it soon afterward wastes work.
     public func open(
-        shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int? = nil
+        shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int? = nil,
+        precision: Precision = .full
     ) throws(KeyValueRefusal) -> RequestKVCache {
         // Cannot overflow: the shape is valid and the context length is bounded.
         func byteCount(_ positionCount: Int) -> Int {
-            RequestKVCache.byteCount(shape: shape, layers: layers, positionCount: positionCount)
+            RequestKVCache.byteCount(
+                shape: shape, layers: layers, positionCount: positionCount, format: precision.cache)
         }
         let (whole, first) = (byteCount(capacity), byteCount(firstCount ?? capacity))
         let share = counted.requestCount > 0 ? byteLimit / Limits.cacheShareDivisor : 0
@@ -93,7 +95,8 @@ public final class KeyValuePool {
         let isPromised = promise(first)
         precondition(isPromised, "no more than was free")
         return RequestKVCache(
-            shape: shape, layers: layers, capacity: capacity, promisedByteCount: first, pool: self)
+            shape: shape, layers: layers, capacity: capacity, precision: precision,
+            promisedByteCount: first, pool: self)
     }
 
     /// Reserves more KV cache memory for a running request. Returns false if not enough is free.

@@ -2,7 +2,7 @@ import Primitives
 import Tensors
 
 /// One request's state in the recurrent layers, which have no KV cache. For each layer it holds the
-/// convolution's most recent inputs and the state of every head.
+/// convolution's most recent inputs and the state of every head, or its `RecentRows`.
 ///
 /// The state is double-buffered: a step reads one copy and writes the other, so a canceled step
 /// changes nothing. Short steps also record their per-token inputs in a replay log, `notes`.
@@ -285,8 +285,10 @@ extension ModelShape {
     func recurrentSize(ofLayer layer: Int) -> Int {
         let earlierCount = (recurrence?.rowCount ?? 1) - 1
         return switch mixer(ofLayer: layer) {
-        case .attention, .latentAttention: 0
+        case .attention, .latentAttention, .compressedAttention:
+            LayerRecents(self, layer: layer).stateSize
         case .convolution: earlierCount * hiddenSize
+        case .mamba(let space): earlierCount * space.mixedSize + space.innerSize * space.stateSize
         case .deltaNet(let net):
             earlierCount * net.mixedSize + net.valueHeadCount * net.headSize * net.headSize
         }
@@ -296,9 +298,11 @@ extension ModelShape {
     /// rebuilt after draft tokens are rejected.
     func notedSize(ofLayer layer: Int) -> Int {
         switch mixer(ofLayer: layer) {
-        case .attention, .latentAttention: 0
+        case .attention, .latentAttention, .compressedAttention:
+            LayerRecents(self, layer: layer).notedSize
         case .convolution: hiddenSize
-        case .deltaNet(let net): net.mixedSize + 2 * net.valueHeadCount
+        case .mamba(let space): space.mixedSize + 2 * space.headCount
+        case .deltaNet(let net): net.mixedSize + net.rateCount
         }
     }
 }

@@ -2,14 +2,13 @@ public import Primitives
 import Tensors
 
 /// One request's KV cache on a stage: the keys and values of every position so far, for each of the
-/// stage's layers, in Float16 pages. Pages are allocated on demand from the request's reservation.
+/// stage's layers, in pages. Pages are allocated on demand from the request's reservation.
 public final class RequestKVCache {
     public let layers: LayerRange
     /// The maximum number of token positions that a request's KV cache can hold.
     public let capacity: Int
-    /// The format that a request's residual stream is rounded to after each layer. Set it before
-    /// the first step.
-    public var activations = ActivationFormat.f32
+    /// How the request's residual stream, keys and values are rounded.
+    public let precision: Precision
     var keyValues: KeyValueCache
     /// A request's state in the stage's recurrent layers, or nil if there are none.
     let states: RecurrentState?
@@ -24,21 +23,25 @@ public final class RequestKVCache {
 
     /// Creates a standalone KV cache for `capacity` positions, with no memory limit or prefix
     /// cache.
-    public convenience init(shape: ModelShape, layers: LayerRange, capacity: Int) {
+    public convenience init(
+        shape: ModelShape, layers: LayerRange, capacity: Int, precision: Precision = .full
+    ) {
         self.init(
-            shape: shape, layers: layers, capacity: capacity, promisedByteCount: 0, pool: nil)
+            shape: shape, layers: layers, capacity: capacity, precision: precision,
+            promisedByteCount: 0, pool: nil)
     }
 
     init(
-        shape: ModelShape, layers: LayerRange, capacity: Int, promisedByteCount: Int,
-        pool: KeyValuePool?
+        shape: ModelShape, layers: LayerRange, capacity: Int, precision: Precision,
+        promisedByteCount: Int, pool: KeyValuePool?
     ) {
         precondition(shape.layers.contains(layers) && capacity > 0)
         self.layers = layers
         self.capacity = capacity
+        self.precision = precision
         self.pool = pool
         self.promisedByteCount = promisedByteCount
-        keyValues = KeyValueCache(Self.layout(shape, layers), capacity: capacity)
+        keyValues = KeyValueCache(Self.layout(shape, layers, precision.cache), capacity: capacity)
         let layout = RecurrentState.Layout(shape, layers)
         states = layout.count > 0 ? RecurrentState(layout) : nil
     }
@@ -69,19 +72,23 @@ public final class RequestKVCache {
 
     /// The memory that a request's KV cache needs for `positionCount` positions of `layers`,
     /// including the fixed-size state of any recurrent layers.
-    public static func byteCount(shape: ModelShape, layers: LayerRange, positionCount: Int) -> Int {
-        let layout = layout(shape, layers)
+    public static func byteCount(
+        shape: ModelShape, layers: LayerRange, positionCount: Int, format: CacheFormat = .f16
+    ) -> Int {
+        let layout = layout(shape, layers, format)
         return layout.pageCount(ofPositions: positionCount) * layout.pageByteCount
             + RecurrentState.byteCount(shape, layers)
     }
 
-    static func layout(_ shape: ModelShape, _ layers: LayerRange) -> KeyValueLayout {
+    static func layout(_ shape: ModelShape, _ layers: LayerRange, _ format: CacheFormat)
+        -> KeyValueLayout
+    {
         let plain = layers.range.map { layer in
             shape.recurrence?.layers[layer] != true
                 && shape.cacheLayer(ofLayer: layer, in: layers) == layer
-                ? shape.cachedHeads(ofLayer: layer) : .none
+                ? shape.cachedHeads(ofLayer: layer, format) : .none
         }
-        guard shape.attention.indexer != nil else { return KeyValueLayout(layers: plain) }
+        guard shape.gathersPositions else { return KeyValueLayout(layers: plain) }
         return KeyValueLayout(
             layers: SparseCache.allCases.flatMap { part in
                 zip(layers.range, plain).map { part.heads(in: $0, $1, shape) }
@@ -324,15 +331,15 @@ public final class RequestKVCache {
 
 extension ModelShape {
     /// The keys and values that a layer with attention computes for each position.
-    func cachedHeads(ofLayer layer: Int) -> CachedHeads {
+    func cachedHeads(ofLayer layer: Int, _ format: CacheFormat = .f16) -> CachedHeads {
         if let latent = attention.latent {
             return CachedHeads(
                 count: 1, keySize: termCount * (latent.rank + rotatedSize),
-                valueSize: termCount * latent.rank)
+                valueSize: termCount * latent.rank, format: format)
         }
         let heads = attention.heads(ofLayer: layer)
         return CachedHeads(
             count: heads.cachedCount, keySize: termCount * heads.size,
-            valueSize: termCount * heads.size)
+            valueSize: termCount * heads.size, format: format)
     }
 }

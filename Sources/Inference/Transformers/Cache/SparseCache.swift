@@ -4,10 +4,11 @@ import Tensors
 /// What a layer with sparse attention caches for each position. Everything is stored as rows, and
 /// is only ever appended, so truncation, prefix sharing and migration work as in any other model.
 enum SparseCache: Int, CaseIterable {
+    /// With compressed attention, the entries, each at the last position of its group.
     case keys
     case values
     /// At the last position of a group, the group's key. At the others, the sum of the group's
-    /// unnormalized keys so far.
+    /// unnormalized keys so far, if the key is their mean.
     case indexerKeys
     /// The RoPE cosines and sines of the group's first token, which an image may have shifted.
     case angles
@@ -24,15 +25,26 @@ enum SparseCache: Int, CaseIterable {
             case .keys: heads.keySize
             case .values: shape.cachesValuesApart ? heads.valueSize : 0
             case .indexerKeys: shape.termCount * (indexer?.headSize ?? 0)
-            case .angles: indexer?.groupSize ?? 1 > 1 ? shape.termCount * shape.rotatedSize : 0
+            case .angles:
+                indexer?.keys == .mean && indexer?.groupSize != 1
+                    ? shape.termCount * shape.rotatedSize : 0
             }
         let count = self == .keys || self == .values ? heads.count : 1
-        return size > 0 ? .rows(count: count, size: size) : .none
+        let groupSize =
+            switch self {
+            case .keys: shape.attention.compressed?.groupSizes[layer] ?? 1
+            case .indexerKeys: indexer?.pooling?.groupSize ?? 1
+            case .values, .angles: 1
+            }
+        return size > 0 && groupSize > 0
+            ? .rows(count: count, size: size, groupSize: groupSize) : .none
     }
 }
 
 extension ModelShape {
     /// Whether sparse attention caches values of their own. In latent attention with one term, each
-    /// value is the start of its key.
-    var cachesValuesApart: Bool { attention.latent == nil || usesTwoTerms }
+    /// value is the start of its key, and in compressed attention all of it.
+    var cachesValuesApart: Bool {
+        attention.compressed == nil && (attention.latent == nil || usesTwoTerms)
+    }
 }

@@ -6,7 +6,7 @@ public struct GenerationSettings: Hashable, Sendable {
     public var sampling: SamplingSettings
     /// The number format that activations are rounded to after each layer. Like the seed, it
     /// affects the output.
-    public var activations = ActivationFormat.f32
+    public var precision = Precision.full
     /// The maximum number of tokens to generate, at least 1.
     public var maximumTokenCount: Int
     /// The tokens that end the response. They are not included in it.

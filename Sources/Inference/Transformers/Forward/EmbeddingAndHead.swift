@@ -16,6 +16,7 @@ public struct EmbeddingAndHead: Sendable {
     private let embeddingNorm: NormWeights?
     private let layerInputs: LayerInputTable?
     private let ngrams: NgramTable?
+    private let expertTables: ExpertTables
     /// The hyper-connection that takes the place of the final norm, in models that have one.
     private let connection: ConnectionWeights?
     /// The token embedding matrix, (vocabularySize, hiddenSize).
@@ -48,6 +49,7 @@ public struct EmbeddingAndHead: Sendable {
             ? NormConstants.weights(1, count: shape.hiddenSize) : nil
         layerInputs = shape.layerInputSize > 0 ? LayerInputTable(view) : nil
         ngrams = NgramTable(view, shape: shape)
+        expertTables = ExpertTables(view, shape: shape)
         connection = ConnectionWeights(view, .head, shape: shape)
         embedding = view.matrix(.embedding)
         head = shape.head.isTied ? embedding : view.matrix(.head)
@@ -88,6 +90,7 @@ public struct EmbeddingAndHead: Sendable {
             }
         }
         images?.writeEmbeddings(at: positions, into: &hidden)
+        expertTables.write(ids, into: &hidden, shape: shape)
         layerInputs?.write(ids, into: &hidden, shape: shape, kernels: kernels)
         if let embeddingNorm {
             kernels.norm(

@@ -1,3 +1,4 @@
+import Checkpoints
 import Tensors
 
 /// The routing of a step's tokens in a mixture-of-experts layer: which experts each token uses, and
@@ -45,9 +46,10 @@ struct ExpertRouting {
     /// - Parameters:
     ///   - logits: the router logits, (rowCount, expertCount). They are overwritten.
     ///   - scales: a final factor for each expert's routing weight.
+    ///   - hashed: in a hash-routed layer, where `rows` names each token's experts.
     mutating func choose(
         from logits: inout FloatBuffer, rowCount: Int, selectionBias: FloatVector?,
-        scales: FloatVector?, kernels: Kernels
+        scales: FloatVector?, rows: borrowing FloatBuffer, hashed: RowLayout?, kernels: Kernels
     ) {
         self.rowCount = rowCount
         let choosesByShare =
@@ -57,7 +59,11 @@ struct ExpertRouting {
             if !choosesByShare {
                 for expert in 0..<expertCount { scores[expert] = logits[start + expert] }
             }
-            if experts.areIndependent {
+            if experts.usesRootSoftplus {
+                for index in start..<start + expertCount {
+                    logits[index] = Float(ExactMath.softplus(Double(logits[index])).squareRoot())
+                }
+            } else if experts.areIndependent {
                 kernels.activate(
                     .sigmoid, rows: &logits,
                     layout: RowLayout(offset: start, stride: expertCount), rowCount: 1,
@@ -72,7 +78,12 @@ struct ExpertRouting {
                 }
                 closeGroups()
             }
-            pick(row)
+            if let hashed {
+                take(row, from: rows, at: hashed.advanced(by: row).offset)
+            } else {
+                pick(row)
+            }
+            sort(row)
             shareOut(row, logits, scales)
         }
         arrange()
@@ -106,8 +117,7 @@ struct ExpertRouting {
         }
     }
 
-    /// Selects a token's top-scoring experts and stores them in ascending order. A NaN score ranks
-    /// lowest.
+    /// Selects a token's top-scoring experts. A NaN score ranks lowest.
     private mutating func pick(_ row: Int) {
         let first = row * usedCount
         var count = 0
@@ -124,7 +134,21 @@ struct ExpertRouting {
             }
             chosen[place] = expert
         }
-        // Then sort by index, by hand because sorting a slice would allocate.
+    }
+
+    /// Reads a token's experts from its activations. They may come from a peer, so every bit
+    /// pattern names an expert.
+    private mutating func take(_ row: Int, from rows: borrowing FloatBuffer, at start: Int) {
+        for index in 0..<usedCount {
+            let value = rows[start + index]
+            chosen[row * usedCount + index] =
+                value > 0 ? Int(min(value, Float(expertCount - 1))) : 0
+        }
+    }
+
+    /// Sorts a token's experts by index, by hand because sorting a slice would allocate.
+    private mutating func sort(_ row: Int) {
+        let first = row * usedCount
         for next in first + 1..<first + usedCount {
             let expert = chosen[next]
             var place = next
@@ -161,10 +185,14 @@ struct ExpertRouting {
     private mutating func arrange() {
         for expert in starts.indices { starts[expert] = 0 }
         let choiceCount = rowCount * usedCount
-        for choice in 0..<choiceCount { starts[chosen[choice] + 1] += 1 }
+        for choice in 0..<choiceCount where !isRepeated(choice) { starts[chosen[choice] + 1] += 1 }
         for expert in 0..<expertCount { starts[expert + 1] += starts[expert] }
         for choice in 0..<choiceCount {
             let place = starts[chosen[choice]]
+            guard !isRepeated(choice) else {
+                shares[place - 1] += chosenShares[choice]
+                continue
+            }
             (rows[place], shares[place]) = (choice / usedCount, chosenShares[choice])
             starts[chosen[choice]] += 1
         }
@@ -173,6 +201,17 @@ struct ExpertRouting {
         starts[0] = 0
     }
 
+    /// Whether a token has this expert already, which a table may name twice. It is computed once.
+    private func isRepeated(_ choice: Int) -> Bool {
+        experts.hashedLayerCount > 0 && choice % usedCount > 0
+            && chosen[choice] == chosen[choice - 1]
+    }
+
+    func tokenCount(of expert: Int) -> Int { starts[expert + 1] - starts[expert] }
+
+    /// Whether any of the step's tokens is routed to an expert.
+    func isUsed(_ expert: Int) -> Bool { starts[expert] < starts[expert + 1] }
+
     /// A range of consecutive experts that are computed together, and the range that their tokens
     /// occupy in the list of routed tokens.
     struct Part {
@@ -180,11 +219,12 @@ struct ExpertRouting {
         let places: Range<Int>
     }
 
-    /// Returns the longest range of experts, starting at `first`, to which at most `count` tokens
-    /// are routed in total. It always includes `first`, even if that expert alone has more.
-    func part(from first: Int, rowCount count: Int) -> Part {
+    /// Returns the longest prefix of a range of experts to which at most `count` tokens are routed
+    /// in total. It always includes the first, even if that expert alone has more.
+    func part(of range: Range<Int>, rowCount count: Int) -> Part {
+        let first = range.lowerBound
         var end = first + 1
-        while end < expertCount, starts[end + 1] - starts[first] <= count { end += 1 }
+        while end < range.upperBound, starts[end + 1] - starts[first] <= count { end += 1 }
         return Part(experts: first..<end, places: starts[first]..<starts[end])
     }
 

@@ -26,16 +26,19 @@ public struct LayerCost: Sendable {
 
 extension LayerWeights {
     public func cost(shape: ModelShape) -> LayerCost {
-        let (usedCount, expert) = (shape.feedForward.experts.usedCount, feedForwards[0].matrices)
+        let (usedCount, expert) = (
+            shape.feedForward.experts.usedCount, feedForwards.first?.matrices ?? []
+        )
         var behind = [output]
         if let layerInput { behind += [layerInput.gate, layerInput.output] }
         var before = mixer.matrices
-        if let own = attentionConnection { before += own.input + [own.up] }
-        if let own = feedForwardConnection { behind += own.input + [own.up] }
+        if let own = attentionConnection { before += own.matrices }
+        if let own = feedForwardConnection { behind += own.matrices }
         if let indexer { before += indexer.input + [indexer.query] }
         if let ngrams { before += [ngrams.key, ngrams.value] }
         if let experts {
             behind += [experts.router] + (experts.shared?.matrices ?? [])
+            if let latent = experts.latent { behind += [latent.down, latent.up] }
             if let sharedRouter = experts.sharedRouter { behind.append(sharedRouter) }
         }
         return LayerCost(
@@ -53,7 +56,9 @@ extension MixerWeights {
         switch self {
         case .attention(let own): own.input
         case .latentAttention(let own): own.input + [own.query] + own.keyUp + own.valueUp
-        case .deltaNet(let own): own.input + own.rates
+        case .deltaNet(let own): own.input + own.rates + (own.lowRank.map { [$0, $1] } ?? [])
+        case .mamba(let own): [own.input]
+        case .compressedAttention(let own): own.input + [own.query] + own.outputDown
         case .convolution(let own): [own.input]
         }
     }

@@ -20,7 +20,8 @@ extension Forward {
         var block = first
         // Rounding and DeepStack run on the CPU, so activations have to be read back after a layer.
         let isReadBack =
-            batch.contains { $0.cache.activations != .f32 } || addsFeatures(first / 2, to: batch)
+            batch.contains { $0.cache.precision.activations != .f32 }
+            || addsFeatures(first / 2, to: batch)
         let end = isReadBack ? first / 2 * 2 + 2 : 2 * layers.count
         let count = kernels.runOnDevice(
             &hidden, rowCount: rowCount, width: shape.hiddenSize, pool: pool
@@ -38,6 +39,7 @@ extension Forward {
         _ weights: LayerWeights, _ layer: Int, _ batch: Batch
     ) -> [DeviceOperation]? {
         guard case .attention(let own) = weights.mixer, shape.attention.indexer == nil,
+            batch.segments.allSatisfy({ $0.cache.precision.cache == .f16 }),
             let lead = batch.segments.first?.cache
         else { return nil }
         let modelLayer = lead.layers.lower + layer
@@ -91,8 +93,10 @@ extension Forward {
     }
 
     private func feedForwardBlock(_ weights: LayerWeights) -> [DeviceOperation]? {
-        guard weights.experts == nil else { return nil }
-        let (own, isGated) = (weights.feedForwards[0], shape.feedForward.isGated)
+        guard weights.experts == nil, shape.feedForward.limit == nil,
+            let own = weights.feedForwards.first
+        else { return nil }
+        let isGated = shape.feedForward.isGated
         let wide = DeviceRows(.wide, width: isGated ? 2 * own.width : own.width)
         let inner = DeviceRows(.inner, width: own.width)
         var operations = begin(weights.feedForwardNorm, own.input, own.inputBiases, to: wide)

@@ -14,6 +14,7 @@ extension Forward {
         }
         let count = rowCount * shape.hiddenSize
         route(experts, hidden, rowCount, &scratch, pool)
+        experts.store?.expect(scratch.routing.tokenCount)
         if let shared = experts.shared {
             feedForward(shared, rowCount, &scratch, pool)
             weighShared(experts, rowCount, &scratch, pool)
@@ -21,10 +22,21 @@ extension Forward {
         }
         if let own = experts.ownNorms {
             norm(hidden, own.expert, rowCount, into: &scratch.kept, pool)
+        } else if let latent = experts.latent {
+            kernels.multiply(
+                latent.down, by: scratch.normed, rowCount: rowCount, into: &scratch.kept,
+                scratch: &scratch.product, pool: pool)
         } else {
             swap(&scratch.kept, &scratch.normed)
         }
-        mix(weights.feedForwards, rowCount, &scratch, pool)
+        mix(weights.feedForwards, experts.store, rowCount, &scratch, pool)
+        if let latent = experts.latent {
+            kernels.multiply(
+                latent.up, by: scratch.mixed, rowCount: rowCount, into: &scratch.branch,
+                scratch: &scratch.product, pool: pool)
+        } else {
+            swap(&scratch.branch, &scratch.mixed)
+        }
         guard experts.shared != nil else { return }
         guard let own = experts.ownNorms else {
             return kernels.add(scratch.shared, count: count, into: &scratch.branch, pool: pool)
@@ -56,7 +68,13 @@ extension Forward {
         }
         scratch.routing.choose(
             from: &scratch.routed, rowCount: rowCount, selectionBias: experts.selectionBias,
-            scales: experts.ownNorms?.scales, kernels: kernels)
+            scales: experts.ownNorms?.scales, rows: scratch.rows, hashed: experts.hashedRows,
+            kernels: kernels)
+        // They would tell later stages the token.
+        if let rows = experts.hashedRows {
+            scratch.rows.clearRows(
+                rows, rowCount: rowCount, width: shape.feedForward.experts.usedCount)
+        }
     }
 
     /// Scales the shared expert's output by its sigmoid gate.
@@ -104,48 +122,53 @@ extension Forward {
                 into: &scratch.inner,
                 pool: pool)
         }
+        if let limit = shape.feedForward.limit {
+            kernels.limit(gateAndUp: &scratch.wide, width: width, rowCount: rowCount, to: limit)
+        }
         kernels.gate(
             shape.feedForward.activation, gateAndUp: scratch.wide, width: width, rowCount: rowCount,
             into: &scratch.inner, pool: pool)
     }
 
     /// Runs each token's routed experts on the input in `scratch.kept`, and writes their weighted
-    /// sum, accumulated in expert order, to `scratch.branch`.
+    /// sum, accumulated in expert order, to `scratch.mixed`.
     private func mix(
-        _ experts: [FeedForwardWeights], _ rowCount: Int, _ scratch: inout ForwardScratch,
-        _ pool: some ParallelFor
+        _ experts: [FeedForwardWeights], _ store: (any ExpertStore)?, _ rowCount: Int,
+        _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        let count = rowCount * shape.hiddenSize
-        scratch.mixed.clear(count: count)
+        scratch.mixed.clear(count: rowCount * experts[0].down.outputCount)
         var first = 0
-        while first < experts.count {
-            let part = scratch.routing.part(from: first, rowCount: scratch.expertRowCount)
-            if !part.places.isEmpty { add(experts, part, isOneRow: rowCount == 1, &scratch, pool) }
+        while first < experts.count, !pool.isAbandoned {
+            let ready = first..<(store?.wait(from: first) ?? experts.count)
+            let part = scratch.routing.part(of: ready, rowCount: scratch.expertRowCount)
+            if !part.places.isEmpty {
+                add(experts, store, part, isOneRow: rowCount == 1, &scratch, pool)
+            }
             first = part.experts.upperBound
         }
-        swap(&scratch.branch, &scratch.mixed)
     }
 
     /// Runs a range of experts on the tokens routed to them, and adds the weighted outputs to
     /// `scratch.mixed`. The intermediate buffers hold the tokens contiguously, grouped by expert.
     private func add(
-        _ experts: [FeedForwardWeights], _ part: ExpertRouting.Part, isOneRow: Bool,
-        _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+        _ experts: [FeedForwardWeights], _ store: (any ExpertStore)?, _ part: ExpertRouting.Part,
+        isOneRow: Bool, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        let (places, hidden) = (part.places, RowLayout(stride: shape.hiddenSize))
+        let (places, hidden) = (part.places, RowLayout(stride: experts[0].down.outputCount))
         let (isGated, width) = (shape.feedForward.isGated, experts[part.experts.lowerBound].width)
         let stride = isGated ? 2 * width : width
         // A single token is the input to all of its experts, so it is quantized only once.
         kernels.gather(
             scratch.kept, rows: scratch.routing.rows, isOneRow ? places.prefix(1) : places,
-            width: shape.hiddenSize, into: &scratch.normed, pool: pool)
+            width: hidden.stride, into: &scratch.normed, pool: pool)
         scratch.products.removeAll()
-        for expert in part.experts {
+        for expert in part.experts where scratch.routing.isUsed(expert) {
             let rows = scratch.routing.rows(of: expert, in: part)
             var offset = rows.lowerBound * stride
             for matrix in experts[expert].input {
                 scratch.products.append(
-                    matrix, input: isOneRow ? hidden : hidden.advanced(by: rows.lowerBound),
+                    store?.locate(matrix, of: expert) ?? matrix,
+                    input: isOneRow ? hidden : hidden.advanced(by: rows.lowerBound),
                     rowCount: rows.count, output: RowLayout(offset: offset, stride: stride))
                 offset += matrix.outputCount
             }
@@ -160,23 +183,23 @@ extension Forward {
                 to: &scratch.wide, pool)
         }
         activate(places.count, width: width, isGated: isGated, &scratch, pool)
-        bringDown(experts, part, &scratch, pool)
+        bringDown(experts, store, part, &scratch, pool)
         kernels.add(
-            scratch.branch, times: scratch.routing.shares, places, width: shape.hiddenSize,
+            scratch.branch, times: scratch.routing.shares, places, width: hidden.stride,
             to: scratch.routing.rows, of: &scratch.mixed, pool: pool)
     }
 
     /// Applies the down projections of a range of experts to their tokens, from `scratch.inner` to
     /// `scratch.branch`.
     private func bringDown(
-        _ experts: [FeedForwardWeights], _ part: ExpertRouting.Part,
+        _ experts: [FeedForwardWeights], _ store: (any ExpertStore)?, _ part: ExpertRouting.Part,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        let hidden = RowLayout(stride: shape.hiddenSize)
+        let hidden = RowLayout(stride: experts[0].down.outputCount)
         scratch.products.removeAll()
-        for expert in part.experts {
+        for expert in part.experts where scratch.routing.isUsed(expert) {
             let rows = scratch.routing.rows(of: expert, in: part)
-            let down = experts[expert].down
+            let down = store?.locate(experts[expert].down, of: expert) ?? experts[expert].down
             scratch.products.append(
                 down, input: RowLayout(stride: down.inputCount).advanced(by: rows.lowerBound),
                 rowCount: rows.count, output: hidden.advanced(by: rows.lowerBound))
@@ -201,14 +224,9 @@ extension Forward {
         _ matrices: [PanelMatrix], _ rowCount: Int, stride: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
     ) {
-        var offset = 0
-        for matrix in matrices {
-            kernels.multiply(
-                matrix, by: scratch.normed, rowCount: rowCount, into: &scratch.wide,
-                outputLayout: RowLayout(offset: offset, stride: stride), scratch: &scratch.product,
-                pool: pool)
-            offset += matrix.outputCount
-        }
+        kernels.multiply(
+            matrices, by: scratch.normed, rowCount: rowCount, into: &scratch.wide,
+            at: RowLayout(stride: stride), scratch: &scratch.product, pool: pool)
     }
 
     /// Adds each projection's bias to its slice of a buffer of concatenated projection outputs.

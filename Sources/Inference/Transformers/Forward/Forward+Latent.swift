@@ -67,14 +67,9 @@ extension Forward {
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         // inner = the compressed query followed by the key.
-        var offset = 0
-        for matrix in weights.input {
-            kernels.multiply(
-                matrix, by: scratch.normed, rowCount: rowCount, into: &scratch.inner,
-                outputLayout: RowLayout(offset: offset, stride: sizes.narrowWidth),
-                scratch: &scratch.product, pool: pool)
-            offset += matrix.outputCount
-        }
+        kernels.multiply(
+            weights.input, by: scratch.normed, rowCount: rowCount, into: &scratch.inner,
+            at: RowLayout(stride: sizes.narrowWidth), scratch: &scratch.product, pool: pool)
         func norm(_ norm: NormWeights, at offset: Int) {
             kernels.norm(
                 heads: &scratch.inner, layout: RowLayout(offset: offset, stride: sizes.narrowWidth),
@@ -125,13 +120,10 @@ extension Forward {
         let (cache, rowCount, headCount) = (part.cache, part.rowCount, sizes.headCount)
         let plain = RowLayout(stride: sizes.wideWidth).advanced(by: part.firstRow)
         if let table = rotations.table(layer: cache.layers.lower + layer, isLong: false) {
-            // RoPE applies to the last dimensions of each head, so offset the layout past the
-            // latent part.
             kernels.rotate(
-                &scratch.wide,
-                layout: RowLayout(offset: plain.offset + sizes.rank, stride: plain.stride),
-                rowCount: rowCount, headCount: headCount + 1, headSize: sizes.keySize,
-                firstPosition: cache.positionCount, table: table, pool: pool)
+                &scratch.wide, layout: plain, rowCount: rowCount, headCount: headCount + 1,
+                headSize: sizes.keySize, firstPosition: cache.positionCount, table: table,
+                isTrailing: true, pool: pool)
         }
         grow(&scratch.wide, plain, part, width: headCount * sizes.keySize)
         let isPaired = shape.termCount == 2

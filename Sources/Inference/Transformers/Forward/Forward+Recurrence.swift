@@ -13,15 +13,11 @@ extension Forward {
         guard let net = shape.recurrence?.deltaNet else { return }
         let stride = net.mixedSize + net.valueSize
         multiply(weights.input, batch.rowCount, stride: stride, &scratch, pool)
-        var offset = 0
-        for matrix in weights.rates {
-            kernels.multiply(
-                matrix, by: scratch.normed, rowCount: batch.rowCount, into: &scratch.rates,
-                outputLayout: RowLayout(offset: offset, stride: 2 * net.valueHeadCount),
-                scratch: &scratch.product, pool: pool)
-            offset += matrix.outputCount
+        if net.decayBound == nil {
+            makeRates(weights, net, batch.rowCount, &scratch, pool)
+        } else {
+            makeChannelRates(weights, net, batch.rowCount, &scratch, pool)
         }
-        makeRates(weights, net, batch.rowCount, &scratch, pool)
         // heads = the outputs for all tokens.
         for part in batch.parts {
             note(layer, part, RowLayout(stride: stride), scratch)
@@ -46,7 +42,7 @@ extension Forward {
 
     /// Copies a recurrent layer's results to the input of its output projection, skipping tokens
     /// whose outputs are not needed.
-    private func keepOutputs(_ batch: Batch, width: Int, _ scratch: inout ForwardScratch) {
+    func keepOutputs(_ batch: Batch, width: Int, _ scratch: inout ForwardScratch) {
         for part in batch.parts {
             scratch.inner.copyRows(
                 of: scratch.heads,
@@ -63,6 +59,9 @@ extension Forward {
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
         let count = net.valueHeadCount
+        kernels.multiply(
+            weights.rates, by: scratch.normed, rowCount: rowCount, into: &scratch.rates,
+            at: RowLayout(stride: 2 * count), scratch: &scratch.product, pool: pool)
         let (decay, decayBias) = (weights.decay, weights.decayBias)
         kernels.change(
             rows: &scratch.rates, layout: RowLayout(stride: 2 * count), rowCount: rowCount,
@@ -71,14 +70,47 @@ extension Forward {
             for head in 0..<count {
                 // e^(decay * ln(1 + e^x)) in Float64, because the decay compounds over thousands of
                 // tokens.
-                let x = Double(rates[head] + decayBias[head])
-                let growth = max(x, 0) + ExactMath.logarithm(1 + ExactMath.exponential(-abs(x)))
+                let growth = ExactMath.softplus(Double(rates[head] + decayBias[head]))
                 rates[head] = Float(ExactMath.exponential(min(0, Double(decay[head]) * growth)))
                 let y = Double(rates[count + head])
                 let smaller = ExactMath.exponential(-abs(y))
                 rates[count + head] = Float((y < 0 ? smaller : 1) / (1 + smaller))
             }
         }
+    }
+
+    /// Computes Kimi Delta Attention's decays and update strengths in `scratch.rates`, and its
+    /// output gate in `scratch.wide`.
+    private func makeChannelRates(
+        _ weights: DeltaNetWeights, _ net: ModelShape.Recurrence.DeltaNet, _ rowCount: Int,
+        _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+    ) {
+        guard let lowRank = weights.lowRank, let bound = net.decayBound else { return }
+        let stride = 2 * net.headSize + net.valueHeadCount
+        let decays = RowLayout(stride: net.rateCount)
+        let strengths = RowLayout(offset: net.decayCount, stride: net.rateCount)
+        kernels.multiply(
+            weights.rates, by: scratch.normed, rowCount: rowCount, into: &scratch.inner,
+            at: RowLayout(stride: stride), scratch: &scratch.product, pool: pool)
+        kernels.multiply(
+            lowRank.decay, by: scratch.inner, inputLayout: RowLayout(stride: stride),
+            rowCount: rowCount, into: &scratch.rates, outputLayout: decays,
+            scratch: &scratch.product, pool: pool)
+        kernels.multiply(
+            lowRank.gate, by: scratch.inner,
+            inputLayout: RowLayout(offset: net.headSize, stride: stride), rowCount: rowCount,
+            into: &scratch.wide,
+            outputLayout: RowLayout(offset: net.mixedSize, stride: net.mixedSize + net.valueSize),
+            scratch: &scratch.product, pool: pool)
+        kernels.makeDecays(
+            &scratch.rates, layout: decays, rowCount: rowCount, bias: weights.decayBias,
+            speeds: weights.decay, bound: bound, pool: pool)
+        scratch.rates.copyRows(
+            of: scratch.inner, RowLayout(offset: 2 * net.headSize, stride: stride), to: strengths,
+            rowCount: rowCount, width: net.valueHeadCount)
+        kernels.activate(
+            .sigmoid, rows: &scratch.rates, layout: strengths, rowCount: rowCount,
+            width: net.valueHeadCount)
     }
 
     /// Runs one request's tokens through a Gated DeltaNet layer's causal convolution, and then
@@ -155,13 +187,13 @@ extension Forward {
 
     /// Logs a recurrent layer's inputs if the step has few tokens, so that the layer's state can be
     /// rebuilt after draft tokens are rejected.
-    private func note(
+    func note(
         _ layer: Int, _ part: Batch.Part, _ rows: RowLayout, _ scratch: borrowing ForwardScratch
     ) {
         guard part.rowCount <= RecurrentState.noteRowCount else { return }
         let modelLayer = part.cache.layers.lower + layer
         let width = shape.notedSize(ofLayer: modelLayer)
-        let rateCount = 2 * (shape.recurrence?.deltaNet?.valueHeadCount ?? 0)
+        let rateCount = shape.recurrence?.rateCount ?? 0
         part.cache.withStates { states in
             let notes = RowLayout(offset: states.noteOffset(layer: layer), stride: width)
             states.notes.copyRows(
@@ -183,38 +215,53 @@ extension Forward {
     ) {
         guard let rowCount = cache.states?.pendingRowCount else { return }
         for (layer, weights) in layers.enumerated() {
-            let width = shape.notedSize(ofLayer: cache.layers.lower + layer)
+            let modelLayer = cache.layers.lower + layer
             cache.withStates { states in
-                let notes = RowLayout(offset: states.noteOffset(layer: layer), stride: width)
                 if let own = weights.ngrams { replay(own, states, rowCount, &scratch, pool) }
                 switch weights.mixer {
-                case .attention, .latentAttention: break
+                case .attention, .latentAttention, .compressedAttention:
+                    states.replay(
+                        recents[modelLayer], layer: layer, rowCount: rowCount,
+                        using: &scratch.sparse.joined)
                 case .deltaNet(let own):
                     guard let net = shape.recurrence?.deltaNet else { return }
-                    let rateCount = 2 * net.valueHeadCount
-                    scratch.wide.copyRows(
-                        of: states.notes, notes, to: RowLayout(stride: net.mixedSize),
-                        rowCount: rowCount, width: net.mixedSize)
-                    scratch.rates.copyRows(
-                        of: states.notes,
-                        RowLayout(offset: notes.offset + net.mixedSize, stride: width),
-                        to: RowLayout(stride: rateCount), rowCount: rowCount, width: rateCount)
+                    let rows = recall(states, layer, modelLayer, rowCount, &scratch)
                     read(
-                        own, net, layer, RowLayout(stride: net.mixedSize), 0, rowCount,
-                        from: states.previous, into: &states.current, states.layout, &scratch,
-                        pool)
+                        own, net, layer, rows, 0, rowCount, from: states.previous,
+                        into: &states.current, states.layout, &scratch, pool)
+                case .mamba(let own):
+                    let rows = recall(states, layer, modelLayer, rowCount, &scratch)
+                    scan(
+                        own, layer, rows, 0, rowCount, from: states.previous, into: &states.current,
+                        states.layout, &scratch, pool)
                 case .convolution(let own):
                     guard let offset = states.layout.offsets[layer] else { return }
-                    scratch.wide.copyRows(
-                        of: states.notes, notes, to: RowLayout(stride: width),
-                        rowCount: rowCount, width: width)
+                    let rows = recall(states, layer, modelLayer, rowCount, &scratch)
                     kernels.convolve(
-                        &scratch.wide, layout: RowLayout(stride: width), rowCount: rowCount,
-                        width: width, weights: own.convolution, before: states.previous,
-                        after: &states.current, offset: offset, pool: pool)
+                        &scratch.wide, layout: rows, rowCount: rowCount, width: rows.stride,
+                        weights: own.convolution, before: states.previous, after: &states.current,
+                        offset: offset, pool: pool)
                 }
             }
         }
         cache.states?.settle()
+    }
+
+    /// Copies what `note` logged back to `scratch.wide` and `scratch.rates`, and returns its layout
+    /// in the former.
+    private func recall(
+        _ states: RecurrentState, _ layer: Int, _ modelLayer: Int, _ rowCount: Int,
+        _ scratch: inout ForwardScratch
+    ) -> RowLayout {
+        let (width, start) = (shape.notedSize(ofLayer: modelLayer), states.noteOffset(layer: layer))
+        let rateCount = shape.recurrence?.rateCount ?? 0
+        let rows = RowLayout(stride: width - rateCount)
+        scratch.wide.copyRows(
+            of: states.notes, RowLayout(offset: start, stride: width), to: rows, rowCount: rowCount,
+            width: rows.stride)
+        scratch.rates.copyRows(
+            of: states.notes, RowLayout(offset: start + rows.stride, stride: width),
+            to: RowLayout(stride: rateCount), rowCount: rowCount, width: rateCount)
+        return rows
     }
 }

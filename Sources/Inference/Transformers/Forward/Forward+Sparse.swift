@@ -8,28 +8,34 @@ struct SparseScratch: ~Copyable {
     var projections: FloatBuffer
     /// One token's key and RoPE angles, followed by room for one of them in the cache's form.
     var key: FloatBuffer
+    /// A layer's recent rows followed by a step's, and then their double-width copies.
+    var joined: FloatBuffer
     var selection: PositionSelection
 
     init(shape: ModelShape, rowCountMaximum: Int) {
         let indexer = shape.attention.indexer
         let copies = shape.termCount == 1 ? 1 : 3
         projections = FloatBuffer(count: copies * rowCountMaximum * (indexer?.rowWidth ?? 0))
-        key = FloatBuffer(count: 5 * (indexer?.headSize ?? 0))
+        let entrySize = shape.attention.compressed == nil ? 0 : shape.attention.headSize
+        key = FloatBuffer(count: 5 * max(entrySize, indexer?.headSize ?? 0))
+        let recents = (0..<shape.layerCount).flatMap { LayerRecents(shape, layer: $0).all }
+        let sizes = recents.map { copies * ($0.count + rowCountMaximum) * $0.width }
+        joined = FloatBuffer(count: sizes.max() ?? 0)
         selection = PositionSelection(
-            heads: indexer == nil ? .none : shape.cachedHeads(ofLayer: 0),
+            heads: shape.gathersPositions ? shape.cachedHeads(ofLayer: 0) : .none,
             budget: indexer?.budget ?? 1, groupSize: indexer?.groupSize ?? 1)
     }
 }
 
 extension ModelShape.Attention.Indexer {
     /// The number of values that an indexer projects for each token.
-    var rowWidth: Int { querySize + headSize + headCount }
+    var rowWidth: Int { querySize + keyInputSize + headCount }
 }
 
 /// Sparse attention: each token attends to the positions that the layer's indexer selects for it.
 extension Forward {
-    /// Computes the indexer's queries, key and head weights for a batch. With latent attention, the
-    /// compressed queries must be in `scratch.inner`, at `compressed`.
+    /// Computes the indexer's queries, key and head weights for a batch. If the layer has
+    /// compressed queries, they must be in `scratch.inner`, at `compressed`.
     func project(
         _ weights: IndexerWeights?, compressed: RowLayout? = nil, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -47,13 +53,14 @@ extension Forward {
                 into: &scratch.sparse.projections, outputLayout: queries,
                 scratch: &scratch.product, pool: pool)
         }
-        var offset = indexer.querySize
-        for matrix in weights.input {
-            kernels.multiply(
-                matrix, by: scratch.normed, rowCount: rowCount, into: &scratch.sparse.projections,
-                outputLayout: RowLayout(offset: offset, stride: queries.stride),
-                scratch: &scratch.product, pool: pool)
-            offset += matrix.outputCount
+        let keys = RowLayout(offset: indexer.querySize, stride: queries.stride)
+        kernels.multiply(
+            weights.input, by: scratch.normed, rowCount: rowCount,
+            into: &scratch.sparse.projections, at: keys, scratch: &scratch.product, pool: pool)
+        if indexer.keys == .gated {
+            kernels.norm(
+                heads: &scratch.sparse.projections, layout: keys, rowCount: rowCount, headCount: 1,
+                weight: weights.keyNorm.weight, bias: weights.keyNorm.bias, epsilon: 1e-6)
         }
         guard let norm = weights.queryNorm else { return }
         kernels.norm(
@@ -83,7 +90,7 @@ extension Forward {
         }
         if let weights { index(weights, layer, part, &scratch, pool) }
         /// Attends from a range of tokens, of which the last sees `count` selected positions.
-        func attend(_ rows: Range<Int>, slot: Int, count: Int, _ scratch: inout ForwardScratch) {
+        func attend(_ rows: Range<Int>, slot: Int?, count: Int, _ scratch: inout ForwardScratch) {
             scratch.sparse.selection.gather(
                 row: slot, count: count, keys: cache.keyValues.layer(keyLayer),
                 values: cache.keyValues.layer(valueLayer), pool: pool)
@@ -99,8 +106,7 @@ extension Forward {
         var first = max(
             part.skippedCount, min(part.rowCount, scratch.sparse.selection.capacity - start))
         if first > part.skippedCount {
-            for position in 0..<start + first { scratch.sparse.selection[0, position] = position }
-            attend(part.skippedCount..<first, slot: 0, count: start + first, &scratch)
+            attend(part.skippedCount..<first, slot: nil, count: start + first, &scratch)
         }
         while first < part.rowCount {
             let rows = first..<min(part.rowCount, first + PositionSelection.rowCountMaximum)
@@ -122,20 +128,22 @@ extension Forward {
     // MARK: the indexer
 
     /// Applies RoPE to the indexer's queries of one request, and caches its keys.
-    private func index(
+    func index(
         _ weights: IndexerWeights, _ layer: Int, _ part: Batch.Part,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        guard let indexer = shape.attention.indexer,
-            let rotation = rotation(of: part, modelLayer: part.cache.layers.lower + layer)
-        else { return }
-        var table = rotation.table
-        table.style = indexer.style
+        guard let indexer = shape.attention.indexer else { return }
+        let modelLayer = part.cache.layers.lower + layer
+        var rotation = rotation(of: part, modelLayer: modelLayer)
+        rotation?.table.style = indexer.style
         let rows = RowLayout(stride: indexer.rowWidth).advanced(by: part.firstRow)
-        kernels.rotate(
-            &scratch.sparse.projections, layout: rows, rowCount: part.rowCount,
-            headCount: indexer.headCount, headSize: indexer.headSize,
-            firstPosition: rotation.firstPosition, table: table, pool: pool)
+        if let rotation {
+            kernels.rotate(
+                &scratch.sparse.projections, layout: rows, rowCount: part.rowCount,
+                headCount: indexer.headCount, headSize: indexer.headSize,
+                firstPosition: rotation.firstPosition, table: rotation.table,
+                isTrailing: indexer.keys == .overlapping, pool: pool)
+        }
         if shape.usesTwoTerms {
             kernels.writePairs(
                 &scratch.sparse.projections, layout: rows,
@@ -144,12 +152,20 @@ extension Forward {
                 isCached: false)
         }
         let keys = RowLayout(offset: rows.offset + indexer.querySize, stride: rows.stride)
+        if let pooling = weights.pooling, let recent = recents[modelLayer].indexerKeys {
+            part.cache.states?.extend(
+                recent, layer: layer, notedSize: recents[modelLayer].notedSize,
+                by: scratch.sparse.projections, keys, rowCount: part.rowCount,
+                into: &scratch.sparse.joined)
+            return cacheGroups(pooling, as: .indexerKeys, layer, part, &scratch.sparse)
+        }
+        guard let rotation else { return }
         for row in 0..<part.rowCount {
             scratch.sparse.key.copyRows(
                 of: scratch.sparse.projections, keys.advanced(by: row), to: RowLayout(stride: 0),
                 rowCount: 1, width: indexer.headSize)
             let position = rotation.firstPosition + row
-            for (index, angle) in table.angles(at: position..<position + 1).enumerated() {
+            for (index, angle) in rotation.table.angles(at: position..<position + 1).enumerated() {
                 scratch.sparse.key[indexer.headSize + index] = angle
             }
             cacheKey(weights, indexer, layer, part.cache, row: row, &scratch.sparse.key)
@@ -206,7 +222,7 @@ extension Forward {
         store(.indexerKeys, key, &x)
     }
 
-    private func select(
+    func select(
         _ weights: IndexerWeights, _ layer: Int, _ part: Batch.Part, _ rows: Range<Int>,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
@@ -214,7 +230,7 @@ extension Forward {
         let (cache, first) = (part.cache, part.firstRow + rows.lowerBound)
         let queries = place(0, in: indexer.rowWidth, first, behind: scratch.rowCountMaximum)
         let headWeights = RowLayout(
-            offset: indexer.querySize + indexer.headSize, stride: indexer.rowWidth)
+            offset: indexer.querySize + indexer.keyInputSize, stride: indexer.rowWidth)
         scratch.sparse.selection.select(
             scratch.sparse.projections, queries: queries,
             weights: weights.queryNorm == nil ? headWeights.advanced(by: first) : nil,

@@ -16,6 +16,7 @@ public struct Forward: Sendable {
     let rules: AttentionRules
     /// Constant weights for norms that have no learned ones.
     let constants: NormConstants
+    let recents: [LayerRecents]
 
     /// Prepares a model's forward pass for sequences of up to `positionCountMaximum` tokens, capped
     /// at the model's context length.
@@ -26,6 +27,7 @@ public struct Forward: Sendable {
         rotations = Rotations(shape, positionCount: self.positionCountMaximum)
         rules = AttentionRules(shape)
         constants = NormConstants(shape)
+        recents = (0..<shape.layerCount).map { LayerRecents(shape, layer: $0) }
     }
 
     /// Runs one request's `rowCount` consecutive positions, starting at `startPosition`, through
@@ -153,7 +155,7 @@ public struct Forward: Sendable {
             let end = first + (isNarrow ? segment.outputRowCount : segment.rowCount)
             kernels.round(
                 &hidden, rows: first..<end, width: shape.residualSize,
-                to: segment.cache.activations)
+                to: segment.cache.precision.activations)
             first = end
         }
     }
@@ -185,6 +187,7 @@ public struct Forward: Sendable {
         _ weights: LayerWeights, _ layer: Int, to hidden: inout FloatBuffer, _ batch: [Segment],
         _ rowCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
+        guard !weights.feedForwards.isEmpty else { return }
         let (normsSums, count) = (shape.normsSums, rowCount * shape.hiddenSize)
         if let connection = weights.feedForwardConnection {
             scratch.streams.read(hidden, connection, rowCount, into: &scratch.normed, kernels, pool)
@@ -221,6 +224,9 @@ public struct Forward: Sendable {
         case .latentAttention(let own):
             attendLatently(own, weights.indexer, layer, batch, &scratch, pool)
         case .deltaNet(let own): readStates(own, layer, batch, &scratch, pool)
+        case .compressedAttention(let own):
+            attendCompressed(own, weights.indexer, layer, batch, &scratch, pool)
+        case .mamba(let own): scanStates(own, layer, batch, &scratch, pool)
         case .convolution(let own): convolve(own, layer, batch, &scratch, pool)
         }
     }
@@ -294,6 +300,22 @@ public struct Forward: Sendable {
 }
 
 extension Kernels {
+    /// Multiplies rows by each of several matrices, and concatenates each row's results.
+    func multiply(
+        _ matrices: [PanelMatrix], by x: borrowing FloatBuffer, rowCount: Int,
+        into y: inout FloatBuffer, at layout: RowLayout, scratch: inout ProductScratch,
+        pool: some ParallelFor
+    ) {
+        var offset = layout.offset
+        for matrix in matrices {
+            multiply(
+                matrix, by: x, rowCount: rowCount, into: &y,
+                outputLayout: RowLayout(offset: offset, stride: layout.stride), scratch: &scratch,
+                pool: pool)
+            offset += matrix.outputCount
+        }
+    }
+
     /// Applies RMSNorm, or LayerNorm if the weights have a bias.
     func norm(
         _ x: borrowing FloatBuffer, _ weights: NormWeights, epsilon: Float, rowCount: Int,

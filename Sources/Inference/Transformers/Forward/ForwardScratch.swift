@@ -19,7 +19,7 @@ public struct ForwardScratch: ~Copyable {
     /// embeddings, (tokens, rowSize). Empty in models that pass only the residual stream between
     /// layers.
     var rows: FloatBuffer
-    /// Gated DeltaNet's decay and update strength, for each token and head.
+    /// A recurrent layer's decays, and its update strengths or step sizes, for each token.
     var rates: FloatBuffer
     var attention = FloatBuffer(count: 0)
     var product: ProductScratch
@@ -56,7 +56,7 @@ public struct ForwardScratch: ~Copyable {
         let rowCount = max(rowCountMaximum, expertRowCount)
         normed = FloatBuffer(count: rowCount * shape.hiddenSize)
         branch = FloatBuffer(count: rowCount * shape.hiddenSize)
-        wide = FloatBuffer(count: rowCount * widths.wide + widths.slack)
+        wide = FloatBuffer(count: rowCount * widths.wide)
         inner = FloatBuffer(count: rowCount * widths.inner)
         heads = FloatBuffer(count: rowCountMaximum * widths.heads)
         rows = FloatBuffer(
@@ -70,7 +70,8 @@ public struct ForwardScratch: ~Copyable {
         routing = ExpertRouting(experts, rowCountMaximum: hasExperts ? rowCountMaximum : 0)
         streams = ResidualStreams(shape: shape, rowCountMaximum: rowCountMaximum)
         sparse = SparseScratch(shape: shape, rowCountMaximum: rowCountMaximum)
-        let widest = max(widths.wide, widths.heads, shape.attention.indexer?.rowWidth ?? 0)
+        let widest = max(
+            widths.wide, widths.heads, widths.inner, shape.attention.indexer?.rowWidth ?? 0)
         product = ProductScratch(
             rowCount: rowCount, inputCount: max(shape.hiddenSize, widths.inputs),
             twoTermOutputCount: shape.termCount == 1
@@ -80,8 +81,13 @@ public struct ForwardScratch: ~Copyable {
     }
 
     mutating func reserve(for cache: borrowing KeyValueCache, shape: ModelShape) {
-        let (headCount, isSparse) = (shape.attention.headCount, shape.attention.indexer != nil)
-        if isSparse { sparse.selection.reserve(positionCount: cache.capacity) }
+        let (headCount, isSparse) = (shape.attention.headCount, shape.gathersPositions)
+        if isSparse {
+            let count = (0..<shape.layerCount).reduce(0) {
+                max($0, shape.compressedCount(positionCount: cache.capacity, layer: $1))
+            }
+            sparse.selection.reserve(positionCount: cache.capacity, gatheredCount: count)
+        }
         let count =
             isSparse
             ? Kernels.attentionScratchCount(
@@ -100,9 +106,6 @@ private struct Widths {
     /// The largest input size of any matmul that reads intermediate activations rather than the
     /// residual stream.
     var inputs = 0
-    /// The padding at the end of the query and key scratch buffer. Latent attention needs it
-    /// because it addresses each head from an offset inside that head.
-    var slack = 0
 
     init(_ shape: ModelShape) {
         let feedForward = shape.feedForward
@@ -124,10 +127,22 @@ private struct Widths {
                 add(Forward.LatentSizes(shape, latent), latent, copies)
             case .deltaNet(let net):
                 wide = max(wide, net.mixedSize + net.valueSize)
-                inner = max(inner, net.valueSize)
+                inner = max(inner, net.valueSize, 2 * net.headSize + net.valueHeadCount)
                 heads = max(heads, net.valueSize)
-                rates = max(rates, 2 * net.valueHeadCount)
+                rates = max(rates, net.rateCount)
                 inputs = max(inputs, net.valueSize)
+            case .mamba(let space):
+                (wide, rates) = (max(wide, space.inputSize), 2 * space.headCount)
+                (inner, heads) = (max(inner, space.innerSize), max(heads, space.innerSize))
+                inputs = max(inputs, space.innerSize)
+            case .compressedAttention(let own):
+                let (size, count) = (shape.attention.querySize, own.outputGroupCount)
+                let narrow = own.queryRank + 5 * shape.attention.headSize
+                (wide, heads) = (max(wide, copies * size), max(heads, copies * size))
+                inner = max(inner, narrow, own.outputSize)
+                inputs = max(
+                    inputs, own.queryRank, own.outputSize,
+                    ProductScratch.inputCount(ofRows: count, inputCount: size / count))
             case .convolution:
                 wide = max(wide, 3 * shape.hiddenSize)
                 inner = max(inner, shape.hiddenSize)
@@ -148,6 +163,5 @@ private struct Widths {
             inputs = max(
                 inputs, ProductScratch.inputCount(ofRows: sizes.headCount, inputCount: size))
         }
-        slack = sizes.keySize
     }
 }

@@ -66,7 +66,7 @@ public struct LocalRun: ~Copyable {
     /// buffers for `rowCountMaximum` tokens per step.
     public init(
         _ model: LocalModel, kernels: Kernels, positionCount: Int, rowCountMaximum: Int,
-        activations: ActivationFormat = .f32
+        precision: Precision = .full
     ) {
         self.model = model
         self.rowCountMaximum = rowCountMaximum
@@ -74,8 +74,8 @@ public struct LocalRun: ~Copyable {
         forward = Forward(
             shape: shape, kernels: kernels, positionCountMaximum: positionCount)
         cache = RequestKVCache(
-            shape: shape, layers: shape.layers, capacity: forward.positionCountMaximum)
-        cache.activations = activations
+            shape: shape, layers: shape.layers, capacity: forward.positionCountMaximum,
+            precision: precision)
         hidden = FloatBuffer(count: rowCountMaximum * shape.rowSize)
         scratch = ForwardScratch(shape: shape, rowCountMaximum: rowCountMaximum)
         endsScratch = HeadScratch(
@@ -149,7 +149,7 @@ public struct LocalRun: ~Copyable {
             if generation.cachePositionCount > forward.positionCountMaximum {
                 self = LocalRun(
                     model, kernels: forward.kernels, positionCount: generation.cachePositionCount,
-                    rowCountMaximum: rowCountMaximum, activations: cache.activations)
+                    rowCountMaximum: rowCountMaximum, precision: cache.precision)
                 generation.rewind()
             }
             guard let rows = generation.nextRows(draftedBy: drafting?.drafter) else { break }

@@ -18,12 +18,14 @@ struct NormConstants: Sendable {
         keys = net.map { _ in Self.weights(1 / Float(size).squareRoot(), count: size) }
         lengthEpsilon = 1e-6 / Float(size)
         heads = net.map { net in
-            Kernels.DeltaHeads(
+            var heads = Kernels.DeltaHeads(
                 keyHeads: (0..<net.valueHeadCount).map { net.keyHead(ofValueHead: $0) },
                 keyHeadCount: net.keyHeadCount, headSize: net.headSize)
+            heads.decaysByChannel = net.decayBound != nil
+            return heads
         }
         let sizes =
-            shape.attention.normsValues
+            shape.attention.normsValues || shape.attention.compressed != nil
             ? [shape.attention.headSize, shape.attention.windowedHeads?.size ?? 1] : []
         var ones: [Int: NormWeights] = [:]
         for size in sizes { ones[size] = Self.weights(1, count: size) }

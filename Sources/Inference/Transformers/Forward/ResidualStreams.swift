@@ -6,13 +6,19 @@ struct ResidualStreams: ~Copyable {
     /// Each token's normalized streams and their gates, both (tokens, residualSize).
     var normed: FloatBuffer
     var gates: FloatBuffer
-    /// For each token, the gates' inner values, followed by a weight for each stream.
+    /// For each token, the gates' inner values, followed by a weight for each stream. In the
+    /// balanced form, the weights that read the streams come first, and the mixing matrix last.
     var narrow: FloatBuffer
     var product: ProductScratch
     private let count: Int
     private let width: Int
     private let rank: Int
     private let epsilon: Float
+    private let balancing: ModelShape.HyperConnections.Balancing?
+    /// The weights of the balanced form's norm over all streams.
+    private let ones: FloatVector
+    /// The place in `narrow` of the weights with which a result is added to the streams.
+    let weights: RowLayout
 
     init(shape: ModelShape, rowCountMaximum: Int) {
         let rowCount = shape.hyperConnections == nil ? 0 : rowCountMaximum
@@ -20,15 +26,18 @@ struct ResidualStreams: ~Copyable {
         (rank, epsilon) = (shape.hyperConnections?.rank ?? 0, shape.norms.epsilon)
         normed = FloatBuffer(count: rowCount * shape.residualSize)
         gates = FloatBuffer(count: rowCount * shape.residualSize)
-        narrow = FloatBuffer(count: rowCount * (rank + count))
-        let widest = max(shape.residualSize, rank + count, shape.ngrams?.size ?? 0)
+        balancing = shape.hyperConnections?.balancing
+        ones = NormConstants.weights(1, count: balancing == nil ? 0 : shape.residualSize).weight
+        weights =
+            balancing == nil
+            ? RowLayout(offset: rank, stride: rank + count)
+            : RowLayout(offset: count, stride: (2 + count) * count)
+        narrow = FloatBuffer(count: rowCount * weights.stride)
+        let widest = max(shape.residualSize, weights.stride, shape.ngrams?.size ?? 0)
         product = ProductScratch(
             rowCount: rowCount, inputCount: widest,
             twoTermOutputCount: shape.termCount == 1 ? nil : widest)
     }
-
-    /// The place in `narrow` of the weights with which a result is added to the streams.
-    var weights: RowLayout { RowLayout(offset: rank, stride: rank + count) }
 
     /// Normalizes each stream in `normed` with its own weights.
     mutating func norm(
@@ -48,22 +57,52 @@ struct ResidualStreams: ~Copyable {
         _ hidden: borrowing FloatBuffer, _ connection: ConnectionWeights, _ rowCount: Int,
         into input: inout FloatBuffer, _ kernels: Kernels, _ pool: some ParallelFor
     ) {
+        let last: FloatVector
+        switch connection {
+        case .gated(let norms, let down, let up):
+            return readGated(hidden, norms, down, up, rowCount, into: &input, kernels, pool)
+        case .balanced(let matrix, let biases, let scales, let norm):
+            kernels.rootMeanSquareNorm(
+                hidden, weight: ones, epsilon: epsilon, rowCount: rowCount, width: count * width,
+                into: &normed, pool: pool)
+            kernels.multiply(
+                matrix, by: normed, rowCount: rowCount, into: &narrow, scratch: &product, pool: pool
+            )
+            kernels.balance(
+                &narrow, biases: biases, scales: scales, streamCount: count,
+                roundCount: biases.count == count ? 0 : balancing?.roundCount ?? 0,
+                epsilon: balancing?.epsilon ?? 0, rowCount: rowCount)
+            kernels.weigh(
+                streams: hidden, by: narrow, RowLayout(stride: biases.count), streamCount: count,
+                sumCount: 1, width: width, rowCount: rowCount, into: &input, pool: pool)
+            last = norm
+        case .mean(let norm):
+            kernels.average(
+                streams: hidden, streamCount: count, width: width, rowCount: rowCount, into: &input,
+                pool: pool)
+            last = norm
+        }
+        kernels.norm(
+            heads: &input, layout: RowLayout(stride: width), rowCount: rowCount, headCount: 1,
+            weight: last, bias: nil, epsilon: epsilon, pool: pool)
+    }
+
+    private mutating func readGated(
+        _ hidden: borrowing FloatBuffer, _ norms: [FloatVector], _ down: [PanelMatrix],
+        _ up: PanelMatrix, _ rowCount: Int, into input: inout FloatBuffer, _ kernels: Kernels,
+        _ pool: some ParallelFor
+    ) {
         let (all, weights) = (RowLayout(stride: count * width), weights)
         let inner = RowLayout(stride: weights.stride)
         normed.copy(hidden, count: rowCount * all.stride)
-        norm(connection.norms, rowCount, kernels, pool)
-        var offset = 0
-        for matrix in connection.input {
-            kernels.multiply(
-                matrix, by: normed, rowCount: rowCount, into: &narrow,
-                outputLayout: RowLayout(offset: offset, stride: inner.stride), scratch: &product,
-                pool: pool)
-            offset += matrix.outputCount
-        }
+        norm(norms, rowCount, kernels, pool)
+        kernels.multiply(
+            down, by: normed, rowCount: rowCount, into: &narrow, at: inner, scratch: &product,
+            pool: pool)
         kernels.scale(&narrow, by: 1 / Float(count), count: rowCount * inner.stride)
         kernels.activate(.silu, rows: &narrow, layout: inner, rowCount: rowCount, width: rank)
         kernels.multiply(
-            connection.up, by: narrow, inputLayout: inner, rowCount: rowCount, into: &gates,
+            up, by: narrow, inputLayout: inner, rowCount: rowCount, into: &gates,
             scratch: &product, pool: pool)
         kernels.gate(
             .sigmoid, rows: gates, layout: all, rowCount: rowCount, width: all.stride,
@@ -76,11 +115,18 @@ struct ResidualStreams: ~Copyable {
         kernels.scale(&narrow, by: 2, count: rowCount * inner.stride)
     }
 
-    /// Adds a block's result to each token's streams.
-    func add(
+    /// Adds a block's result to each token's streams, after mixing them in the balanced form.
+    mutating func add(
         _ result: borrowing FloatBuffer, _ rowCount: Int, to hidden: inout FloatBuffer,
         _ kernels: Kernels, _ pool: some ParallelFor
     ) {
+        if balancing != nil {
+            normed.copy(hidden, count: rowCount * count * width)
+            kernels.weigh(
+                streams: normed, by: narrow, RowLayout(offset: 2 * count, stride: weights.stride),
+                streamCount: count, sumCount: count, width: width, rowCount: rowCount,
+                into: &hidden, pool: pool)
+        }
         kernels.add(
             result, times: narrow, weights, toStreams: &hidden, streamCount: count, width: width,
             rowCount: rowCount, pool: pool)
@@ -89,6 +135,6 @@ struct ResidualStreams: ~Copyable {
     /// Moves the weights of some tokens, when the tokens before them are dropped.
     mutating func moveRows(_ rows: Range<Int>, to place: Int) {
         guard narrow.count > 0 else { return }
-        narrow.moveRows(rows, to: place, width: rank + count)
+        narrow.moveRows(rows, to: place, width: weights.stride)
     }
 }

@@ -5,7 +5,7 @@ import Tensors
 /// A model's RoPE tables. Most models need only one. Additional tables cover sliding-window layers
 /// with their own base, and long requests, which use LongRoPE's long factors.
 struct Rotations: Sendable {
-    private let plain: RotaryTable
+    private let plain: RotaryTable?
     private let local: RotaryTable?
     private let long: RotaryTable?
     private let windowedLayers: [Bool]
@@ -20,7 +20,9 @@ struct Rotations: Sendable {
                 frequencies: frequencies, positions: positionCount, style: rotation.style,
                 scale: Double(scale))
         }
-        plain = table(Self.frequencies(shape, rotation.divisors), scale: rotation.scale)
+        plain =
+            shape.rotatedSize == 0
+            ? nil : table(Self.frequencies(shape, rotation.divisors), scale: rotation.scale)
         long =
             rotation.longDivisors.isEmpty
             ? nil : table(Self.frequencies(shape, rotation.longDivisors), scale: rotation.scale)
@@ -29,7 +31,8 @@ struct Rotations: Sendable {
                 RotaryTable.frequencies(headSize: localSize, base: Double(base)),
                 scale: 1)
         }
-        windowedLayers = shape.attention.windowedLayers
+        windowedLayers =
+            shape.attention.compressed?.groupSizes.map { $0 == 0 } ?? shape.attention.windowedLayers
         unrotatedLayers = shape.attention.unrotatedLayers
     }
 
@@ -46,7 +49,7 @@ struct Rotations: Sendable {
     /// request may exceed the context length before RoPE scaling.
     func table(layer: Int, isLong: Bool) -> RotaryTable? {
         if !unrotatedLayers.isEmpty, unrotatedLayers[layer] { return nil }
-        if let local, windowedLayers[layer] { return local }
+        if let local, !windowedLayers.isEmpty, windowedLayers[layer] { return local }
         if let long, isLong { return long }
         return plain
     }

@@ -12,6 +12,19 @@ struct FourthVersionParts: OptionSet {
     static let reusingLayers = FourthVersionParts(rawValue: 1 << 3)
     static let ngrams = FourthVersionParts(rawValue: 1 << 4)
     static let sigmoidGate = FourthVersionParts(rawValue: 1 << 5)
+    static let unrotated = FourthVersionParts(rawValue: 1 << 6)
+    static let mamba = FourthVersionParts(rawValue: 1 << 7)
+    static let decayBound = FourthVersionParts(rawValue: 1 << 8)
+    static let balancing = FourthVersionParts(rawValue: 1 << 9)
+    static let gatedKeys = FourthVersionParts(rawValue: 1 << 10)
+    static let compressed = FourthVersionParts(rawValue: 1 << 11)
+    static let squaredRelu = FourthVersionParts(rawValue: 1 << 12)
+    static let gateLimit = FourthVersionParts(rawValue: 1 << 13)
+    static let absentLayers = FourthVersionParts(rawValue: 1 << 14)
+    static let ungatedExperts = FourthVersionParts(rawValue: 1 << 15)
+    static let latentExperts = FourthVersionParts(rawValue: 1 << 16)
+    static let rootSoftplus = FourthVersionParts(rawValue: 1 << 17)
+    static let hashedLayers = FourthVersionParts(rawValue: 1 << 18)
 }
 
 extension FourthVersionParts {
@@ -22,9 +35,23 @@ extension FourthVersionParts {
             insert(.indexer)
             if indexer.style == .neighbouringPairs { insert(.indexerNeighbours) }
             if !indexer.reusingLayers.isEmpty { insert(.reusingLayers) }
+            if indexer.keys == .gated { insert(.gatedKeys) }
         }
         if shape.ngrams != nil { insert(.ngrams) }
         if shape.recurrence?.deltaNet?.gatesWithSigmoid == true { insert(.sigmoidGate) }
+        if shape.rotation.size == 0 { insert(.unrotated) }
+        if shape.recurrence?.mamba != nil { insert(.mamba) }
+        if shape.recurrence?.deltaNet?.decayBound != nil { insert(.decayBound) }
+        if shape.hyperConnections?.balancing != nil { insert(.balancing) }
+        if shape.attention.compressed != nil { insert(.compressed) }
+        let (feedForward, experts) = (shape.feedForward, shape.feedForward.experts)
+        if feedForward.activation == .squaredRelu { insert(.squaredRelu) }
+        if feedForward.limit != nil { insert(.gateLimit) }
+        if !feedForward.absentLayers.isEmpty { insert(.absentLayers) }
+        if experts.count > 0, !feedForward.isGated { insert(.ungatedExperts) }
+        if experts.latentSize > 0 { insert(.latentExperts) }
+        if experts.usesRootSoftplus { insert(.rootSoftplus) }
+        if experts.hashedLayerCount > 0 { insert(.hashedLayers) }
     }
 }
 
@@ -40,7 +67,31 @@ extension ByteWriter {
             }
             write(layers: indexer.reusingLayers)
         }
-        guard let ngrams = shape.ngrams else { return }
+        if let ngrams = shape.ngrams { write(ngrams) }
+        if let space = shape.recurrence?.mamba {
+            write(varints: [space.headCount, space.headSize, space.stateSize, space.groupCount])
+        }
+        if let bound = shape.recurrence?.deltaNet?.decayBound { write(bound.bitPattern) }
+        if let balancing = shape.hyperConnections?.balancing {
+            writeVarint(balancing.roundCount)
+            write(balancing.epsilon.bitPattern)
+            write(layers: [balancing.weighsHead])
+        }
+        if let own = shape.attention.compressed {
+            write(varints: [own.queryRank, own.window, own.outputGroupCount, own.outputRank])
+            write(varints: own.groupSizes)
+        }
+        let (feedForward, experts) = (shape.feedForward, shape.feedForward.experts)
+        if let limit = feedForward.limit { write(limit.bitPattern) }
+        write(layers: feedForward.absentLayers)
+        write(varints: [experts.latentSize, experts.hashedLayerCount].filter { $0 > 0 })
+    }
+
+    private mutating func write(varints numbers: [Int]) {
+        for number in numbers { writeVarint(number) }
+    }
+
+    private mutating func write(_ ngrams: ModelShape.Ngrams) {
         for number in [
             ngrams.layer, ngrams.headSize, ngrams.convolutionRowCount, ngrams.boundaryID,
             ngrams.multipliers.count, ngrams.rowCounts.count,
@@ -74,6 +125,55 @@ extension ShapeFields {
         }
         if parts.contains(.ngrams) { shape.ngrams = try Self.readNgrams(&reader) }
         shape.recurrence?.deltaNet?.gatesWithSigmoid = parts.contains(.sigmoidGate)
+        try readMixers(parts, &reader)
+        try readFeedForward(parts, &reader)
+    }
+
+    private mutating func readMixers(_ parts: FourthVersionParts, _ reader: inout ByteReader)
+        throws(WireError)
+    {
+        if parts.contains(.unrotated) { shape.rotation.size = 0 }
+        if parts.contains(.mamba) {
+            let sizes = try reader.readSizes(4)
+            shape.recurrence?.mamba = .init(
+                headCount: sizes[0], headSize: sizes[1], stateSize: sizes[2], groupCount: sizes[3])
+        }
+        if parts.contains(.decayBound) {
+            let bound = try reader.readFloat()
+            shape.recurrence?.deltaNet?.decayBound = bound
+        }
+        if parts.contains(.balancing) {
+            let balancing = ModelShape.HyperConnections.Balancing(
+                roundCount: try reader.readCount(limit: Limits.balancingRoundCount),
+                epsilon: try reader.readFloat(), weighsHead: try reader.readLayers(1)[0])
+            shape.hyperConnections?.balancing = balancing
+        }
+        if parts.contains(.gatedKeys) { shape.attention.indexer?.keys = .gated }
+        guard parts.contains(.compressed) else { return }
+        guard shape.layerCount <= Limits.layerCount else { throw .overLimit }
+        let sizes = try reader.readSizes(4)
+        shape.attention.compressed = .init(
+            queryRank: sizes[0], window: sizes[1], outputGroupCount: sizes[2], outputRank: sizes[3],
+            groupSizes: try reader.readSizes(shape.layerCount))
+        shape.attention.indexer?.keys = .overlapping
+    }
+
+    private mutating func readFeedForward(_ parts: FourthVersionParts, _ reader: inout ByteReader)
+        throws(WireError)
+    {
+        if parts.contains(.squaredRelu) { shape.feedForward.activation = .squaredRelu }
+        if parts.contains(.gateLimit) { shape.feedForward.limit = try reader.readFloat() }
+        if parts.contains(.absentLayers) {
+            shape.feedForward.absentLayers = try reader.readLayers(shape.layerCount)
+        }
+        if parts.contains(.latentExperts) {
+            shape.feedForward.experts.latentSize = try reader.readCount(limit: Limits.hiddenSize)
+        }
+        shape.feedForward.experts.usesRootSoftplus = parts.contains(.rootSoftplus)
+        if parts.contains(.hashedLayers) {
+            let count = try reader.readCount(limit: Limits.layerCount)
+            shape.feedForward.experts.hashedLayerCount = count
+        }
     }
 
     private static func readNgrams(_ reader: inout ByteReader) throws(WireError)
@@ -91,5 +191,13 @@ extension ShapeFields {
             ngrams.rowCounts.append(try reader.readCount(limit: Limits.ngramWeightCount))
         }
         return ngrams
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readSizes(_ count: Int) throws(WireError) -> [Int] {
+        var sizes: [Int] = []
+        for _ in 0..<count { sizes.append(try readCount(limit: Limits.layerWidth)) }
+        return sizes
     }
 }

@@ -17,6 +17,16 @@ extension ModelShape.Attention {
         /// Whether each layer has no indexer and reuses the selection of the layer before it. Empty
         /// if none does (GLM-5.2).
         public var reusingLayers: [Bool] = []
+        public var keys = Keys.mean
+
+        /// How the keys of a group's positions become the group's key.
+        public enum Keys: Hashable, Sendable {
+            case mean
+            /// Pooled by gates, after the norm and without RoPE (GLM-5.3-Flash).
+            case gated
+            /// Pooled by gates together with the group before, as compressed attention's entries.
+            case overlapping
+        }
 
         public init(headCount: Int, headSize: Int, budget: Int) {
             self.headCount = headCount
@@ -25,6 +35,15 @@ extension ModelShape.Attention {
         }
 
         var querySize: Int { headCount * headSize }
+
+        var pooling: GroupPooling? {
+            guard keys != .mean else { return nil }
+            return GroupPooling(
+                groupSize: groupSize, size: headSize, overlaps: keys == .overlapping)
+        }
+
+        /// The number of values that a token contributes to its group's key.
+        var keyInputSize: Int { pooling.map { 2 * $0.valueCount } ?? headSize }
 
         /// The number of values that carry a token's selection from layer to layer.
         var carriedSize: Int { reusingLayers.isEmpty ? 0 : budget }
@@ -39,10 +58,17 @@ extension ModelShape {
     /// Returns the indexer of a layer that selects positions itself, and nil for any other layer.
     func indexer(ofLayer layer: Int) -> Attention.Indexer? {
         guard let indexer = attention.indexer, !indexer.isReused(byLayer: layer),
-            recurrence?.layers[layer] != true
+            recurrence?.layers[layer] != true,
+            attention.compressed.map({ $0.groupSizes[layer] == indexer.groupSize }) ?? true
         else { return nil }
         return indexer
     }
+
+    /// Whether a token's keys and values are gathered from the cache before it attends to them.
+    var gathersPositions: Bool { attention.indexer != nil || attention.compressed != nil }
+
+    /// The size of the compressed query, from which an indexer's queries then derive.
+    var queryRank: Int? { attention.latent?.queryRank ?? attention.compressed?.queryRank }
 
     func validateIndexer() throws(ModelError) {
         guard let indexer = attention.indexer else { return }
@@ -55,9 +81,16 @@ extension ModelShape {
             indexer.budget % indexer.groupSize == 0 && rotatedSize <= indexer.headSize, "indexer")
         try require(
             pooling == nil && attention.window == nil && attention.unrotatedLayers.isEmpty
-                && !attention.hasSinks && attention.borrowingLayerCount == 0
+                && attention.hasSinks == (attention.compressed != nil)
+                && attention.borrowingLayerCount == 0
                 && attention.latent?.queryRank != 0 && images.attention == .causal,
             "sparse attention options")
+        try require(
+            (indexer.keys == .overlapping) == (attention.compressed != nil)
+                && (indexer.keys != .gated || attention.latent != nil && rotatedSize == 0)
+                && (indexer.keys == .mean
+                    || (2...Limits.recentRowCount).contains(indexer.groupSize)),
+            "indexer keys")
         let reusing = indexer.reusingLayers
         try require(
             reusing.isEmpty
@@ -74,8 +107,12 @@ extension ShapeReader {
     mutating func readIndexer() throws(CheckpointError) {
         let key = "attention.indexer."
         guard metadata.has(key + "top_k") else { return }
+        if let own = shape.attention.compressed {
+            shape.attention.indexer = try readIndexer(of: own)
+            return
+        }
         let budget = try metadata.size(key + "top_k", most: 1 << 31)
-        let isOptional = shape.attention.latent != nil
+        let isOptional = shape.attention.latent != nil && !metadata.has(key + "kpool")
         let isWanted =
             checkpoint.includesIndexer && checkpoint.storagePolicy != .compatible
             && shape.pooling == nil
@@ -92,6 +129,12 @@ extension ShapeReader {
             try metadata.integers("attention.compress_ratios")?.first { $0 > 0 }
             ?? traits.indexerGroupSize
         indexer.style = traits.indexerRotatesNeighbours ? .neighbouringPairs : .halves
+        if metadata.has(key + "kpool") {
+            (indexer.groupSize, indexer.keys) = (try metadata.size(key + "kpool"), .gated)
+            guard try metadata.bool(key + "kpool_select_tail") != false else {
+                throw metadata.wrong(key + "kpool_select_tail", "true", "false")
+            }
+        }
         if isOptional { indexer.reusingLayers = try readReusingLayers(key + "types") }
         shape.attention.indexer = indexer
     }
@@ -116,24 +159,30 @@ extension ShapeReader {
 }
 
 extension PieceLayout {
-    /// Adds a layer's indexer, if it has one. With latent attention, the queries derive from the
-    /// compressed query and each head has a weight. Otherwise the queries are normalized.
+    /// Adds a layer's indexer, if it has one. If the layer has a compressed query, the queries
+    /// derive from that and each head has a weight. Otherwise the queries are normalized.
     mutating func addIndexer(_ layer: Int, _ shape: ModelShape) {
         guard let indexer = shape.indexer(ofLayer: layer) else { return }
-        let (latent, hidden) = (shape.attention.latent, shape.hiddenSize)
+        let (rank, hidden, pooling) = (shape.queryRank, shape.hiddenSize, indexer.pooling)
         addVector(.indexerKeyNorm, indexer.headSize)
-        addVector(latent == nil ? .indexerQueryNorm : .indexerKeyNormBias, indexer.headSize)
-        addPanels(.indexerQuery, rows: indexer.querySize, columns: latent?.queryRank ?? hidden)
-        addPanels(.indexerKey, rows: indexer.headSize, columns: hidden)
-        if latent != nil { addPanels(.indexerWeights, rows: indexer.headCount, columns: hidden) }
+        if rank == nil { addVector(.indexerQueryNorm, indexer.headSize) }
+        if shape.attention.latent != nil { addVector(.indexerKeyNormBias, indexer.headSize) }
+        if let pooling { addVector(.indexerBias, pooling.groupSize * pooling.valueCount) }
+        addPanels(.indexerQuery, rows: indexer.querySize, columns: rank ?? hidden)
+        addPanels(.indexerKey, rows: pooling?.valueCount ?? indexer.headSize, columns: hidden)
+        if let pooling { addPanels(.indexerGate, rows: pooling.valueCount, columns: hidden) }
+        if rank != nil { addPanels(.indexerWeights, rows: indexer.headCount, columns: hidden) }
     }
 }
 
 extension TensorSources {
     /// Returns the name of an indexer's tensor, or nil for any other role.
     func indexerName(of role: PieceLayout.Role) -> String? {
-        let isLatent = shape.attention.latent != nil
+        let (isLatent, isCompressed) = (shape.queryRank != nil, shape.attention.compressed != nil)
         return switch role {
+        case .indexerKeyNorm where isCompressed: "indexer_compressor_norm.weight"
+        case .indexerKey where isCompressed: "indexer_compressor_kv.weight"
+        case .indexerGate: "indexer_compressor_gate.weight"
         case .indexerKeyNorm: "indexer.k_norm.weight"
         case .indexerKeyNormBias: "indexer.k_norm.bias"
         case .indexerQueryNorm: "indexer.q_norm.weight"
@@ -150,14 +199,20 @@ struct IndexerWeights: Sendable {
     let keyNorm: NormWeights
     let queryNorm: FloatVector?
     let query: PanelMatrix
-    /// The projections of the layer's input to the key and, if heads have weights, to those.
+    /// The projections of the layer's input to the key, to any gates, and to any head weights.
     let input: [PanelMatrix]
+    let pooling: PoolingWeights?
 
-    init?(_ view: PieceView) {
+    init?(_ view: PieceView, shape: ModelShape) {
         guard let norm = view.norm(.indexerKeyNorm, .indexerKeyNormBias) else { return nil }
         keyNorm = norm
         queryNorm = view.optionalVector(.indexerQueryNorm)
         query = view.matrix(.indexerQuery)
-        input = view.products(queryNorm == nil ? [.indexerKey, .indexerWeights] : [.indexerKey])
+        let roles: [PieceLayout.Role] = [.indexerKey, .indexerGate, .indexerWeights]
+        input = view.products(roles.filter { view.layout.section($0) != nil })
+        pooling = shape.attention.indexer?.pooling.map {
+            PoolingWeights(
+                sizes: $0, biases: view.vector(.indexerBias), norm: $0.overlaps ? norm.weight : nil)
+        }
     }
 }

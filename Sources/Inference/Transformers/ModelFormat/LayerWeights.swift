@@ -17,9 +17,9 @@ public struct LayerWeights: Sendable {
     /// The output projection of attention or its recurrent alternative, with hiddenSize outputs.
     let output: PanelMatrix
     let outputBias: FloatVector?
-    /// A layer's feed-forward networks: one per expert, or a single one in a dense layer.
+    /// A layer's feed-forward networks: one per expert, a single one in a dense layer, or none.
     let feedForwards: [FeedForwardWeights]
-    let experts: ExpertWeights?
+    var experts: ExpertWeights?
     /// The factor applied to the layer's entire output.
     let scale: Float
     let layerInput: LayerInputWeights?
@@ -49,15 +49,15 @@ public struct LayerWeights: Sendable {
         output = view.matrix(.output)
         outputBias = view.optionalVector(.outputBias)
         let expertCount = shape.feedForward.expertCount(ofLayer: layer)
-        feedForwards = (0..<max(1, expertCount)).map {
+        feedForwards = (0..<shape.feedForward.networkCount(ofLayer: layer)).map {
             FeedForwardWeights(view, expert: $0, isGated: shape.feedForward.isGated)
         }
-        experts = expertCount > 0 ? ExpertWeights(view, shape: shape) : nil
+        experts = expertCount > 0 ? ExpertWeights(view, layer: layer, shape: shape) : nil
         scale = view.optionalVector(.layerScale)?[0] ?? 1
         layerInput = shape.layerInputSize > 0 ? LayerInputWeights(view) : nil
         attentionConnection = ConnectionWeights(view, .attention, shape: shape)
         feedForwardConnection = ConnectionWeights(view, .feedForward, shape: shape)
-        indexer = IndexerWeights(view)
+        indexer = IndexerWeights(view, shape: shape)
         ngrams = NgramWeights(view, shape: shape)
     }
 }
@@ -95,13 +95,18 @@ enum MixerWeights: Sendable {
     case latentAttention(LatentWeights)
     case deltaNet(DeltaNetWeights)
     case convolution(ConvolutionWeights)
+    case mamba(MambaWeights)
+    case compressedAttention(CompressedWeights)
 
     init(_ view: PieceView, layer: Int, shape: ModelShape) {
         switch shape.mixer(ofLayer: layer) {
         case .attention: self = .attention(AttentionWeights(view, layer: layer, shape: shape))
         case .latentAttention(let latent):
             self = .latentAttention(LatentWeights(view, latent, shape: shape))
-        case .deltaNet: self = .deltaNet(DeltaNetWeights(view))
+        case .deltaNet(let net): self = .deltaNet(DeltaNetWeights(view, net))
+        case .mamba(let space): self = .mamba(MambaWeights(view, space))
+        case .compressedAttention(let own):
+            self = .compressedAttention(CompressedWeights(view, own, layer: layer, shape: shape))
         case .convolution:
             self = .convolution(
                 ConvolutionWeights(
@@ -174,10 +179,15 @@ struct DeltaNetWeights: Sendable {
     let decay: FloatVector
     let decayBias: FloatVector
     let resultNorm: FloatVector
+    /// With Kimi Delta Attention, the second halves of the low-rank projections to the decays and
+    /// the output gate. The first halves then lead `rates`, and `input` has no gate.
+    let lowRank: (decay: PanelMatrix, gate: PanelMatrix)?
 
-    init(_ view: PieceView) {
-        input = view.products([.query, .key, .value, .attentionGate])
-        rates = view.products([.decayInput, .rate])
+    init(_ view: PieceView, _ net: ModelShape.Recurrence.DeltaNet) {
+        let isLowRank = net.decayBound != nil
+        input = view.products([.query, .key, .value] + (isLowRank ? [] : [.attentionGate]))
+        rates = view.products(isLowRank ? [.decayInput, .gateInput, .rate] : [.decayInput, .rate])
+        lowRank = isLowRank ? (view.matrix(.decayUp), view.matrix(.attentionGate)) : nil
         convolution = view.vector(.convolution)
         decay = view.vector(.decay)
         decayBias = view.vector(.decayBias)
@@ -217,8 +227,8 @@ struct FeedForwardWeights: Sendable {
 
     /// Loads the weights of the shared expert, which every token uses in addition to its routed
     /// experts.
-    init(shared view: PieceView) {
-        input = view.products([.sharedGate, .sharedUp])
+    init(shared view: PieceView, isGated: Bool) {
+        input = view.products(isGated ? [.sharedGate, .sharedUp] : [.sharedUp])
         inputBiases = []
         down = view.matrix(.sharedDown)
         downBias = nil
@@ -235,6 +245,12 @@ struct ExpertWeights: Sendable {
     /// The projection whose sigmoid gates the shared expert's output, (1, hiddenSize).
     let sharedRouter: PanelMatrix?
     let ownNorms: OwnNorms?
+    /// The projections into and out of the space that the routed experts work in, if they have one.
+    let latent: (down: PanelMatrix, up: PanelMatrix)?
+    /// In a hash-routed layer, the place of each token's experts in its activations.
+    let hashedRows: RowLayout?
+    /// Where the routed experts come from, if they are not all in memory.
+    var store: (any ExpertStore)?
 
     /// Gemma 4's extra weights: norms for the router's input, the routed experts' input and output,
     /// and the shared expert's output, plus a scale for each expert.
@@ -246,12 +262,16 @@ struct ExpertWeights: Sendable {
         let scales: FloatVector
     }
 
-    init(_ view: PieceView, shape: ModelShape) {
+    init(_ view: PieceView, layer: Int, shape: ModelShape) {
         router = view.matrix(.router)
         routerBias = view.optionalVector(.routerBias)
         selectionBias = view.optionalVector(.selectionBias)
         let experts = shape.feedForward.experts
-        shared = experts.sharedSize > 0 ? FeedForwardWeights(shared: view) : nil
+        shared =
+            experts.sharedSize > 0
+            ? FeedForwardWeights(shared: view, isGated: shape.feedForward.isGated) : nil
+        latent = experts.latentSize > 0 ? (view.matrix(.latentDown), view.matrix(.latentUp)) : nil
+        hashedRows = layer < experts.hashedLayerCount ? shape.hashedRows(ofLayer: layer) : nil
         sharedRouter = experts.isSharedGated ? view.matrix(.sharedRouter) : nil
         func norm(_ role: PieceLayout.Role) -> NormWeights {
             NormWeights(weight: view.vector(role), bias: nil)

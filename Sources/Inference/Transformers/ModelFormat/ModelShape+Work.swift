@@ -1,4 +1,5 @@
 public import Primitives
+import Tensors
 
 extension ModelShape {
     /// The multiply-adds per token of each of a model's layers, by which a stage's work is
@@ -20,7 +21,7 @@ extension ModelShape {
     private func work(ofLayer layer: Int) -> LayerWork {
         let usedCount = max(1, feedForward.experts.usedCount)
         let matrices = PieceLayout.layer(layer, of: self).sections.filter {
-            $0.format.weightFormat != nil && $0.expert < usedCount
+            $0.format.weightFormat != nil && ($0.expert < usedCount || $0.role == .outputDown)
         }
         var work = LayerWork(
             weightCount: matrices.reduce(0) { $0 + UInt64($1.rowCount * $1.columnCount) })
@@ -33,6 +34,12 @@ extension ModelShape {
         case .deltaNet(let net):
             // Each token reads the state twice and updates it once.
             work.weightCount += UInt64(3 * net.valueSize * net.headSize)
+        case .mamba(let space): work.weightCount += UInt64(2 * space.innerSize * space.stateSize)
+        case .compressedAttention:
+            // Credited as a window of what a token attends to in a long context.
+            work.attentionCount = UInt64(2 * attention.querySize)
+            work.window = compressedCount(positionCount: 1 << 15, layer: layer)
+            return work
         case .convolution: break
         }
         if let indexer = attention.indexer, work.attentionCount > 0 { work.window = indexer.budget }

@@ -1,6 +1,6 @@
 public import Checkpoints
 public import Primitives
-import Tensors
+public import Tensors
 public import Tokenizers
 
 /// A model's validated hyperparameters: everything that defines its forward pass except the
@@ -60,7 +60,7 @@ public struct ModelShape: Hashable, Sendable {
     /// value: 1, or 2 if the rounding error is stored too (`UncheckedShape.usesTwoTerms`).
     public var termCount: Int { usesTwoTerms ? 2 : 1 }
     /// The number of RoPE dimensions per head. They come first, except in latent attention, where
-    /// they come last.
+    /// they come last, as in compressed attention.
     public var rotatedSize: Int { rotation.size ?? attention.headSize }
 
     /// The kind of token mixer that a layer uses: attention or a recurrent alternative.
@@ -69,12 +69,16 @@ public struct ModelShape: Hashable, Sendable {
         case latentAttention(Attention.Latent)
         case deltaNet(Recurrence.DeltaNet)
         case convolution
+        case mamba(Kernels.StateSpace)
+        case compressedAttention(Attention.Compressed)
     }
 
     public func mixer(ofLayer layer: Int) -> Mixer {
         if let recurrence, recurrence.layers[layer] {
-            return recurrence.deltaNet.map { .deltaNet($0) } ?? .convolution
+            return recurrence.deltaNet.map { .deltaNet($0) } ?? recurrence.mamba.map { .mamba($0) }
+                ?? .convolution
         }
+        if let own = attention.compressed { return .compressedAttention(own) }
         return attention.latent.map { .latentAttention($0) } ?? .attention
     }
 }
@@ -123,6 +127,8 @@ extension ModelShape {
         }
         var size = parts.residualSize &+ layerCount &* parts.layerInputSize
         size = size &+ (parts.ngrams?.size ?? 0) &+ (attention.indexer?.carriedSize ?? 0)
+        let experts = parts.feedForward.experts
+        size = size &+ experts.hashedLayerCount &* experts.usedCount
         for layer in lending {
             let heads = attention.heads(ofLayer: layer)
             size = size &+ 2 &* heads.cachedCount &* heads.size
@@ -137,7 +143,7 @@ extension ModelShape {
     /// from which the token can be looked up.
     public var tokenLayerCount: Int {
         if layerInputSize > 0 || attention.borrowingLayerCount > 0 { return layerCount }
-        return ngrams.map { $0.layer + 1 } ?? 0
+        return max(ngrams.map { $0.layer + 1 } ?? 0, feedForward.experts.hashedLayerCount)
     }
 
     /// The place of the n-gram embedding within each token's activations.
@@ -214,6 +220,7 @@ extension ModelShape {
         try validateEncoder()
         try validateReranker()
         try validateHyperConnections()
+        try validateCompressedAttention()
         try validateIndexer()
         try validateNgrams()
         try validateImages()
@@ -321,6 +328,7 @@ extension ModelShape {
             recurrence.layers.count == layerCount && recurrence.layers.contains(true),
             "recurrent layers")
         try require(!norms.isLayerNorm && !isParallel, "recurrent layer norms")
+        if let space = recurrence.mamba { return try validate(space) }
         guard let net = recurrence.deltaNet else {
             return try require(hiddenSize % 16 == 0, "convolution width")
         }
@@ -330,13 +338,22 @@ extension ModelShape {
         try require(
             net.headSize % 16 == 0 && net.valueHeadCount % net.keyHeadCount == 0
                 && net.mixedSize <= Limits.layerWidth, "DeltaNet heads")
+        if let bound = net.decayBound {
+            try require(
+                bound >= -100 && bound < 0 && net.keyHeadCount == net.valueHeadCount, "decay bound")
+        }
     }
 
     private func validateRotation() throws(ModelError) {
         try require(rotation.base.isFinite && rotation.base >= 1, "RoPE base")
         if let size = rotation.size {
             try require(
-                size % 2 == 0 && (1...attention.headSize).contains(size), "RoPE dimension count")
+                size % 2 == 0 && (0...attention.headSize).contains(size), "RoPE dimension count")
+            try require(
+                size > 0
+                    || rotation == .absent && attention.windowedHeads == nil
+                        && attention.indexer?.keys != .mean,
+                "options without RoPE")
         }
         if let base = rotation.localBase {
             try require(base.isFinite && base >= 1, "sliding-window RoPE base")
@@ -368,7 +385,16 @@ extension ModelShape {
             experts.count == 0
                 ? experts.usedCount == 0 : (1...experts.count).contains(experts.usedCount),
             "active expert count")
-        try require(experts.count == 0 || feedForward.isGated, "experts without gates")
+        if let limit = feedForward.limit {
+            try require(limit > 0 && limit <= 1e6 && feedForward.isGated, "gate limit")
+        }
+        let absent = feedForward.absentLayers
+        try require(
+            absent.isEmpty
+                || absent.count == layerCount && absent.contains(true)
+                    && norms == Norms(epsilon: norms.epsilon) && !isParallel && !scalesLayers
+                    && layerInputSize == 0 && hyperConnections == nil,
+            "layers without a feed-forward network")
         try require(
             feedForward.sizes.isEmpty
                 || feedForward.sizes.count == layerCount && experts.denseLayers.isEmpty,
@@ -406,6 +432,17 @@ extension ModelShape {
         try require(
             experts.sharedSize > 0 || !experts.isSharedGated && !experts.haveOwnNorms,
             "shared expert")
+        try require(experts.latentSize, in: 0...hiddenSize, "latent size of the experts")
+        try require(experts.hashedLayerCount, in: 0...layerCount, "hash-routed layer count")
+        try require(
+            (experts.latentSize == 0 || !feedForward.hasBias && !experts.haveOwnNorms)
+                && (!experts.usesRootSoftplus || experts.areIndependent), "expert options")
+        try require(
+            experts.hashedLayerCount == 0
+                || layerInputSize == 0 && attention.borrowingLayerCount == 0 && pooling == nil
+                    && images == ImageParts() && experts.denseLayers.isEmpty
+                    && feedForward.absentLayers.isEmpty,
+            "options with hash routing")
     }
 
     /// Checks that none of a model's pieces exceeds the size limit. The sizes cannot overflow: the
@@ -433,6 +470,8 @@ extension ModelShape {
             var hasNgrams: Bool
             var size: Int
             var expertCount: Int
+            var networkCount: Int
+            var groupSize: Int?
         }
         var seen: Set<Kind> = []
         return (0..<layerCount).filter { layer in
@@ -443,7 +482,9 @@ extension ModelShape {
                 isFirst: encoder.skipsFirstNorm && layer == 0,
                 hasIndexer: indexer(ofLayer: layer) != nil, hasNgrams: ngrams?.layer == layer,
                 size: feedForward.size(ofLayer: layer),
-                expertCount: feedForward.expertCount(ofLayer: layer))
+                expertCount: feedForward.expertCount(ofLayer: layer),
+                networkCount: feedForward.networkCount(ofLayer: layer),
+                groupSize: attention.compressed?.groupSizes[layer])
             return seen.insert(kind).inserted
         }
     }
@@ -471,7 +512,9 @@ extension ModelShape {
     /// model has any. Its context is short, so it needs no indexer. Throws if a model of this shape
     /// cannot have an MTP layer.
     public func mtpShape() throws(ModelError) -> ModelShape {
-        guard textCodingVersion > 1, rowSize - selectionSize == hiddenSize, generatesText else {
+        guard textCodingVersion > 1, rowSize - selectionSize == hiddenSize, generatesText,
+            attention.compressed == nil
+        else {
             throw .unsupported("it has no MTP layer")
         }
         var own = parts
@@ -482,6 +525,7 @@ extension ModelShape {
         own.attention.windowedHeads = nil
         own.attention.unrotatedLayers = []
         own.feedForward.sizes = []
+        own.feedForward.absentLayers = []
         own.feedForward.experts.denseLayers = []
         own.feedForward.experts.denseSize = 0
         own.recurrence = nil

@@ -62,8 +62,8 @@ public struct PieceBuilder: Sendable {
     /// The lowest manifest version that keeps the model, without a vision encoder, from nodes which
     /// could not run it.
     public var manifestVersion: UInt8 {
-        if shape.textCodingVersion >= 4 { return 5 }
         let newest = layouts.flatMap(\.sections).compactMap(\.format.weightFormat?.rawValue).max()
+        if shape.textCodingVersion >= 4 || newest ?? 0 > WeightFormat.float8.rawValue { return 5 }
         let known: WeightFormat = sources.keepsMXFP4 ? .mxfp4 : .q6K
         return newest ?? 0 > known.rawValue ? 3 : shape.codingVersion
     }
@@ -130,7 +130,7 @@ public struct PieceBuilder: Sendable {
         if source.factor != 1 { numbers = numbers.map { $0 * source.factor } }
         if [.convolution, .ngramConvolution].contains(section.role) {
             // Transpose the checkpoint's (channels, taps) to (tokens, channels).
-            let (width, tapCount) = (source.shape[0], source.shape[1])
+            let (width, tapCount) = (numbers.count / source.shape[1], source.shape[1])
             numbers = (0..<section.columnCount).map { index in
                 let (tap, gap) = (index / width).quotientAndRemainder(dividingBy: source.dilation)
                 return gap == 0 ? numbers[index % width * tapCount + tap] : 0
@@ -154,7 +154,9 @@ public struct PieceBuilder: Sendable {
             let other = try checkpoint.floats(source.name, rows: subtracted..<subtracted + 1)
             return zip(row, other).map { $0 - $1 }
         }
-        let all = try checkpoint.floats(source.name)
+        if section.role == .expertTable { return try sources.expertTable(source) }
+        var all = try checkpoint.floats(source.name)
+        for part in source.continuations { all += try checkpoint.floats(part.name) }
         guard section.role != .positionBias else { return PositionBias.expanded(all) }
         return Array(all[source.start...].prefix(section.columnCount))
     }
@@ -227,7 +229,7 @@ extension TensorSources {
             for (index, part) in ([source] + source.continuations).enumerated() {
                 let tensor = try checkpoint.tensor(part.name, shape: allowed(part, section))
                 used.insert(part.name)
-                try checkpoint.requireDecodable(tensor)
+                if section.role != .expertTable { try checkpoint.requireDecodable(tensor) }
                 guard section.format != .vector else { continue }
                 let storage = checkpoint.storage(of: tensor, keepsMXFP4: keepsMXFP4)
                 let format = WeightFormat(named: storage.rawValue) ?? .float16
@@ -247,13 +249,13 @@ extension TensorSources {
 
     /// Whether a piece stores zeros in place of a tensor that the checkpoint may omit. DistilBERT
     /// and MPNet have no token type embeddings, and ModernBERT's norms and Qwen3-Reranker's
-    /// classifier have no bias.
+    /// classifier have no bias. Nor need a Mamba convolution.
     func isZero(_ source: TensorSource, _ section: PieceLayout.Section) -> Bool {
         let biases: [PieceLayout.Role] = [
             .attentionNormBias, .feedForwardNormBias, .embeddingNormBias, .finalNormBias,
         ]
         let mayBeAbsent =
-            [.segment, .secondSegment].contains(section.role)
+            [.segment, .secondSegment, .convolutionBias].contains(section.role)
             || section.role == .classifierBias && !shape.isEncoder
             || shape.encoder.normsFirst && biases.contains(section.role)
         return mayBeAbsent && !has(source.name)
@@ -269,7 +271,11 @@ extension TensorSources {
             return tensor.shape
         // A single-row matrix may be stored as a vector.
         case .sharedRouter where tensor.shape == [section.columnCount]: return tensor.shape
-        default: return source.shape
+        default:
+            // Vectors come with extra dimensions of size 1.
+            let isAlike = tensor.shape.filter { $0 != 1 } == source.shape.filter { $0 != 1 }
+            return section.format == .vector && source.row == nil && isAlike
+                ? tensor.shape : source.shape
         }
     }
 
@@ -289,7 +295,7 @@ extension TensorSources {
                 || name == "per_layer_token_embd.scale"
             guard isOfLayer,
                 !name.hasSuffix("attn_rot_embd.weight"), !name.hasSuffix("rope_freqs.weight"),
-                !name.contains(".indexer.")
+                !name.contains(".indexer."), !name.hasSuffix(".exp_probs_b_vl.bias")
             else { continue }
             throw .tensor(
                 file: checkpoint.files[tensor.fileIndex].name, name: name,

@@ -125,6 +125,10 @@ public struct PieceLayout: Hashable, Sendable {
                 layout.addPanels(.ngramTable, rows: ngrams.tableRowCount, columns: ngrams.headSize)
             }
         }
+        let experts = shape.feedForward.experts
+        for layer in 0..<experts.hashedLayerCount {
+            layout.addVector(.expertTable, vocabulary * experts.usedCount, expert: layer)
+        }
         if shape.isReranker { layout.addClassifier(shape) }
         layout.add(.tokenizer, .bytes, rows: 1, columns: tokenizerByteCount, tokenizerByteCount)
         return layout
@@ -232,6 +236,11 @@ extension PieceLayout {
         case indexerQuery, indexerKey, indexerWeights
         case ngramKeyNorm, ngramQueryNorm, ngramConvolutionNorm, ngramConvolution
         case ngramKey, ngramValue, ngramTable
+        case attentionStreamBias, attentionStreamScale, headStreamBias, headStreamScale
+        case feedForwardStreamBias, feedForwardStreamScale, indexerBias, indexerGate
+        // Mamba-2, Kimi Delta Attention, compressed attention, and latent and hash-routed experts.
+        case convolutionBias, skip, gateInput, decayUp, entryBias, entryNorm, outputDown
+        case latentDown, latentUp, expertTable
     }
 }
 
@@ -249,11 +258,12 @@ public struct WeightFormats: Hashable, Sendable {
             .attentionStreamDown, .attentionStreamUp, .attentionInject, .headStreamDown,
             .headStreamUp, .feedForwardStreamDown, .feedForwardStreamUp, .feedForwardInject,
             .indexerQuery, .indexerKey, .indexerWeights, .ngramKey, .ngramValue, .ngramTable,
+            .indexerGate, .gateInput, .decayUp, .outputDown, .latentDown, .latentUp,
         ]
     /// Small, precision-sensitive matrices that stay in Float16 when the rest are quantized.
     private static let precise: Set<PieceLayout.Role> = [
         .router, .position, .decayInput, .rate, .sharedRouter, .keyUp, .valueUp,
-        .attentionInject, .feedForwardInject, .indexerWeights,
+        .attentionInject, .feedForwardInject, .indexerWeights, .gateInput, .decayUp,
     ]
 
     private var formats = [WeightFormat](repeating: .float16, count: WeightFormats.roles.count)
@@ -367,7 +377,7 @@ extension PieceLayout {
             if layer > 0 || !shape.encoder.skipsFirstNorm {
                 addNorm(.attentionNorm, .attentionNormBias, norms, hidden)
             }
-            if !shape.isParallel {
+            if !shape.isParallel, !shape.feedForward.isAbsent(fromLayer: layer) {
                 addNorm(.feedForwardNorm, .feedForwardNormBias, norms, hidden)
             }
         }
@@ -386,8 +396,10 @@ extension PieceLayout {
         case .deltaNet(let net):
             addVector(.convolution, (shape.recurrence?.rowCount ?? 0) * net.mixedSize)
             addVector(.decay, net.valueHeadCount)
-            addVector(.decayBias, net.valueHeadCount)
+            addVector(.decayBias, net.decayCount)
             addVector(.resultNorm, net.headSize)
+        case .mamba(let space): addMambaVectors(space, shape)
+        case .compressedAttention(let own): addVectors(of: own, layer, shape)
         case .convolution:
             addVector(.convolution, (shape.recurrence?.rowCount ?? 0) * shape.hiddenSize)
         }
@@ -422,7 +434,7 @@ extension PieceLayout {
         let (inner, experts) = (feedForward.size(ofLayer: layer), feedForward.experts)
         let expertCount = feedForward.expertCount(ofLayer: layer)
         if feedForward.hasBias {
-            for expert in 0..<max(1, expertCount) {
+            for expert in 0..<feedForward.networkCount(ofLayer: layer) {
                 if feedForward.isGated { addVector(.gateBias, inner, expert: expert) }
                 addVector(.upBias, inner, expert: expert)
                 addVector(.downBias, hidden, expert: expert)
@@ -430,7 +442,9 @@ extension PieceLayout {
             if expertCount > 0 { addVector(.routerBias, expertCount) }
         }
         guard expertCount > 0 else { return }
-        if experts.hasSelectionBias { addVector(.selectionBias, expertCount) }
+        if experts.hasSelectionBias, layer >= experts.hashedLayerCount {
+            addVector(.selectionBias, expertCount)
+        }
         if experts.haveOwnNorms {
             for role in [Role.routerNorm, .expertNorm, .expertPostNorm, .sharedPostNorm] {
                 addVector(role, hidden)
@@ -458,6 +472,12 @@ extension PieceLayout {
             }
             addPanels(.output, rows: hidden, columns: heads.querySize)
         case .latentAttention(let latent): addLatentMatrices(latent, shape)
+        case .compressedAttention(let own): addMatrices(of: own, layer, shape)
+        case .mamba(let space):
+            addPanels(.query, rows: space.inputSize, columns: hidden)
+            addPanels(.output, rows: hidden, columns: space.innerSize)
+        case .deltaNet(let net) where net.decayBound != nil:
+            addKimiDeltaMatrices(net, hidden: hidden)
         case .deltaNet(let net):
             addPanels(.query, rows: net.keySize, columns: hidden)
             addPanels(.key, rows: net.keySize, columns: hidden)
@@ -500,16 +520,20 @@ extension PieceLayout {
         let (inner, experts) = (feedForward.size(ofLayer: layer), feedForward.experts)
         let expertCount = feedForward.expertCount(ofLayer: layer)
         if expertCount > 0 { addPanels(.router, rows: expertCount, columns: hidden) }
-        for expert in 0..<max(1, expertCount) {
-            if feedForward.isGated {
-                addPanels(.gate, rows: inner, columns: hidden, expert: expert)
-            }
-            addPanels(.up, rows: inner, columns: hidden, expert: expert)
-            addPanels(.down, rows: hidden, columns: inner, expert: expert)
+        let isLatent = expertCount > 0 && experts.latentSize > 0
+        let outer = isLatent ? experts.latentSize : hidden
+        for expert in 0..<feedForward.networkCount(ofLayer: layer) {
+            if feedForward.isGated { addPanels(.gate, rows: inner, columns: outer, expert: expert) }
+            addPanels(.up, rows: inner, columns: outer, expert: expert)
+            addPanels(.down, rows: outer, columns: inner, expert: expert)
+        }
+        if isLatent {
+            addPanels(.latentDown, rows: outer, columns: hidden)
+            addPanels(.latentUp, rows: hidden, columns: outer)
         }
         guard expertCount > 0, experts.sharedSize > 0 else { return }
         if experts.isSharedGated { addPanels(.sharedRouter, rows: 1, columns: hidden) }
-        addPanels(.sharedGate, rows: experts.sharedSize, columns: hidden)
+        if feedForward.isGated { addPanels(.sharedGate, rows: experts.sharedSize, columns: hidden) }
         addPanels(.sharedUp, rows: experts.sharedSize, columns: hidden)
         addPanels(.sharedDown, rows: hidden, columns: experts.sharedSize)
     }

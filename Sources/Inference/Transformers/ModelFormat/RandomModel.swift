@@ -18,6 +18,10 @@ public enum RandomModel {
         PieceLayout.piece(index, of: shape, formats: formats).write(
             bytes: { [] },
             vector: { section in
+                guard section.role != .expertTable else {
+                    let count = shape.feedForward.experts.count
+                    return (0..<section.columnCount).map { _ in Float(random.below(count)) }
+                }
                 // The decay rate must be negative.
                 let sign: Float = section.role == .decay ? -1 : 1
                 return (0..<section.columnCount).map { _ in sign * (1 + 0.5 * signed(&random)) }
@@ -93,8 +97,8 @@ enum RandomBlocks {
             // Two MXFP4 blocks. The largest integer value is 12, in units of one half.
             let exponent = UInt8(clamping: Int((top / 12).exponent) + 128)
             for start in [0, 17] { bytes[start] = exponent }
-        case .float8:
-            let scale = (top / 480).bitPattern
+        case .float8, .nvfp4:
+            let scale = (top / (format == .float8 ? 480 : 6 * 480)).bitPattern
             for index in 0..<4 { bytes[index] = UInt8(truncatingIfNeeded: scale >> (8 * index)) }
         case .q4K, .q5K:
             // Quants go up to 15 or 31, and scales and mins up to 63.

@@ -9,7 +9,7 @@ extension ModelShape {
     /// features of models from 2025 on. A model without them uses version 1, so that older nodes
     /// can read it; they ignore version 2 models. Newer architectures always use version 2, since
     /// no node that is limited to version 1 supports them. Version 3 adds what layers must know
-    /// about image tokens, and version 4 hyper-connections, sparse attention and n-gram embeddings.
+    /// about image tokens, and version 4 the features of models from 2026 on.
     fileprivate static let codingVersions: ClosedRange<UInt8> = 1...4
 
     public var codingVersion: UInt8 { max(textCodingVersion, images == ImageParts() ? 1 : 3) }
@@ -135,7 +135,7 @@ extension ShapeOptions {
         case .geluTanh: insert(.geluTanh)
         case .geluErf: insert(.geluErf)
         // Not among the version 1 flags.
-        case .clampedSilu, .sigmoid: break
+        case .clampedSilu, .sigmoid, .squaredRelu: break
         }
         if feedForward.experts.areNormalised { insert(.normalisedExperts) }
         if shape.isEncoder { insert(.encoder) }

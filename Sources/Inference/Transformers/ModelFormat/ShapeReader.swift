@@ -67,7 +67,7 @@ struct ShapeReader {
         try readImageParts()
         shape.isParallel =
             !shape.isEncoder && shape.hyperConnections == nil && !firstLayerHas("ffn_norm.weight")
-            && !firstLayerHas("post_attention_norm.weight")
+            && !firstLayerHas("post_attention_norm.weight") && !traits.hasSingleBlocks
         shape.usesTwoTerms = shape.hiddenSize <= Self.twoTermHiddenSize
     }
 
@@ -232,6 +232,9 @@ struct ShapeReader {
 extension ShapeReader {
     mutating func readAttention() throws(CheckpointError) {
         let headCount = try metadata.size("attention.head_count")
+        if metadata.has("attention.output_lora_rank") {
+            return try readCompressedAttention(headCount)
+        }
         if metadata.has("attention.kv_lora_rank") { return try readLatentAttention(headCount) }
         let byLayer = try metadata.integers("attention.head_count_kv") ?? []
         let keyHeadCount =
@@ -285,7 +288,7 @@ extension ShapeReader {
         shape.attention = ModelShape.Attention(
             headCount: headCount, keyValueHeadCount: 1,
             headSize: try metadata.size("attention.key_length_mla"))
-        let hasQueryRank = has("blk.0.attn_q_a.weight")
+        let hasQueryRank = has("blk.\(firstAttentionLayer).attn_q_a.weight")
         shape.attention.latent = .init(
             queryRank: hasQueryRank ? try metadata.size("attention.q_lora_rank") : 0,
             rank: try metadata.size("attention.kv_lora_rank"),
@@ -379,7 +382,11 @@ extension ShapeReader {
                 layers: counts.map { $0 == 0 }, deltaNet: nil)
             return
         }
-        guard metadata.has("ssm.conv_kernel") else { return }
+        shape.recurrence = try readMamba()
+        if shape.recurrence == nil { shape.recurrence = try readKimiDelta() }
+        guard shape.recurrence == nil, metadata.has("ssm.conv_kernel"), !traits.mayHaveMamba else {
+            return
+        }
         let key = "attention.recurrent_layers"
         var layers: [Bool] = []
         if case .bools(let own) = metadata[key] {
@@ -465,6 +472,13 @@ extension ShapeReader {
 
     /// Reads the RoPE parameters, expressing RoPE scaling as a divisor for each frequency.
     mutating func readRotation() throws(CheckpointError) {
+        // GGUF files of Granite's hybrids misuse this key to say whether there is RoPE.
+        let isHybridWithout =
+            shape.recurrence?.mamba != nil && metadata["rope.scaling.finetuned"] == .bool(false)
+        if !traits.isRotated || isHybridWithout || metadata["rope.dimension_count"] == .integer(0) {
+            shape.rotation = .absent
+            return
+        }
         let size = try metadata.size("rope.dimension_count", absent: shape.attention.headSize)
         guard size % 2 == 0, size <= shape.attention.headSize else {
             throw metadata.wrong(
@@ -472,8 +486,11 @@ extension ShapeReader {
                 "an even number up to the head size \(shape.attention.headSize)", "\(size)")
         }
         let bases = 1...0x1p100
-        let base = try metadata.number("rope.freq_base", in: bases, absent: 10_000)
+        let usual = try metadata.number("rope.freq_base", in: bases, absent: 10_000)
+        let base = try metadata.number(
+            "attention.compress_rope_freq_base", in: bases, absent: usual)
         shape.rotation = ModelShape.Rotation(base: Float(base))
+        if shape.attention.compressed != nil { shape.rotation.localBase = Float(usual) }
         shape.rotation.style = traits.rotatesNeighbours ? .neighbouringPairs : .halves
         if size != shape.attention.headSize { shape.rotation.size = size }
         if hasLocalBase {
@@ -547,6 +564,7 @@ extension ShapeReader {
                 growth * growth / Double(shape.attention.headSize).squareRoot())
             return 1
         }
+        guard shape.attention.compressed == nil else { return 1 }
         let usual = growth(1) / (weight == 0 ? 1 : growth(weight))
         return try metadata.number("rope.scaling.yarn_attn_factor", in: 0.01...100, absent: usual)
     }
@@ -588,113 +606,6 @@ private func yarnDivisors(
     return (0..<dimension / 2).map { pair in
         let ramp = min(max((Double(pair) - low) / (high - low), 0), 1)
         return Float(1 / (ramp / factor + (1 - ramp)))
-    }
-}
-
-// MARK: feed-forward
-
-extension ShapeReader {
-    mutating func readFeedForward() throws(CheckpointError) {
-        let experts = try readExperts()
-        let own = "expert_feed_forward_length"
-        let key = experts.count > 0 && metadata.has(own) ? own : "feed_forward_length"
-        let sizes = try metadata.integers(key) ?? []
-        shape.feedForward = ModelShape.FeedForward(
-            size: try sizes.count > 1 ? sizes[0] : metadata.size(key))
-        if Set(sizes).count > 1 { shape.feedForward.sizes = sizes }
-        shape.feedForward.experts = experts
-        shape.feedForward.activation = try readActivation()
-        shape.feedForward.hasBias =
-            firstLayerHas("ffn_up.bias") || firstLayerHas("ffn_up_exps.bias")
-        // The gate and up projections may be fused into one tensor.
-        let isFused =
-            checkpoint.tensor("blk.0.ffn_up.weight")?.shape.first == 2 * shape.feedForward.size
-        shape.feedForward.isGated = experts.count > 0 || firstLayerHas("ffn_gate.weight") || isFused
-    }
-
-    /// Reads a checkpoint's feed-forward activation function. `config.json` names it, while GGUF
-    /// implies it by the architecture.
-    private func readActivation() throws(CheckpointError) -> Activation {
-        if let name = try metadata.string("activation") {
-            let known: [String: Activation] = [
-                "silu": .silu, "swish": .silu, "gelu": .geluErf, "gelu_python": .geluErf,
-                "gelu_new": .geluTanh, "gelu_fast": .geluTanh, "gelu_accurate": .geluTanh,
-                "gelu_pytorch_tanh": .geluTanh,
-            ]
-            guard let activation = known[name] else {
-                throw metadata.unsupported("activation", name, known.keys.sorted())
-            }
-            return activation
-        }
-        switch traits.activation {
-        case .silu: return .silu
-        case .geluTanh: return .geluTanh
-        case .geluErf: return .geluErf
-        case .clampedSilu: return .clampedSilu
-        }
-    }
-
-    /// Reads the mixture-of-experts parameters. Routing weights are normalized unless the metadata
-    /// says otherwise, as Qwen's can. Mixtral's GGUF, whose architecture is llama, relies on this
-    /// default.
-    private func readExperts() throws(CheckpointError) -> ModelShape.Experts {
-        var experts = ModelShape.Experts()
-        let count = try metadata.integer("expert_count") ?? 0
-        // Some layers may be dense and have no router (Qwen's `mlp_only_layers` and
-        // `decoder_sparse_step`). Detect them from their tensors.
-        let dense = (0..<shape.layerCount).map { layer in
-            !has("blk.\(layer).ffn_gate_inp.weight") && has("blk.\(layer).ffn_up.weight")
-        }
-        guard count != 0, dense.contains(false) else { return experts }
-        guard (1...Limits.expertCount).contains(count) else {
-            throw metadata.wrong(
-                "expert_count", "an integer up to \(Limits.expertCount)", "\(count)")
-        }
-        experts.count = count
-        experts.usedCount = try metadata.size("expert_used_count", most: count)
-        experts.areNormalised = try metadata.bool("expert_weights_norm") ?? true
-        if dense.contains(true) {
-            experts.denseLayers = dense
-            experts.denseSize = try metadata.size("feed_forward_length")
-        }
-        try readRouter(&experts)
-        try readSharedExpert(&experts)
-        return experts
-    }
-
-    /// Reads from a checkpoint how the mixture-of-experts router selects and weights experts.
-    private func readRouter(_ experts: inout ModelShape.Experts) throws(CheckpointError) {
-        let prefix = "blk.\(experts.denseLayers.firstIndex(of: false) ?? shape.layerCount - 1)."
-        experts.hasSelectionBias = has(prefix + "exp_probs_b.bias")
-        // GGUF's gating function codes. Older files omit the key, and a selection bias then implies
-        // sigmoid.
-        let usual = experts.hasSelectionBias ? 2 : 1
-        switch try metadata.integer("expert_gating_func") ?? usual {
-        case 0, 1: break
-        case 2: experts.areIndependent = true
-        // A softmax over only the selected experts equals normalizing their weights.
-        case 3: experts.areNormalised = true
-        case let kind:
-            throw metadata.wrong("expert_gating_func", "1 to 3 (softmax or sigmoid)", "\(kind)")
-        }
-        let scale = try metadata.number("expert_weights_scale", in: 0...1e3, absent: 1)
-        experts.scale = scale == 0 ? 1 : Float(scale)
-        experts.groupCount = max(1, try metadata.integer("expert_group_count") ?? 1)
-        experts.usedGroupCount = max(1, try metadata.integer("expert_group_used_count") ?? 1)
-    }
-
-    /// Reads from a checkpoint the size and gating of the shared expert, which every token uses in
-    /// addition to its routed experts.
-    private func readSharedExpert(_ experts: inout ModelShape.Experts) throws(CheckpointError) {
-        let prefix = "blk.\(experts.denseLayers.firstIndex(of: false) ?? shape.layerCount - 1)."
-        if traits.expertsHaveNorms {
-            experts.haveOwnNorms = true
-            experts.sharedSize = try metadata.size("feed_forward_length")
-            return
-        }
-        guard let up = checkpoint.tensor(prefix + "ffn_up_shexp.weight") else { return }
-        experts.sharedSize = up.rowCount
-        experts.isSharedGated = has(prefix + "ffn_gate_inp_shexp.weight")
     }
 }
 

@@ -19,7 +19,7 @@ struct TensorSource {
     var row: (index: Int, subtracted: Int?)?
     /// For a convolution, the distance in tokens between its taps.
     var dilation = 1
-    /// For a matrix that is split over several tensors, those that hold the rows after this one's.
+    /// For a section that is split over several tensors, those that hold the rows after this one's.
     var continuations: [TensorSource] = []
 
     /// Maps a range of an imported matrix's rows to contiguous row ranges of checkpoint tensors.
@@ -53,6 +53,14 @@ struct TensorSource {
     }
 }
 
+extension TensorSource {
+    /// Locates a section that is a whole tensor.
+    init(_ name: String, _ section: PieceLayout.Section) {
+        let rows = section.format == .vector ? [] : [section.rowCount]
+        self.init(name: name, shape: rows + [section.columnCount])
+    }
+}
+
 /// Finds the checkpoint tensor for each vector and matrix of a model's pieces. Handles fused
 /// matrices (QKV, or gate and up) and experts that are either stacked in one tensor or stored
 /// separately.
@@ -73,6 +81,7 @@ struct TensorSources {
         let isVector = section.format == .vector
         let plain = isVector ? [section.columnCount] : [section.rowCount, section.columnCount]
         if shape.isReranker, let own = rerankerSource(of: section) { return own }
+        if let own = expertTableSource(of: section) { return own }
         if let own = connectionSource(of: section, prefix) ?? ngramSource(of: section, prefix) {
             return own
         }
@@ -89,6 +98,19 @@ struct TensorSources {
     }
 
     func has(_ name: String) -> Bool { checkpoint.tensor(name) != nil }
+
+    /// Locates a section in a tensor that holds `count` such sections, which either have a
+    /// dimension of their own or simply follow each other.
+    func part(_ section: PieceLayout.Section, of name: String, count: Int) -> TensorSource {
+        var source = TensorSource(name, section)
+        source.start = section.expert * source.shape[0]
+        if checkpoint.tensor(name)?.shape.count == source.shape.count + 1 {
+            source.shape.insert(count, at: 0)
+        } else {
+            source.shape[0] *= count
+        }
+        return source
+    }
 
     private func expertSource(of section: PieceLayout.Section, _ prefix: String) -> TensorSource? {
         guard let stem = Self.expertNames[section.role] else { return nil }
@@ -181,6 +203,10 @@ extension TensorSources {
             return TensorSource(
                 name: "attn_rel_b.weight",
                 shape: [PositionBias.bucketCount, shape.attention.headCount])
+        case .indexerBias:
+            let size = shape.attention.indexer?.groupSize ?? 1
+            return TensorSource(
+                name: prefix + "indexer_compressor_ape.weight", shape: [size, columns / size])
         case .routerNorm:
             return TensorSource(
                 name: prefix + "ffn_gate_inp.scale", shape: [columns],
@@ -190,6 +216,10 @@ extension TensorSources {
         return switch shape.mixer(ofLayer: layer) {
         case .attention: gatedSource(of: section, prefix)
         case .latentAttention: latentSource(of: section, prefix)
+        case .compressedAttention(let own): compressedSource(of: section, own, layer: layer, prefix)
+        case .mamba(let space): mambaSource(of: section, space, prefix)
+        case .deltaNet(let net) where net.decayBound != nil:
+            kimiDeltaSource(of: section, net, prefix)
         case .deltaNet(let net): deltaNetSource(of: section, net, prefix)
         case .convolution: convolutionSource(of: section, prefix)
         }
@@ -344,6 +374,7 @@ extension TensorSources {
         .sharedPostNorm: "post_ffw_norm_1.weight", .expertScales: "ffn_down_exps.scale",
         .sharedRouter: "ffn_gate_inp_shexp.weight", .sharedGate: "ffn_gate_shexp.weight",
         .sharedUp: "ffn_up_shexp.weight", .sharedDown: "ffn_down_shexp.weight",
+        .latentDown: "ffn_latent_down.weight", .latentUp: "ffn_latent_up.weight",
         .layerEmbedding: "per_layer_token_embd.weight",
         .mtpEmbeddingNorm: "nextn.enorm.weight", .mtpRowNorm: "nextn.hnorm.weight",
         .mtpFinalNorm: "nextn.shared_head_norm.weight", .mtpInput: "nextn.eh_proj.weight",

@@ -103,6 +103,9 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case nomicBERT = 24
     case mpnet = 25
     case qwen4 = 26
+    case nemotronH = 27
+    case glm5Next = 28
+    case deepseek4 = 29
 
     /// The last model architecture whose hyperparameters may use version 1 of their wire encoding.
     /// Nodes limited to that version support no later ones.
@@ -118,6 +121,8 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
         case .gptOSS: "gpt-oss"
         case .modernBERT: "modern-bert"
         case .nomicBERT: "nomic-bert"
+        case .nemotronH: "nemotron_h"
+        case .glm5Next: "glm5-next"
         default: "\(self)"
         }
     }
@@ -201,6 +206,8 @@ extension ModelShape {
         public var borrowingLayerCount = 0
         /// The parameters of sparse attention, or nil if tokens attend to all positions.
         public var indexer: Indexer?
+        /// The parameters of compressed attention, or nil for any other kind (DeepSeek V4).
+        public var compressed: Compressed?
 
         public init(headCount: Int, keyValueHeadCount: Int, headSize: Int) {
             self.headCount = headCount
@@ -260,7 +267,8 @@ extension ModelShape {
         /// The RoPE base: dimension pair i rotates by base^(-2i / size) radians per position.
         public var base: Float
         public var style = RotaryStyle.neighbouringPairs
-        /// The number of leading dimensions that RoPE rotates in each head, or nil for all.
+        /// The number of leading dimensions that RoPE rotates in each head, or nil for all. It is 0
+        /// in hybrid models that leave positions to their recurrent layers.
         public var size: Int?
         /// The divisor for each dimension pair's RoPE frequency. Empty without RoPE scaling.
         public var divisors: [Float] = []
@@ -276,6 +284,13 @@ extension ModelShape {
         public var localBase: Float?
 
         public init(base: Float) { self.base = base }
+
+        /// The parameters of a model without RoPE.
+        public static var absent: Rotation {
+            var rotation = Rotation(base: 1)
+            rotation.size = 0
+            return rotation
+        }
     }
 
     /// The parameters of a model's feed-forward networks, dense or mixture-of-experts.
@@ -290,6 +305,10 @@ extension ModelShape {
         /// The feed-forward intermediate size of each layer. Empty if all are equal.
         public var sizes: [Int] = []
         public var experts = Experts()
+        /// The cap on a gate, and the bound on an up value's magnitude, or nil for none.
+        public var limit: Float?
+        /// Whether each layer lacks a feed-forward network. Empty if none does (Nemotron).
+        public var absentLayers: [Bool] = []
 
         public init(size: Int) { self.size = size }
 
@@ -299,10 +318,17 @@ extension ModelShape {
             return experts.isDense(layer) ? experts.denseSize : size
         }
 
-        /// Returns the number of experts in a layer, or 0 if it is dense.
+        /// Returns the number of experts in a layer, or 0 if it has none.
         public func expertCount(ofLayer layer: Int) -> Int {
-            experts.isDense(layer) ? 0 : experts.count
+            experts.isDense(layer) || isAbsent(fromLayer: layer) ? 0 : experts.count
         }
+
+        /// Returns the number of a layer's networks, not counting a shared expert.
+        func networkCount(ofLayer layer: Int) -> Int {
+            isAbsent(fromLayer: layer) ? 0 : max(1, expertCount(ofLayer: layer))
+        }
+
+        func isAbsent(fromLayer layer: Int) -> Bool { !absentLayers.isEmpty && absentLayers[layer] }
     }
 
     /// The mixture-of-experts parameters (Shazeer et al. 2017).
@@ -337,6 +363,14 @@ extension ModelShape {
         /// Whether the router, routed experts and shared expert have their own norms, and each
         /// expert its own scale (Gemma 4).
         public var haveOwnNorms = false
+        /// Whether an independent routing weight is sqrt(softplus) of its logit instead of the
+        /// sigmoid (DeepSeek V4).
+        public var usesRootSoftplus = false
+        /// The number of leading layers that take a token's experts from a table (DeepSeek V4).
+        public var hashedLayerCount = 0
+        /// The width of the space that the routed experts work in, or 0 if that is the residual
+        /// stream (Nemotron 3 Super).
+        public var latentSize = 0
 
         public init() {}
 
@@ -359,14 +393,18 @@ extension ModelShape {
     }
 
     /// The parameters of recurrent layers, which carry context in a fixed-size state (Gated
-    /// DeltaNet, Yang et al. 2024) or only in a short convolution (LFM 2).
+    /// DeltaNet, Yang et al. 2024, or Mamba-2) or only in a short convolution (LFM 2).
     public struct Recurrence: Hashable, Sendable {
         /// The kernel size of a recurrent layer's causal convolution, including the current token.
         public var rowCount: Int
         /// Whether each of the model's layers is recurrent rather than an attention layer.
         public var layers: [Bool]
-        /// The Gated DeltaNet parameters, or nil if the recurrent layers have only a convolution.
+        /// What follows the convolution: at most one of these.
         public var deltaNet: DeltaNet?
+        public var mamba: Kernels.StateSpace?
+
+        /// The number of decays and update strengths or step sizes that a token has.
+        var rateCount: Int { deltaNet?.rateCount ?? 2 * (mamba?.headCount ?? 0) }
 
         public init(rowCount: Int, layers: [Bool], deltaNet: DeltaNet?) {
             self.rowCount = rowCount
@@ -455,6 +493,8 @@ extension ModelShape.Recurrence {
         public var takesKeysInTurn: Bool
         /// Whether the output gate is a sigmoid rather than SiLU (Qwen4).
         public var gatesWithSigmoid = false
+        /// With Kimi Delta Attention, the negative lower bound on the logarithm of a decay.
+        public var decayBound: Float?
 
         public init(
             keyHeadCount: Int, valueHeadCount: Int, headSize: Int, takesKeysInTurn: Bool
@@ -470,6 +510,10 @@ extension ModelShape.Recurrence {
         public var valueSize: Int { valueHeadCount * headSize }
         /// The number of channels in Gated DeltaNet's convolution: all queries, keys and values.
         public var mixedSize: Int { 2 * keySize + valueSize }
+
+        /// The number of a token's decays, and the number together with its update strengths.
+        var decayCount: Int { decayBound == nil ? valueHeadCount : valueSize }
+        var rateCount: Int { decayCount + valueHeadCount }
 
         public func keyHead(ofValueHead head: Int) -> Int {
             takesKeysInTurn ? head % keyHeadCount : head / (valueHeadCount / keyHeadCount)

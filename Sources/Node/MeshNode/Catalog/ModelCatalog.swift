@@ -529,9 +529,14 @@ extension ModelCatalog {
 
     /// Writes the models' layers, demand, memory use and speed into the state that a node gossips.
     ///
-    /// - Parameter pendingLayers: Returns the layers of a model that placement has chosen or
-    ///   announced, or is about to release.
-    package func describe(in state: inout NodeState, pendingLayers: (Digest) -> LayerRange?) {
+    /// - Parameters:
+    ///   - memory: Returns the memory that layers of a model take, if placement knows the model.
+    ///   - pendingLayers: Returns the layers of a model that placement has chosen or announced, or
+    ///     is about to release.
+    package func describe(
+        in state: inout NodeState, memory: (Digest, LayerRange) -> UInt64? = { _, _ in nil },
+        pendingLayers: (Digest) -> LayerRange?
+    ) {
         let entries = models.values.filter { $0.isServed || $0.hasAllPieces }
         state.holdings = entries.map(\.holding)
         state.demands = entries.map(\.demand.told)
@@ -541,7 +546,10 @@ extension ModelCatalog {
             pending.layers = layers
             return pending
         }
-        let used = entries.reduce(UInt64(0)) { $0 + $1.loadedByteCount }
+        let used = entries.reduce(UInt64(0)) { sum, entry in
+            let own = entry.loaded.flatMap { memory(entry.holding.model, $0) }
+            return sum + (own ?? entry.loadedByteCount)
+        }
         state.memoryUsedMebibytes = Int((used + 0xF_FFFF) >> 20)
         state.layerMicroseconds = entries.map(\.layerMicroseconds).max() ?? 0
     }

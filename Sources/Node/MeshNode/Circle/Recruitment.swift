@@ -31,9 +31,10 @@ package struct Recruitment {
         candidates = others.filter { $0.presence == .idle } + others.filter { $0.presence != .idle }
     }
 
-    /// How much memory is missing even if every node of the circle helps, or nil if the model fits.
+    /// How much memory is missing even if every node of the circle helps, or nil if it may fit.
     var shortage: ModelShortage? {
         let nodes = servers + candidates
+        guard !nodes.contains(where: \.readsExperts) else { return nil }
         let (lent, missing) = model.room(at: nodes)
         guard missing > 0 else { return nil }
         return ModelShortage(

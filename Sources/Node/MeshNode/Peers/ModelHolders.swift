@@ -84,7 +84,7 @@ package struct ModelHolders: Sendable {
     }
 
     /// How much memory the nodes that serve a model lack to hold all of it, or nil if it fits or
-    /// there may be unknown nodes. Nodes that are not idle count, because they will return.
+    /// that can't be told. Nodes that are not idle count, because they will return.
     package func shortage(for manifest: ModelManifest, neighborhoodLimit: Int) -> ModelShortage? {
         guard isComplete(neighborhoodLimit) else { return nil }
         var nodes = self.nodes
@@ -97,7 +97,9 @@ package struct ModelHolders: Sendable {
         }
         let wanted = WantedModel(manifest)
         let (lent, missing) = wanted.room(at: nodes)
-        guard missing > 0, !nodes.isEmpty else { return nil }
+        guard missing > 0, !nodes.isEmpty, !nodes.contains(where: \.readsExperts) else {
+            return nil
+        }
         return ModelShortage(
             neededByteCount: wanted.layerByteCounts.reduce(0, +), lentByteCount: lent,
             nodeCount: nodes.count, missingByteCount: missing)

@@ -12,6 +12,7 @@ extension Neighbor {
             layerMicroseconds: state.layerMicroseconds,
             memoryByteCount: UInt64(state.memoryMebibytes) << 20,
             memoryUsedByteCount: UInt64(state.memoryUsedMebibytes) << 20, demands: state.demands)
+        readsExperts = record.capabilities.contains(.readsExperts)
     }
 
     /// Whether a node helps to host the given model and at least one other.

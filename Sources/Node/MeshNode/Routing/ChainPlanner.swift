@@ -78,7 +78,7 @@ package struct ChainPlanner: Sendable {
     func candidates(allowsSuspects: Bool = false, allowsResting: Bool = false) -> [ChainCandidate] {
         let eligible = held.filter { candidate in
             guard let peer = links[candidate.id], let record = peer.record else { return false }
-            return record.computes(request.load.activations) && peer.isInRegion
+            return record.computes(request.load.precision) && peer.isInRegion
                 && !request.avoided.contains(candidate.id)
                 && (candidate.id == own || request.allowedPeers?.contains(candidate.id) ?? true)
                 && (allowsResting || !request.isResting(record, at: now))
@@ -108,7 +108,7 @@ package struct ChainPlanner: Sendable {
         if let loss = request.lastLoss, areHeld(missing) { return .failed(.stageLost(loss)) }
         if isLoadingHere { return .loadingHere(missing) }
         guard held.covers(missing) else { return nil }
-        let format = request.load.activations
+        let format = request.load.precision
         let able = held.filter { links[$0.id]?.record?.computes(format) ?? true }
         guard able.covers(missing) else { return .holdersIncompatible(missing, format) }
         let allowed = vetted(held.filter { links[$0.id]?.isInRegion ?? false })
@@ -182,7 +182,7 @@ package struct ChainPlanner: Sendable {
         let model = request.model
         let states = holders.idleStates.filter { state in
             guard let peer = links[state.id], let record = peer.record else { return false }
-            return record.computes(request.load.activations) && !peer.isSuspected
+            return record.computes(request.load.precision) && !peer.isSuspected
                 && !request.isResting(record, at: now)
         }
         func isCovered(_ state: NodeState) -> Bool {
@@ -211,7 +211,7 @@ package struct ChainPlanner: Sendable {
     package func sharingNodes() -> [NodeID] {
         let nodes = holders.idleStates.compactMap { state -> Neighbor? in
             guard state.holdings.count > 1, let peer = links[state.id], let record = peer.record,
-                record.computes(request.load.activations), peer.isInRegion
+                record.computes(request.load.precision), peer.isInRegion
             else { return nil }
             return Neighbor(state, record)
         }

@@ -29,7 +29,7 @@ public enum RequestEnd: Hashable, Sendable {
     case holdersNotAllowed([LayerRange])
     /// The holders of some layers that a request needs don't support its activation format, or use
     /// different arithmetic.
-    case holdersIncompatible([LayerRange], ActivationFormat)
+    case holdersIncompatible([LayerRange], Precision)
     /// The request had to run on two chains to verify its results, but no second chain is
     /// available.
     case unconfirmed

@@ -3,7 +3,7 @@ public import Primitives
 /// What a request will send through its chain. The activation format limits which nodes can serve
 /// it; the counts are estimates that only steer the choice among them.
 public struct RequestLoad: Hashable, Sendable {
-    public var activations: ActivationFormat
+    public var precision: Precision
     public var promptTokenCount: Int
     public var responseTokenCount: Int
     /// The customer that a request's work is billed to.
@@ -13,9 +13,9 @@ public struct RequestLoad: Hashable, Sendable {
     public var imageValueCount = 0
 
     public init(
-        activations: ActivationFormat = .f32, promptTokenCount: Int = 0, responseTokenCount: Int = 1
+        precision: Precision = .full, promptTokenCount: Int = 0, responseTokenCount: Int = 1
     ) {
-        self.activations = activations
+        self.precision = precision
         self.promptTokenCount = promptTokenCount
         self.responseTokenCount = min(max(responseTokenCount, 1), NodeSettings.usualResponseCount)
     }

@@ -98,7 +98,7 @@ package struct RoutedRequest: Sendable {
     }
 
     /// The size of one token's activations between two stages.
-    var rowByteCount: Int { load.activations.byteCount(of: hiddenSize) }
+    var rowByteCount: Int { load.precision.activations.byteCount(of: hiddenSize) }
     /// Whether the last stage returns the activations of every prompt token, because the entry runs
     /// further layers itself.
     var returnsPrompt: Bool { layers.upper < layerCount }

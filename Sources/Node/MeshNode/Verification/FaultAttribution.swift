@@ -52,7 +52,7 @@ struct FaultAttribution: Sendable {
         guard rerun == nil, let stage = chain.first(where: { $0.node == peer }),
             attestation.layers == stage.layers, attestation.model == pattern.model,
             attestation.positionLimit == pattern.positionLimit,
-            attestation.activations == pattern.load.activations,
+            attestation.precision == pattern.load.precision,
             attestation.transcript.stepCount <= inputs.count,
             attestation.isGiven(by: stage.record, suite: suite)
         else { return false }
