@@ -61,6 +61,13 @@ struct pass {
     const uint8_t *next;
 };
 
+/// Returns how many groups a pass unrolls. In Q2_K and Q3_K, that makes the shifts constant, and a
+/// variable shift takes two instructions on x86.
+INLINE int unrolled_groups(const int format) {
+    if (LANES < 8) return 1;
+    return format == BORED_Q2_K ? 4 : format == BORED_Q3_K ? 8 : 1;
+}
+
 /// Runs a pass of `rows` rows over one panel in each of `streams` streams, decoding the weights in
 /// registers.
 INLINE void rows_by_blocks(
@@ -72,6 +79,7 @@ INLINE void rows_by_blocks(
     const size_t distance = p->stream_distance * p->panel_stride, x_stride = p->group_stride;
     const size_t y_distance = p->stream_distance * BORED_WIDTH;
     const int prefetches = ahead >= 0 && (!BYTES_AHEAD || rows == 1 || pass->is_first);
+    const int unrolled = unrolled_groups(format);
     const uint8_t *block = pass->block, *next = pass->next;
     const struct bored_input_group *x = pass->x;
     float scales[MOST_STREAMS][MOST_FACTORS] __attribute__((aligned(64)));
@@ -84,21 +92,25 @@ INLINE void rows_by_blocks(
     for (size_t left = pass->block_count; left; left--, block += shape->block_bytes * BORED_WIDTH) {
         UNROLLED for (int s = 0; s < streams; s++)
             read_block_factors(format, block + s * distance, scales[s], minimums[s]);
-        for (int g = 0; g < per_block; g++, x++) {
-            if (DOT_PREFETCH && rows > 1 && next) {
-                // Prefetch into L2, because these weights are needed much later.
-                UNROLLED for (int line = 0; line < share_bytes(format) / 2; line += 64)
-                    __builtin_prefetch(next + line, 0, 2);
-                next += shape->block_bytes * BORED_WIDTH / per_block / 2;
+        for (int first = 0; first < per_block; first += unrolled)
+            UNROLLED for (int i = 0; i < unrolled; i++, x++) {
+                const int g = first + i;
+                // Otherwise the compiler keeps the words that groups share, and spills them.
+                if (unrolled > 1) __asm__("" : "+r"(block));
+                if (DOT_PREFETCH && rows > 1 && next) {
+                    // Prefetch into L2, because these weights are needed much later.
+                    UNROLLED for (int line = 0; line < share_bytes(format) / 2; line += 64)
+                        __builtin_prefetch(next + line, 0, 2);
+                    next += shape->block_bytes * BORED_WIDTH / per_block / 2;
+                }
+                UNROLLED for (int s = 0; s < streams; s++) {
+                    const uint8_t *own = block + s * distance;
+                    if (prefetches) prefetch_share(format, own + ahead, g);
+                    const struct tile_weights w = {
+                        own, g, scales[s] + g * per_group, minimums[s] + g * per_group, NULL};
+                    group_tiles(kind_of(format), rows, w, x, x_stride, sums[s]);
+                }
             }
-            UNROLLED for (int s = 0; s < streams; s++) {
-                const uint8_t *own = block + s * distance;
-                if (prefetches) prefetch_share(format, own + ahead, g);
-                const struct tile_weights w = {
-                    own, g, scales[s] + g * per_group, minimums[s] + g * per_group, NULL};
-                group_tiles(kind_of(format), rows, w, x, x_stride, sums[s]);
-            }
-        }
     }
     UNROLLED for (int s = 0; s < streams; s++)
         UNROLLED for (int r = 0; r < rows; r++)
