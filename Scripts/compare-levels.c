@@ -108,7 +108,7 @@ static void quantized_products(int level) {
                 block[17] = (uint8_t)(round % 5 < 3 ? 122 : round % 2);
                 continue;
             }
-            if (format == BORED_F8_E4M3) {
+            if (format == BORED_F8_E4M3 || format == BORED_NVFP4) {
                 block[3] = (uint8_t)(0x34 + next() % 8);
                 continue;
             }
@@ -161,6 +161,17 @@ static void attention(int level) {
         };
         bored_attend(level, &a);
         absorb(output, output_count * 4);
+        size_t quantized_bytes =
+            ((size + 31) / 32 * BORED_KEY_BLOCK + 1 + padded / 2) * capacity * 2;
+        uint16_t *quantized = bored_allocate(quantized_bytes);
+        for (size_t i = 0; i < before + rows; i++)
+            bored_quantized_append(
+                level, &(struct bored_quantized_place){quantized, i, capacity, size, value_size},
+                key + i * size, value + i * value_size);
+        pages[0].run = quantized;
+        bored_attend_quantized(level, &a);
+        absorb(output, output_count * 4);
+        bored_free(quantized, quantized_bytes);
         bored_free(key, size * 108 * 4);
         bored_free(value, value_size * 108 * 4);
         bored_free(query, rows * groups * size * 4);
@@ -168,6 +179,31 @@ static void attention(int level) {
         bored_free(scratch, scratch_bytes);
         bored_free(run, page_bytes);
     }
+}
+
+static void recurrences(int level) {
+    enum { ROWS = 3, MOST = 144 };
+    float *x = numbers(3 * ROWS * MOST), *rates = numbers(ROWS * (MOST + 1));
+    float *before = numbers(MOST * MOST), *after = numbers(MOST * MOST), *y = numbers(ROWS * MOST);
+    for (size_t size = 16; size <= MOST; size += 16) {
+        const struct bored_delta delta = {
+            x, x + MOST, x + 2 * MOST, 3 * MOST, ROWS, size, rates, rates + MOST, MOST + 1,
+            size / 16 % 2, before, after, y, size};
+        bored_read_delta(level, &delta);
+        absorb(y, ROWS * size * 4);
+        absorb(after, size * size * 4);
+        const struct bored_scan scan = {
+            x, x + MOST, x + 2 * MOST, 3 * MOST, ROWS, size, 24, rates, rates + MOST, MOST + 1,
+            0.5f, before, after, y, size};
+        bored_scan_states(level, &scan);
+        absorb(y, ROWS * size * 4);
+        absorb(after, 24 * size * 4);
+    }
+    bored_balance_streams(level, y, x, rates, 4, 20, 1e-6f);
+    absorb(y, 24 * 4);
+    const float *const rows[] = {x, x + 3 * MOST}, *const biases[] = {rates, before};
+    bored_pool_rows(level, rows, biases, 2, MOST, MOST, y);
+    absorb(y, MOST * 4);
 }
 
 static void functions(int level) {
@@ -187,7 +223,7 @@ static void functions(int level) {
         bored_exponential(level, x, count, y);
         absorb(y, count * 4);
     }
-    for (int function = BORED_SILU; function <= BORED_CLAMPED_SILU; function++) {
+    for (int function = BORED_SILU; function <= BORED_SQUARED_RELU; function++) {
         bored_activate(level, function, x, NULL, COUNT, y);
         for (size_t i = 0; i < COUNT; i++)
             if (y[i] == y[i]) absorb(&y[i], 4);
@@ -256,6 +292,7 @@ int main(int count, char **arguments) {
     products(level);
     quantized_products(level);
     attention(level);
+    recurrences(level);
     functions(level);
     training(level);
     // Only checks that the probe's instructions exist on this CPU.
