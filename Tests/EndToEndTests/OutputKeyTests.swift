@@ -92,8 +92,9 @@ import Testing
         #expect(
             Set(try object(mesh.prompt("Hello!", through: peer)).keys)
                 == words(
-                    "text ids promptIds finish seed activations kvCache model modelDigest chain stats"
-                ))
+                    "text ids promptIds finish seed activations kvCache model modelDigest chain "
+                        + "stats")
+        )
         #expect(
             Set(try object(mesh.run(["model", "info", "boredling", "--json"] + data)).keys)
                 == words(
