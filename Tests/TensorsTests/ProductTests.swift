@@ -1,4 +1,5 @@
 import Primitives
+import Synchronization
 import Tensors
 import Testing
 
@@ -124,21 +125,29 @@ import Testing
 
     @Test func `products have the same bits where each kind has a level of its own`() {
         var random = SeededRandom(seed: 9)
-        let weights = matrix(scalar.halfBits(random.numbers(300 * 64)), outputs: 300, inputs: 64)
         let levels = fastLevels + [.scalar]
-        let mixed = Kernels(level: .scalar) { levels[$0.rawValue % levels.count] }
-        #expect(mixed.level(for: .float16Row) == levels[0])
-        for rowCount in [1, 2, 30] {
-            let x = buffer(random.numbers(rowCount * 64))
-            let results = [mixed, scalar].map { kernels in
-                var y = FloatBuffer(count: rowCount * 300)
-                var scratch = ProductScratch(rowCount: rowCount, inputCount: 64)
-                kernels.multiply(
-                    weights, by: x, rowCount: rowCount, into: &y, scratch: &scratch,
-                    pool: SerialFor())
-                return y.array().map(\.bitPattern)
+        let asked = Mutex<Set<ProductKind>>([])
+        let mixed = Kernels(level: .scalar) { kind in
+            asked.withLock { _ = $0.insert(kind) }
+            return levels[kind.rawValue % levels.count]
+        }
+        // Choosing a level can take a measurement, which small matrices don't repay.
+        for (inputs, kinds) in [(64, []), (1_024, [ProductKind.float16Row, .float16Rows])] {
+            let bits = scalar.halfBits(random.numbers(300 * inputs))
+            let weights = matrix(bits, outputs: 300, inputs: inputs)
+            for rowCount in [1, 2, 30] {
+                let x = buffer(random.numbers(rowCount * inputs))
+                let results = [mixed, scalar].map { kernels in
+                    var y = FloatBuffer(count: rowCount * 300)
+                    var scratch = ProductScratch(rowCount: rowCount, inputCount: inputs)
+                    kernels.multiply(
+                        weights, by: x, rowCount: rowCount, into: &y, scratch: &scratch,
+                        pool: SerialFor())
+                    return y.array().map(\.bitPattern)
+                }
+                #expect(results[0] == results[1])
             }
-            #expect(results[0] == results[1])
+            #expect(asked.withLock { $0 } == Set(kinds))
         }
     }
 

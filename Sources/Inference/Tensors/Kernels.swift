@@ -58,9 +58,7 @@ public enum ProductKind: Int, Sendable, CaseIterable {
 /// A row's result never depends on the other rows in the batch or on the number of threads.
 public struct Kernels: Sendable {
     public let level: KernelLevel
-    /// The SIMD target for each kind of matmul: single-token or batched, Float16 or quantized. If
-    /// empty, every matmul uses the default target.
-    private let productLevels: [KernelLevel]
+    private let productLevel: (@Sendable (ProductKind) -> KernelLevel)?
     /// An optional accelerator, such as a GPU, which decides which operations it takes over from
     /// the CPU.
     public let device: (any ComputeDevice)?
@@ -68,35 +66,34 @@ public struct Kernels: Sendable {
     /// Selects the compute kernels for a SIMD target. Traps if this CPU does not support a target.
     ///
     /// - Parameter productLevel: the target for each kind of matmul, for CPUs on which no single
-    ///   target is fastest at all of them.
+    ///   target is fastest at all of them. Its answers must not change. It is called only for large
+    ///   matrices, so a process that multiplies none never pays for finding out.
     public init(
         level: KernelLevel, device: (any ComputeDevice)? = nil,
-        productLevel: ((ProductKind) -> KernelLevel)? = nil
+        productLevel: (@Sendable (ProductKind) -> KernelLevel)? = nil
     ) {
-        productLevels = productLevel.map { ProductKind.allCases.map($0) } ?? []
-        precondition(
-            level.isSupported && productLevels.allSatisfy(\.isSupported),
-            "this CPU does not support the SIMD target")
+        precondition(level.isSupported, "this CPU does not support the SIMD target")
+        self.productLevel = productLevel
         self.level = level
         self.device = device
     }
 
-    public func level(for kind: ProductKind) -> KernelLevel {
-        productLevels.isEmpty ? level : productLevels[kind.rawValue]
-    }
-
-    func level(rowCount: Int, format: CInt) -> KernelLevel {
-        level(
-            for: .init(isQuantized: WeightFormat(code: Int(format)).isQuantized, rowCount: rowCount)
-        )
+    /// The SIMD target of a matmul.
+    func level(of product: bored_product) -> KernelLevel {
+        guard let productLevel, unsafe product.input_count * product.output_count >= 1 << 18 else {
+            return level
+        }
+        let isQuantized = unsafe WeightFormat(code: Int(product.format)).isQuantized
+        return unsafe productLevel(.init(isQuantized: isQuantized, rowCount: product.row_count))
     }
 
     var code: CInt { level.code }
 
-    /// The number of 32-row weight panels that the matmul kernel processes together, for a batch of
-    /// `rowCount` tokens.
-    func panelsTogether(rowCount: Int, format: CInt) -> Int {
-        let level = level(rowCount: rowCount, format: format)
+    /// The number of 32-row weight panels that the matmul kernel processes together.
+    func panelsTogether(in product: bored_product) -> Int {
+        let (level, rowCount, format) = unsafe (
+            level(of: product), product.row_count, product.format
+        )
         if level == .avx512 || level == .avx512bw {
             return rowCount == 1 || format == WeightFormat.float16.code && rowCount <= 3 ? 4 : 2
         }
@@ -108,16 +105,19 @@ public struct Kernels: Sendable {
     /// several hardware prefetchers busy. It exceeds one only if all the accumulators fit in
     /// registers and, for quantized weights, only where that measured faster. Matches STREAMS,
     /// ROW_STREAMS and PASS_STREAMS in each SIMD target's C file.
-    func streamCount(rowCount: Int, format: CInt) -> Int {
+    func streamCount(of product: bored_product) -> Int {
+        let (level, rowCount, format) = unsafe (
+            level(of: product), product.row_count, product.format
+        )
         guard format != WeightFormat.float8.code else { return 1 }
         let isHalf = format == WeightFormat.float16.code
         let mostRows =
-            switch level(rowCount: rowCount, format: format) {
+            switch level {
             case .scalar, .neon, .dotprod, .i8mm: isHalf ? 1 : 0
             case .avx2: isHalf ? 4 : 6
             case .avx512, .avx512bw: isHalf ? 7 : 0
             }
-        return rowCount <= mostRows ? panelsTogether(rowCount: rowCount, format: format) : 1
+        return unsafe rowCount <= mostRows ? panelsTogether(in: product) : 1
     }
 }
 

@@ -75,11 +75,11 @@ extension Kernels {
             return
         }
         nonisolated(unsafe) let product = unsafe product
-        let code = unsafe level(rowCount: product.row_count, format: product.format).code
+        let code = unsafe level(of: product).code
         let parts = unsafe ProductParts(
             product, panelCount: matrix.panelCount, threadCount: pool.threadCount,
-            least: panelsTogether(rowCount: product.row_count, format: product.format),
-            streamCount: streamCount(rowCount: product.row_count, format: product.format))
+            least: panelsTogether(in: product),
+            streamCount: streamCount(of: product))
         let work = unsafe product.row_count * product.input_count * product.output_count
         pool.run(partCount: parts.count, work: work, isLocal: true) { index in
             let (rows, panels, streamDistance) = parts[index]
@@ -303,15 +303,14 @@ extension Kernels {
                 groupCount += unsafe rowCount * product.group_stride
                 unsafe product.groups = UnsafePointer(scratch.groups(count: groupCount) + first)
             }
-            let format = matrix.format.code
-            let together = panelsTogether(rowCount: rowCount, format: format)
+            let together = unsafe panelsTogether(in: product)
             let panelWork = rowCount * matrix.inputCount * PanelMatrix.panelWidth
             let partSize = max(1, Self.listedWork / panelWork / together) * together
             let end = partCount + (matrix.panelCount + partSize - 1) / partSize
             unsafe list.cuts.append(
                 ProductList.Cut(
                     product: product, partSize: partSize,
-                    streamCount: streamCount(rowCount: rowCount, format: format),
+                    streamCount: streamCount(of: product),
                     parts: partCount..<end, roundsRows: isRounded && !isAgain))
             partCount = end
         }
@@ -331,7 +330,7 @@ extension Kernels {
     /// concurrent streams to speed up prefetching, and then any panels left over.
     private func multiply(_ cut: ProductList.Cut, part: Int) {
         var product = unsafe cut.product
-        let code = unsafe level(rowCount: product.row_count, format: product.format).code
+        let code = unsafe level(of: product).code
         let first = (part - cut.parts.lowerBound) * cut.partSize
         let end = unsafe min(product.panel_end, first + cut.partSize)
         let wholeEnd = unsafe min(end, product.output_count / PanelMatrix.panelWidth)
