@@ -6,7 +6,8 @@ import Testing
 struct EightBitTests {
     /// Builds a directory with a 4 x 3 query matrix for one head, in 2 x 2 blocks.
     private static func folder(
-        _ fields: String, scaleShape: [Int], scales: [Float], type: String = "ministral3"
+        _ fields: String, scaleShape: [Int], scales: [Float], type: String = "ministral3",
+        scaleSuffix: String = "_scale_inv"
     ) throws(CheckpointError) -> Checkpoint {
         // The smallest value, 1, the largest value, 2^-6, -1 and others.
         let matrix: [UInt8] = [
@@ -16,7 +17,7 @@ struct EightBitTests {
         let end = 12 + 4 * scales.count
         let header =
             "{\"\(name)\":{\"dtype\":\"F8_E4M3\",\"shape\":[4,3],\"data_offsets\":[0,12]},"
-            + "\"\(name)_scale_inv\":{\"dtype\":\"F32\",\"shape\":\(scaleShape),"
+            + "\"\(name)\(scaleSuffix)\":{\"dtype\":\"F32\",\"shape\":\(scaleShape),"
             + "\"data_offsets\":[12,\(end)]}}"
         let bytes = matrix + scales.flatMap { GGUFBuilder.integer($0.bitPattern) }
         let configuration =
@@ -50,6 +51,13 @@ struct EightBitTests {
             ",\"weight_block_size\":[2,2]", scaleShape: [2, 2], scales: [1, 2, 4, 8], type: type)
         let row = try checkpoint.floats("blk.0.attn_q.weight", rows: 1..<2)
         #expect(row == [0x1p-6, -1, 4])
+    }
+
+    @Test func `a matrix without its scales is named`() {
+        let error = #expect(throws: CheckpointError.self) {
+            try Self.folder("", scaleShape: [1], scales: [1], scaleSuffix: "_other")
+        }
+        #expect(error?.description.contains("q_proj.weight': expected FP8 scales") == true)
     }
 
     /// Builds a directory with a 2 x 128 matrix in which each scale covers `blockWidth` columns.

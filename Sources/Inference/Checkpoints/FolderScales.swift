@@ -40,6 +40,18 @@ extension FolderTensors {
                 || Self.unusedEnds.contains(where: $0.name.hasSuffix)
         }
     }
+
+    /// Throws if an FP8 matrix has no scales, unless `keepUsed` drops it.
+    func requireScales(keepUsed: (inout [TensorEntry]) -> Void) throws(CheckpointError) {
+        for entry in entries where entry.type == .f8e4m3 && entry.name.hasSuffix(".weight") {
+            var used = [entry]
+            keepUsed(&used)
+            guard !used.isEmpty else { continue }
+            throw .tensor(
+                file: files[entry.fileIndex].name, name: entry.name,
+                expected: "FP8 scales in a weight_scale_inv or weight_scale tensor", found: "none")
+        }
+    }
 }
 
 extension StoredScales.Block {

@@ -50,6 +50,7 @@ public enum SafetensorsDirectory {
         }
         try requireNoQuantization(folder.entries, files)
         let visionTensors = folder.entries.compactMap(TensorNames.visionTensor)
+        try folder.requireScales { nameCanonically(&$0, configuration) }
         nameCanonically(&folder.entries, configuration)
         try requireAllParts(of: folder.entries, configuration, files)
         if configuration.isEncoder { folder.entries += try readDense(of: directory) }
