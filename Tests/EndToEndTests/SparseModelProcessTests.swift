@@ -49,7 +49,8 @@ import Testing
         let match = try #require(
             offer.output.firstMatch(of: /--expert-memory\s+(\d+)/), "\(offer.output)")
         #expect(offer.code == 1)
-        try mesh.start(0, peer: nil, ["--model", "tiny", "--expert-memory", "\(match.1)"] + memory)
+        try mesh.start(
+            0, peer: nil, ["--model", "tiny", "--expert-memory", "\(match.1)%"] + memory)
         for options in [Self.options, Self.options + ["--kv-cache", "q8"]] {
             let alone = try mesh.prompt(Self.text, options)
             let served = try mesh.prompt(Self.text, through: try mesh.address(0), options)
@@ -57,6 +58,21 @@ import Testing
             #expect(alone.field("ids") != nil && alone.field("ids") == served.field("ids"))
             #expect(!served.output.contains("too large"))
         }
+        #expect(mesh.log(0).contains("reads the rest from disk"))
+    }
+
+    @Test func `a model is too large if it would not fit with its experts on disk either`() throws {
+        let mesh = try ProcessMesh(named: "disk")
+        for data in [mesh.data(0), mesh.clientData] { _ = try bring("deepseek4", mesh, to: data) }
+        let info = try mesh.run([
+            "model", "plan", "tiny", "--alone", "--json", "--data", mesh.clientData,
+        ])
+        let needed = try #require(info.field("neededBytes").flatMap { Int($0) })
+        try mesh.start(
+            0, peer: nil, ["--model", "tiny", "--expert-memory", "1", "--memory", "\(needed / 3)"])
+        let served = try mesh.prompt(
+            Self.text, through: try mesh.address(0), Self.options + ["--wait", "3"])
+        #expect(served.code != 0 && served.output.contains("too large"), "\(served.output)")
     }
 
     @Test func `a model that was stored without its indexer stays so`() throws {

@@ -12,7 +12,8 @@ import Wire
 
     private func shortage(neighborhoodLimit: Int = 128) -> ModelShortage? {
         mesh.holders.shortage(
-            for: mesh.model.signed.manifest, neighborhoodLimit: neighborhoodLimit)
+            for: mesh.model.signed.manifest, neighborhoodLimit: neighborhoodLimit
+        ) { _, _ in nil }
     }
 
     @Test mutating func `loading nodes explain missing layers before nodes in use do`() {

@@ -54,9 +54,6 @@ public struct NodeLoopSettings: Sendable {
     public var asksRouter = false
     /// Whose sandboxed programs the node runs.
     public var jobs = JobPermission.nobody
-    /// The percentage of each mixture-of-experts layer that stays in memory if its model is larger
-    /// than the node's memory. Below 100, the other experts are read from disk.
-    public var expertMemoryPercent = 100
 
     public init(node: NodeSettings, listen: PeerAddress) {
         self.node = node
@@ -76,11 +73,10 @@ public struct NodeLoopSettings: Sendable {
         settings.ownerRules = ownerRules
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
-        guard expertMemoryPercent < 100 else { return settings }
-        settings.layerMemory = { [percent = expertMemoryPercent, memory = node.memoryByteCount] in
-            let sizes = $0.layerPieces.map(\.byteCount)
-            guard sizes.reduce(0, +) > memory,
-                let shape = try? ModelShape(decoding: $0.shape), shape.layerCount == sizes.count
+        settings.residentByteCounts = { manifest, percent in
+            let sizes = manifest.layerPieces.map(\.byteCount)
+            guard let shape = try? ModelShape(decoding: manifest.shape),
+                shape.layerCount == sizes.count
             else { return nil }
             return sizes.enumerated().map { layer, size in
                 UInt64(
@@ -609,8 +605,7 @@ extension NodeLoop {
         compute.require { [engine, store, answers, settings = node.settings] in
             var microseconds: Int?
             if let manifest, let store, let shape = try? ModelShape(decoding: manifest.shape) {
-                let sizes = settings.layerMemory?(manifest) ?? manifest.layerPieces.map(\.byteCount)
-                let memory = sizes[layers.range]
+                let memory = settings.layerByteCounts(of: manifest)[layers.range]
                 let pieces = zip(layers.range.map(manifest.piece(ofLayer:)), memory).map {
                     try? store.readPiece($0, isGuarded: true, isCopied: $1 < $0.byteCount)
                 }

@@ -166,8 +166,8 @@ extension Node {
         }
         let nodes = states.indices.sorted { ranks[$0] < ranks[$1] }
             .map { Neighbor(states[$0].state, states[$0].record) }
-        return Recruitment(for: WantedModel(manifest), among: nodes) { node in
-            takesModels(node) && (isInRegion(node) || !sessions.isKnown(node))
+        return Recruitment(for: manifest, among: nodes, resident: settings.residentByteCounts) {
+            takesModels($0) && (isInRegion($0) || !sessions.isKnown($0))
         }
     }
 

@@ -89,8 +89,9 @@ extension Node {
     /// there may be unknown nodes. Nodes that are not idle count, because they will return.
     public func shortage(of model: Digest, at now: Instant) -> ModelShortage? {
         guard let manifest = pieceCore.manifest(model)?.manifest else { return nil }
-        return holders(of: model, at: now)
-            .shortage(for: manifest, neighborhoodLimit: settings.neighbourhoodLimit)
+        return holders(of: model, at: now).shortage(
+            for: manifest, neighborhoodLimit: settings.neighbourhoodLimit,
+            resident: settings.residentByteCounts)
     }
 
     /// Downloads a piece for the driver's own use, such as the embedding and output head.
@@ -143,6 +144,13 @@ extension Node {
         let events = catalog.layersLoaded(
             layers, of: model, layerMicroseconds: layerMicroseconds, holderCount: sources.count)
         apply(events, at: now)
+        if layerMicroseconds != nil, !events.isEmpty, let manifest = manifest(model)?.manifest {
+            let resident = settings.layerByteCounts(of: manifest)[layers.range].reduce(0, +)
+            let whole = layers.range.reduce(0) { $0 + manifest.piece(ofLayer: $1).byteCount }
+            let entry = NodeLogEntry.expertsOnDisk(
+                model: manifest.name, resident: resident, of: whole)
+            if resident < whole { apply([CatalogEvent.log(entry)], at: now) }
+        }
         settle(at: now, into: &outbox)
     }
 

@@ -55,9 +55,13 @@ public struct NodeSettings: Sendable {
     /// Derives the work of each of a model's layers from its manifest. If it returns nil, the node
     /// neither claims nor pays for work on that model.
     public var layerWork: @Sendable (ModelManifest) -> [LayerWork]? = { _ in nil }
-    /// Derives from a manifest the memory that each of a model's layers takes here. Returns nil if
-    /// each takes its full size. It is set only if the node may read experts from disk.
-    public var layerMemory: (@Sendable (ModelManifest) -> [UInt64]?)?
+    /// The percentage of each mixture-of-experts layer that stays in memory if its model is larger
+    /// than the node's memory. Below 100, the other experts are read from disk.
+    public var expertMemoryPercent = 100
+    /// Derives from a manifest the memory that each of a model's layers takes if only a percentage
+    /// of it stays there. Returns nil if it can't be told.
+    public var residentByteCounts: ResidentByteCounts = { _, _ in nil }
+    public typealias ResidentByteCounts = @Sendable (ModelManifest, _ percent: Int) -> [UInt64]?
     public var trust = TrustSettings()
     public var circle = CircleSettings()
     /// The hours, threads and daily traffic to which the owner limits the node. The driver enforces
@@ -75,13 +79,20 @@ public struct NodeSettings: Sendable {
     }
 
     var capabilities: Capabilities {
-        layerMemory == nil ? [.quantizedCache] : [.quantizedCache, .readsExperts]
+        expertMemoryPercent == 100 ? [.quantizedCache] : [.quantizedCache, .readsExperts]
+    }
+
+    /// The memory that each of a model's layers takes on this node.
+    public func layerByteCounts(of manifest: ModelManifest) -> [UInt64] {
+        let sizes = manifest.layerPieces.map(\.byteCount)
+        guard expertMemoryPercent < 100, sizes.reduce(0, +) > memoryByteCount else { return sizes }
+        return residentByteCounts(manifest, expertMemoryPercent) ?? sizes
     }
 
     /// Describes a model to this node's layer placement.
     func wanted(_ manifest: ModelManifest) -> WantedModel {
         var model = WantedModel(manifest)
-        model.layerByteCounts = layerMemory?(manifest) ?? model.layerByteCounts
+        model.layerByteCounts = layerByteCounts(of: manifest)
         return model
     }
 

@@ -77,6 +77,15 @@ public struct Settings: Sendable {
         return value
     }
 
+    /// Parses a command-line option's value as a whole percentage from 1 to 100, with or without
+    /// the percent sign. Nil if the option is not set.
+    public func percentage(_ name: String) throws(UsageError) -> Int? {
+        guard let text = string(name) else { return nil }
+        guard let value = Int(text.dropLast(text.hasSuffix("%") ? 1 : 0)), (1...100).contains(value)
+        else { throw wrong(name, text, "an integer from 1 to 100") }
+        return value
+    }
+
     /// Parses a command-line option's value as a number, and throws unless it is in `range`. Nil if
     /// the option is not set.
     public func number(_ name: String, in range: ClosedRange<Double>) throws(UsageError) -> Double?

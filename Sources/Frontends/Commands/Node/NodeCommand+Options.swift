@@ -90,7 +90,7 @@ extension NodeCommand {
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
-        loop.expertMemoryPercent = try settings.integer("expert-memory", in: 1...100) ?? 100
+        loop.node.expertMemoryPercent = try settings.percentage("expert-memory") ?? 100
         loop.jobs = try settings.jobPermission()
         loop.cacheByteLimit =
             try settings.byteCount("cache")

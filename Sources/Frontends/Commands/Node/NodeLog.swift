@@ -60,6 +60,11 @@ struct NodeLog {
             write("fetching", "\(count) pieces of \(model) from peers")
         case .ready(let model, let layers):
             write("ready", "\(model) layers \(layers.inclusiveText)")
+        case .expertsOnDisk(let model, let resident, let whole):
+            let (part, all) = (sizeText(Int(resident)), sizeText(Int(whole)))
+            write(
+                "experts", "\(model) keeps \(part) of \(all) in memory and reads the rest from disk"
+            )
         case .loadFailed(let model, let layers):
             write(
                 "failed",

@@ -11,13 +11,19 @@ package struct Recruitment {
     private let servers: [Neighbor]
     /// The nodes of the circle that could be asked: the idle ones first, then by distance.
     private let candidates: [Neighbor]
+    /// How much memory is missing even if every node of the circle helps, or nil if it may fit.
+    let shortage: ModelShortage?
 
     /// Nil if there is nobody to ask.
     ///
     /// - Parameters:
     ///   - nodes: Every known node, nearest first.
     ///   - takesModels: Returns whether a node serves the models that this client asks for.
-    init?(for model: WantedModel, among nodes: [Neighbor], takesModels: (NodeID) -> Bool) {
+    init?(
+        for manifest: ModelManifest, among nodes: [Neighbor],
+        resident: NodeSettings.ResidentByteCounts, takesModels: (NodeID) -> Bool
+    ) {
+        let model = WantedModel(manifest)
         let present = nodes.filter { $0.presence != .leaving }
         // A node that is not idle lists the models that it serves without any layers.
         func isServer(_ node: Neighbor) -> Bool {
@@ -29,17 +35,7 @@ package struct Recruitment {
         self.model = model
         servers = present.filter(isServer)
         candidates = others.filter { $0.presence == .idle } + others.filter { $0.presence != .idle }
-    }
-
-    /// How much memory is missing even if every node of the circle helps, or nil if it may fit.
-    var shortage: ModelShortage? {
-        let nodes = servers + candidates
-        guard !nodes.contains(where: \.readsExperts) else { return nil }
-        let (lent, missing) = model.room(at: nodes)
-        guard missing > 0 else { return nil }
-        return ModelShortage(
-            neededByteCount: model.layerByteCounts.reduce(0, +), lentByteCount: lent,
-            nodeCount: nodes.count, missingByteCount: missing)
+        shortage = ModelShortage(of: manifest, at: servers + candidates, resident: resident)
     }
 
     /// Whether a model would fit the nodes' memory, were it not for one copy of each loaded layer

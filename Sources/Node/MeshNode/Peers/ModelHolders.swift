@@ -85,7 +85,10 @@ package struct ModelHolders: Sendable {
 
     /// How much memory the nodes that serve a model lack to hold all of it, or nil if it fits or
     /// that can't be told. Nodes that are not idle count, because they will return.
-    package func shortage(for manifest: ModelManifest, neighborhoodLimit: Int) -> ModelShortage? {
+    package func shortage(
+        for manifest: ModelManifest, neighborhoodLimit: Int,
+        resident: NodeSettings.ResidentByteCounts
+    ) -> ModelShortage? {
         guard isComplete(neighborhoodLimit) else { return nil }
         var nodes = self.nodes
         nodes.removeAll { node in
@@ -95,14 +98,7 @@ package struct ModelHolders: Sendable {
             }
             return !isHolder && !node.pending.contains { $0.model == model }
         }
-        let wanted = WantedModel(manifest)
-        let (lent, missing) = wanted.room(at: nodes)
-        guard missing > 0, !nodes.isEmpty, !nodes.contains(where: \.readsExperts) else {
-            return nil
-        }
-        return ModelShortage(
-            neededByteCount: wanted.layerByteCounts.reduce(0, +), lentByteCount: lent,
-            nodeCount: nodes.count, missingByteCount: missing)
+        return ModelShortage(of: manifest, at: nodes, resident: resident)
     }
 
     /// Whether every holder of the model is among the gossip neighbors, whose memory is known.
