@@ -56,6 +56,43 @@ import Transformers
         #expect(chat.tools.map(\.name) == ["f"])
     }
 
+    @Test func `a history keeps an older call, a nameless one and a result in JSON`() throws {
+        let chat = try chat(
+            "/v1/chat/completions",
+            #"""
+            "messages":[\#(Self.user),{"role":"assistant","function_call":{"name":"f"}},
+            {"role":"function","name":"f","content":{"a":1}},
+            {"role":"assistant","tool_calls":[{"function":{"name":null}}]},\#(Self.user)]
+            """#)
+        let names = [1, 3].map { chat.messages[$0].at("tool_calls.0.function.name")?.string }
+        #expect(names == ["f", ""])
+        #expect(chat.messages[2]["content"]?.string == #"{"a": 1}"#)
+        let roles = #"{"role":"control","content":"thinking"},{"role":"User","content":"a"}"#
+        let ollama = try self.chat("/api/chat", #""model":"m","messages":[\#(roles)]"#)
+        #expect(ollama.messages.map { $0["role"]?.string } == ["user"])
+    }
+
+    @Test(arguments: ["/v1/chat/completions", "/v1/responses", "/v1/messages", "/api/chat"])
+    func `every API passes variables to the chat template`(path: String) throws {
+        let fields = #""model":"m","input":"a","messages":[\#(Self.user)]"#
+        let chat = try chat(path, fields + #","chat_template_kwargs":{"tone":"dry"}"#)
+        #expect(chat.variables["tone"] == .string("dry"))
+    }
+
+    @Test(arguments: ["codex_exec", "other"])
+    func `only Codex learns of a full context through an event`(originator: String) throws {
+        var call = TestCall("/v1/responses", #"{"input":"a","stream":true}"#).call
+        call.headers["originator"] = originator
+        guard case .answer(_, var writer) = try Gateway.action(for: call) else {
+            throw TestFailure(text: "no answer is asked for")
+        }
+        let full = GatewayError(InvalidRequest.contextLengthExceeded(tokenCount: 9, limit: 8))
+        #expect(writer.streams(full) == (originator != "other"))
+        #expect(!writer.streams(GatewayError(.invalidRequest, "No.")))
+        let event = writer.write(.failed(full))
+        #expect(event.contains("response.failed") && event.contains("context_length_exceeded"))
+    }
+
     @Test func `a custom tool is called with plain text`() throws {
         let body = #"{"input":"a","tools":[{"type":"custom","name":"patch"}]}"#
         let text = #"<tool_call>{"name": "patch", "arguments": {"input": "a\nb"}}</tool_call>"#

@@ -396,7 +396,11 @@ public struct GatewayServer: ~Copyable {
             return
         }
         metrics.note(event, of: id, at: now)
-        if case .failed(let error) = event, !exchange.hasBegun { return fail(id, error) }
+        if case .failed(let error) = event, !exchange.hasBegun,
+            exchange.writer?.streams(error) != true
+        {
+            return fail(id, error)
+        }
         if exchange.isStream, !exchange.hasBegun { exchange.begin(id, on: &http) }
         let text = exchange.write(event, at: now)
         if !text.isEmpty { http.send(Array(text.utf8), to: id) }

@@ -77,10 +77,16 @@ public protocol AnswerWriter: Sendable {
     /// Serializes a generation event and returns the text to append to the HTTP response body. A
     /// `failed` event only arrives after the body has started.
     mutating func write(_ event: AnswerEvent) -> String
+    /// Whether an error goes into the body even if that has not started, instead of an HTTP status.
+    func streams(_ error: GatewayError) -> Bool
     /// Returns an event without content for a stream that has been silent. Parsers discard
     /// comments, so only an event resets a client's idle timeout.
     mutating func keepalive() -> String
     /// Returns the rest of the HTTP response body, once all of the request's generations have
     /// ended.
     mutating func finish() -> String
+}
+
+extension AnswerWriter {
+    public func streams(_ error: GatewayError) -> Bool { false }
 }

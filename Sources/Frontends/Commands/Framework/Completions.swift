@@ -38,7 +38,7 @@ public enum Completions {
     }
 
     private static func takesFile(_ option: OptionSpecification) -> Bool {
-        ["FILE", "DIR"].contains(option.form)
+        ["FILE", "DIR", "MODEL=FILE"].contains(option.form)
     }
 
     private static func takesModel(_ option: OptionSpecification) -> Bool {

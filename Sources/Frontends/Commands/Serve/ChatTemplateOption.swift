@@ -21,7 +21,7 @@ extension Settings {
                 throw CommandError("Cannot use \(path). \(error)")
             }
             // Any text is valid Jinja, including tokenizer_config.json and Ollama's templates.
-            guard source.contains("{%"), source.contains("messages"),
+            guard source.contains("{%") || source.contains("{{"), source.contains("messages"),
                 (try? TextFile.json(path)) == nil
             else {
                 throw CommandError(

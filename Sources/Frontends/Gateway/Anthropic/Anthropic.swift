@@ -100,6 +100,7 @@ enum Anthropic {
     private static func readThinking(
         _ fields: RequestFields, into chat: inout Chat
     ) throws(GatewayError) {
+        chat.variables = try fields.templateVariables()
         switch try fields.object("thinking")?.string("type") {
         case "enabled", "adaptive": chat.variables.add(.bool(true), for: "enable_thinking")
         case "disabled": chat.variables.add(.bool(false), for: "enable_thinking")

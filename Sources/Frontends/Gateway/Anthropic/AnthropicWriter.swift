@@ -208,7 +208,8 @@ struct AnthropicWriter: AnswerWriter {
         line.add("input_tokens", promptTokenCount - readCount)
         line.add("cache_read_input_tokens", readCount)
         line.add("cache_creation_input_tokens", 0)
-        line.add("cached_tokens", cachedCount)
+        // Clients keep an unknown field's first value, so it waits for the final one.
+        if end != nil { line.add("cached_tokens", cachedCount) }
         line.add("output_tokens", end?.tokenCount ?? 0)
         return line
     }

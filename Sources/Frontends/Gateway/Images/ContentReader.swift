@@ -35,6 +35,7 @@ struct ContentReader {
     ) throws(GatewayError) -> MessageContent? {
         guard let value = fields[name] else { return nil }
         if let text = value.string { return MessageContent(text) }
+        if author == .tool, value.array == nil { return MessageContent(value.text) }
         guard value.array != nil, let parts = try fields.objects(name) else {
             throw fields.wrong(
                 name,

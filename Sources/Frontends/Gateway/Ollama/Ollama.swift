@@ -61,7 +61,7 @@ enum Ollama {
         _ chat: Chat, _ fields: RequestFields, _ call: GatewayCall, _ kind: OllamaWriter.Kind
     ) throws(GatewayError) -> GatewayAction {
         var chat = chat
-        chat.variables = OllamaRequest.variables(fields)
+        chat.variables = try OllamaRequest.variables(fields)
         let request = try OllamaRequest.read(fields, .chat(chat), call)
         let isStream = try fields.bool("stream") ?? true
         return .answer(request, OllamaWriter(call, chat, request, kind, isStream: isStream))

@@ -49,8 +49,8 @@ enum OllamaRequest {
 
     /// Converts an Ollama request's `think` field (a Boolean or a reasoning effort level) to chat
     /// template variables.
-    static func variables(_ fields: RequestFields) -> JSONObject {
-        var variables = JSONObject()
+    static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
+        var variables = try fields.templateVariables()
         guard let think = fields["think"] else { return variables }
         variables.add(.bool(think.bool ?? true), for: "enable_thinking")
         if think.string != nil { variables.add(think, for: "reasoning_effort") }
@@ -63,7 +63,7 @@ enum OllamaRequest {
         let latest = RequestFields.latestIndex(in: messages)
         for (index, message) in messages.enumerated() {
             turns.reader.isInHistory = index < latest
-            let role = try message.required("role", message.string("role"))
+            let role = try message.required("role", message.string("role")).lowercased()
             let content = try content(of: message, by: turns.author(of: role), &turns.reader)
             switch role {
             case "tool":
@@ -77,10 +77,12 @@ enum OllamaRequest {
                 for call in calls {
                     let function = try call.required("function", call.object("function"))
                     turns.add(
-                        callOf: try function.required("name", function.string("name")),
+                        callOf: try function.string("name") ?? "",
                         id: try call.string("id") ?? "",
                         arguments: function["arguments"] ?? .members([:]))
                 }
+            // Ollama hands any role to the template, such as Granite's `control`.
+            case _ where index < latest: break
             default:
                 throw message.wrong(
                     "role",

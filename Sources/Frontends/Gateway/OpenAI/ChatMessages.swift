@@ -16,8 +16,11 @@ enum ChatMessages {
             reader.isInHistory = index < latest
             // A tool message can't hold images, so agents send them in a user message after it.
             let role = message["role"]?.string.flatMap { roles[$0] }
-            followsResult = role == "tool" || role == "user" && followsResult
-            messages.append(.object(try read(message: message, isFromTool: followsResult, &reader)))
+            followsResult = role == "tool" || role != "assistant" && followsResult
+            messages.append(
+                .object(
+                    try read(
+                        message: message, isFromTool: followsResult && role != "system", &reader)))
         }
         return Chat(messages: messages, images: reader.images)
     }
@@ -60,14 +63,17 @@ enum ChatMessages {
         "tool": "tool", "function": "tool",
     ]
 
-    /// Parses the `tool_calls` of an assistant message in a request's chat history.
+    /// Parses the `tool_calls`, or the older `function_call`, of an assistant message in a
+    /// request's chat history.
     private static func calls(_ message: RequestFields) throws(GatewayError) -> [JSONValue] {
         var calls: [JSONValue] = []
-        for call in try message.objects("tool_calls") ?? [] {
+        let legacy = try message.object("function_call")
+        for call in try message.objects("tool_calls") ?? (legacy == nil ? [] : [message]) {
             let custom = try call.object("custom")
-            let function = try call.required("function", call.object("function") ?? custom)
+            let function = try call.required(
+                "function", call.object("function") ?? custom ?? legacy)
             var named = JSONObject()
-            named.add(.string(try function.required("name", function.string("name"))), for: "name")
+            named.add(.string(try function.string("name") ?? ""), for: "name")
             let input = custom?["input"].map(Tool.arguments(freeform:))
             named.add(function["arguments"] ?? input ?? .string("{}"), for: "arguments")
             var result = JSONObject()

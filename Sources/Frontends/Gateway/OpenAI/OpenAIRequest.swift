@@ -102,7 +102,7 @@ extension OpenAI {
     /// Collects optional chat template variables from an OpenAI chat request. Reasoning effort and
     /// verbosity are only hints to the model.
     private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
-        var variables = try fields.object("chat_template_kwargs")?.object ?? JSONObject()
+        var variables = try fields.templateVariables()
         // Different services spell the reasoning switch differently.
         let type = try fields.object("thinking")?.string("type")
         let isOn = try fields.object("reasoning")?.bool("enabled") ?? type.map { $0 != "disabled" }

@@ -94,7 +94,7 @@ enum Responses {
     /// Converts a Responses API request's reasoning effort and verbosity hints to chat template
     /// variables.
     private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
-        var variables = JSONObject()
+        var variables = try fields.templateVariables()
         if let effort = try fields.object("reasoning")?.string("effort") {
             variables.add(.string(effort), for: "reasoning_effort")
             if effort == "none" { variables.add(.bool(false), for: "enable_thinking") }

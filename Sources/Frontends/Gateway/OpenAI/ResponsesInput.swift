@@ -46,7 +46,7 @@ enum ResponsesInput {
             let heading = MessageContent("Message from \(author):")
             turns.add([heading, content].compactMap { $0 }.lines, by: "user")
         case "function_call", "custom_tool_call":
-            let name = try item.required("name", item.string("name"))
+            let name = try item.string("name") ?? ""
             let input = item["input"].map(Tool.arguments(freeform:))
             turns.add(
                 callOf: ToolNamespace.qualified(name, in: try item.string("namespace")),

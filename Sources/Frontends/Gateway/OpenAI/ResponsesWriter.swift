@@ -9,6 +9,7 @@ struct ResponsesWriter: AnswerWriter {
     private let chat: Chat
     private let request: AnswerRequest
     private let settings: [(name: String, json: String)]
+    private let isForCodex: Bool
     private let identifier: String
     private let secondsSince1970: Int
     private var reader: AnswerReader?
@@ -50,6 +51,7 @@ struct ResponsesWriter: AnswerWriter {
         self.isStream = isStream
         self.chat = chat
         self.settings = settings
+        isForCodex = call.headers["originator"]?.lowercased().hasPrefix("codex") == true
         identifier = call.identifier
         secondsSince1970 = call.secondsSince1970
     }
@@ -81,6 +83,11 @@ struct ResponsesWriter: AnswerWriter {
             self.error = error
             return lifecycle("failed", "failed")
         }
+    }
+
+    /// Codex trims its history only after an event. After a status, it repeats the request.
+    func streams(_ error: GatewayError) -> Bool {
+        isStream && isForCodex && error.code == "context_length_exceeded"
     }
 
     mutating func keepalive() -> String {

@@ -257,3 +257,10 @@ extension RequestFields {
         return try integer(name, in: least ... .max)
     }
 }
+
+extension RequestFields {
+    /// The variables that a request in any API passes to the chat template.
+    func templateVariables() throws(GatewayError) -> JSONObject {
+        try object("chat_template_kwargs")?.object ?? JSONObject()
+    }
+}

@@ -31,7 +31,9 @@ struct Turns {
     /// Who wrote a chat's next fragment by `role`. A user message that directly follows a tool
     /// result counts as the tool's, because agents attach its images and files there.
     func author(of role: String) -> ContentReader.Author {
-        let followsResult = role == "user" && turns.last { $0.role != "user" }?.role == "tool"
+        let followsResult =
+            role == "user"
+            && turns.last { $0.role != "user" && $0.role != "system" }?.role == "tool"
         return ContentReader.Author(role: role, isFromTool: role == "tool" || followsResult)
     }
 
