@@ -88,7 +88,9 @@ public struct FleetModel: Sendable {
     }
 
     private func missingMemory(in fleet: FleetSnapshot) -> Obstacle? {
-        guard fleet.omittedCount == 0 else { return nil }
+        guard fleet.omittedCount == 0, !fleet.members.contains(where: \.readsExperts) else {
+            return nil
+        }
         let layer = max(1, about.layersByteCount / UInt64(about.layerCount))
         let offers = fleet.members.compactMap(\.state).filter(\.isWorking).map {
             UInt64(min($0.memoryMebibytes, 1 << 30)) << 20

@@ -17,6 +17,8 @@ public struct FleetSnapshot: Sendable {
         /// Nil if the node is offline.
         public var state: NodeState?
         public var version: String?
+        /// Whether the node may hold more than its memory, by reading experts from disk.
+        public var readsExperts = false
 
         public init(_ inventory: Inventory, state: NodeState?) {
             (self.inventory, self.state) = (inventory, state)
@@ -49,6 +51,7 @@ public struct FleetSnapshot: Sendable {
             }
             var member = Member(inventory, state: signed?.state)
             member.version = signed?.record.software?.description
+            member.readsExperts = signed?.record.capabilities.contains(.readsExperts) == true
             members.append(member)
         }
         members.sort {

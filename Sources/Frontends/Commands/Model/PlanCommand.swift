@@ -24,7 +24,7 @@ enum PlanCommand: ModelManagingCommand {
                 .init(
                     "wait", .value("SECONDS"), "how long to wait for a first response",
                     standard: "5"),
-            ], OptionSpecification.ways.filter { $0.name == "no-local-discovery" },
+            ],
             [.threads, .kernel, .config, .json]),
         notes: [
             "example: bored model plan Qwen/Qwen3-4B-GGUF",
