@@ -63,6 +63,54 @@ import Testing
         #expect(metrics.contains(metric + "\(counts.reduce(0, +))\n"))
     }
 
+    @Test func `a chat stays on the nodes that have its cache`() throws {
+        try mesh.start(0, [])
+        let first = try mesh.address(0)
+        for index in 1...2 { try mesh.start(index, peer: first, []) }
+        for index in 0...2 { try mesh.waitForLayers(index) }
+        let (server, address) = try mesh.serve([
+            "--peer", first.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
+            "--wait", "60",
+        ])
+        defer { server.stop() }
+        for turn in 0..<20 {
+            let text = (0..<20 + turn).map { "Item \($0). " }.joined()
+            let body = #"{"model":"boredling","max_tokens":1,"prompt":"\#(text)"}"#
+            let usage = try post("/v1/completions", body, at: address)["usage"]
+            let total = usage?["prompt_tokens"]?.integer ?? 0
+            let cached = usage?["prompt_tokens_details"]?["cached_tokens"]?.integer ?? 0
+            #expect(total > 64 && (turn == 0 || total - cached < 40), "\(cached) of \(total)")
+        }
+    }
+
+    /// boredling needs 3 KiB for each token.
+    @Test func `the context is as long as the KV caches allow, and a longer prompt is refused`()
+        throws
+    {
+        try mesh.start(0, ["--cache", "600K"])
+        let peer = try mesh.address(0)
+        try mesh.waitForLayers(0)
+        let (server, address) = try mesh.serve([
+            "--peer", peer.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
+        ])
+        defer { server.stop() }
+        func ask(_ count: Int) throws -> HTTPExchange {
+            let ids = Array(repeating: 7, count: count)
+            let body = #"{"model":"boredling","max_tokens":1,"prompt":\#(ids)}"#
+            return try HTTPExchange("POST", "/v1/completions", at: address, body: body)
+        }
+        #expect(try ask(192).status == 200)
+        let refused = try ask(193)
+        #expect(refused.status == 400 && refused.body.contains("context_length_exceeded"))
+        #expect(refused.body.contains("--cache"), "\(refused.body)")
+        let run = try launch(
+            "codex", script: #"echo "$* $no_proxy $NO_PROXY""#,
+            ["--listen", address.description, "--model", "boredling"])
+        #expect(run.output.contains("model_context_window=192 "), "\(run.output)")
+        #expect(run.output.contains("--cache") && run.output.contains("127.0.0.1 "))
+        #expect(run.output.hasSuffix("127.0.0.1\n"))
+    }
+
     @Test func `a replaced template shapes the prompt, and a budget ends its reasoning`() throws {
         let source = "{% for m in messages %}{{ m.content }}{% endfor %}<think>"
         let path = try write(source, as: "jinja")

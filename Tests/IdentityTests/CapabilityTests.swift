@@ -36,6 +36,17 @@ import Testing
         #expect(read == record && read.capabilities == some && read.software == software)
     }
 
+    @Test func `the memory for KV caches has the bytes that another implementation writes`() throws
+    {
+        let read = try NodeRecord(decoding: try vector("cacheMemory"))
+        #expect(read.cacheByteCount == 3 << 30 && read.capabilities == some)
+        let written = NodeRecord(
+            keys: keys, sequence: 5, addresses: [], reach: read.reach, uplink: read.uplink,
+            software: read.software, capabilities: some, cacheByteCount: 3 << 30 + 1_023)
+        #expect(written == read)
+        #expect(try NodeRecord(decoding: try vector("capabilities")).cacheByteCount == nil)
+    }
+
     @Test func `placeholders keep capabilities in position, and are read as absent`() throws {
         let record = NodeRecord(
             keys: keys, sequence: 5, addresses: [], reach: Reach(ipv4: .open), capabilities: some)

@@ -19,6 +19,18 @@ import Wire
         #expect(mesh.planner.firstChain() == .stages([stage(2, 0..<4)]))
     }
 
+    @Test mutating func `a chain with a cached prefix wins while it is whole and not crowded`() {
+        mesh.add(1, holding: 0..<4, milliseconds: 9)
+        mesh.add(2, holding: 0..<4, milliseconds: 2)
+        let cached = [stage(1, 0..<1), stage(2, 1..<4)]
+        mesh.request.load.preferredChain = cached
+        #expect(mesh.planner.firstChain() == .stages(cached))
+        mesh.states[1]?.activeRequestCount = 3
+        #expect(mesh.planner.firstChain() == .stages([stage(2, 0..<4)]))
+        mesh.add(1, holding: 1..<4, milliseconds: 9)
+        #expect(mesh.planner.firstChain() == .stages([stage(2, 0..<4)]))
+    }
+
     @Test mutating func `a suspected holder is chosen only if there is no other`() {
         mesh.add(1, holding: 0..<4)
         mesh.profiles[1]?.isSuspected = true

@@ -42,6 +42,7 @@ VECTORS = {
     "unknownCommit": record(REACH + UNMEASURED + software(0, 0)),
     "laterFields": record(REACH + UPLINK + software(0x5B98B29, 9) + b"later"),
     "capabilities": record(POSITIONAL + capabilities(0, 9)),
+    "cacheMemory": record(POSITIONAL + capabilities(0, 9) + b"\2" + blob(varint(3 << 20))),
     "onlyCapabilities": record(REACH + UNMEASURED + NO_SOFTWARE + capabilities(0, 9)),
     "unknownTags": record(
         POSITIONAL + b"\0" + blob(b"\1\1\4") + capabilities(0, 9, 70) + b"\xc8" + blob(b"")
@@ -54,7 +55,7 @@ VECTORS = {
     # These two have 320 bytes.
     "fullWithoutCapabilities": record(LONGEST, b"eu", address_count=4),
     "fullWithUnknownTag": record(
-        LONGEST + capabilities(0, 63) + b"\2" + blob(b"x"), b"eu-west1", address_count=3
+        LONGEST + capabilities(0, 63) + b"\xc8" + blob(b"x"), b"eu-west1", address_count=3
     ),
 }
 text = json.dumps({name: value.hex() for name, value in VECTORS.items()}, indent=1)

@@ -12,19 +12,10 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let readsExperts = Capabilities(rawValue: 1 << 1)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
-    private static let tag: UInt8 = 1
+    static let tag: UInt8 = 1
 
-    /// Finds the capability field among a record's tagged fields. The set is empty if there is no
-    /// such field, or if a malformed field precedes it.
-    init(amongFields reader: inout ByteReader) {
-        while let tag = try? reader.readUInt8(),
-            let value = try? reader.readBlob(limit: Limits.recordByteCount)
-        {
-            guard tag == Self.tag else { continue }
-            self.init(rawValue: value.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) })
-            return
-        }
-        self.init(rawValue: 0)
+    init(field value: [UInt8]) {
+        self.init(rawValue: value.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) })
     }
 
     /// The capability field with its tag and length, without trailing zero bytes.

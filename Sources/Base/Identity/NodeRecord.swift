@@ -43,6 +43,8 @@ public enum ArithmeticScheme: UInt8, Sendable {
 public struct NodeRecord: Hashable, Sendable {
     public static let version: UInt8 = 1
     private static let addressByteCount = 19
+    /// The tag of the field with the memory for KV caches, and its largest value, in KiB.
+    private static let cacheField = (tag: UInt8(2), limit: 1 << 34)
     /// What the software field holds if a node reports no version, but has later fields to send.
     private static let unknownSoftware = SoftwareVersion(0, 0, 0)
 
@@ -67,6 +69,8 @@ public struct NodeRecord: Hashable, Sendable {
     public let software: SoftwareVersion?
     /// The optional protocol features that a node supports, besides those in `flags`.
     public let capabilities: Capabilities
+    /// The memory that a node has for KV caches. Nil for older nodes.
+    public let cacheByteCount: Int?
     /// The node ID, derived from the node's public signing key and its proof-of-work nonce.
     public let id: NodeID
     /// The whole node record in wire format, including the signature.
@@ -96,8 +100,10 @@ public struct NodeRecord: Hashable, Sendable {
     public init(
         keys: NodeKeys, sequence: UInt64, addresses: [PeerAddress], flags: RecordFlags = [],
         region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil,
-        software: SoftwareVersion? = nil, capabilities: Capabilities = []
+        software: SoftwareVersion? = nil, capabilities: Capabilities = [],
+        cacheByteCount: Int? = nil
     ) {
+        precondition(cacheByteCount == nil || !capabilities.isEmpty)
         precondition(uplink == nil && software == nil && capabilities.isEmpty || reach != nil)
         precondition(addresses.count <= Limits.recordAddressCount && region.utf8.count <= 8)
         self.flags = flags
@@ -124,6 +130,13 @@ public struct NodeRecord: Hashable, Sendable {
         var fields = needed + (uplink?.encoded ?? UplinkClaim.unmeasured)
         fields += (software ?? Self.unknownSoftware).encoded
         if !capabilities.isEmpty { fields += capabilities.encoded }
+        let cacheKibibytes = cacheByteCount.map { min($0 >> 10, Self.cacheField.limit) }
+        self.cacheByteCount = cacheKibibytes.map { $0 << 10 }
+        if let cacheKibibytes {
+            var value = ByteWriter()
+            value.writeVarint(cacheKibibytes)
+            fields += [Self.cacheField.tag, UInt8(value.bytes.count)] + value.bytes
+        }
         // The address count and the extension's length take one byte each, and the signature 64.
         let addressRoom = Limits.recordByteCount - writer.bytes.count - 2 - fields.count - 64
         let addressCount = addressRoom / Self.addressByteCount
@@ -160,7 +173,10 @@ public struct NodeRecord: Hashable, Sendable {
         uplink = reach == nil ? nil : UplinkClaim(from: &extended)
         let softwareField = reach == nil ? nil : SoftwareVersion(from: &extended)
         software = softwareField == Self.unknownSoftware ? nil : softwareField
-        capabilities = softwareField == nil ? [] : Capabilities(amongFields: &extended)
+        let tagged = softwareField == nil ? [:] : extended.readTaggedFields()
+        capabilities = Capabilities(field: tagged[Capabilities.tag] ?? [])
+        var cache = ByteReader(tagged[Self.cacheField.tag] ?? [])
+        cacheByteCount = (try? cache.readCount(limit: Self.cacheField.limit)).map { $0 << 10 }
         guard reader.remaining == 64 else { throw reader.remaining < 64 ? .truncated : .trailing }
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
         encoded = bytes
@@ -175,6 +191,15 @@ public struct NodeRecord: Hashable, Sendable {
 }
 
 extension ByteReader {
+    /// Reads the first value of each tag, up to the end or to a malformed field.
+    fileprivate mutating func readTaggedFields() -> [UInt8: [UInt8]] {
+        var fields: [UInt8: [UInt8]] = [:]
+        while let tag = try? readUInt8(), let value = try? readBlob(limit: Limits.recordByteCount) {
+            fields[tag] = fields[tag] ?? value
+        }
+        return fields
+    }
+
     /// Reads a length-prefixed node record without verifying its signature.
     public mutating func readRecord() throws(WireError) -> NodeRecord {
         try NodeRecord(decoding: try readBlob(limit: Limits.recordByteCount))

@@ -7,6 +7,7 @@ import Platform
 import Primitives
 import Runtime
 import TextGeneration
+import Wire
 
 /// Generates the running responses, one step of their chains at a time.
 extension AnswerLoop {
@@ -162,6 +163,8 @@ extension AnswerLoop {
         let id = request.answers[place.answer].generation.request
         scheduler.end(place, releasing: id)
         let answer = request.answers[place.answer].generation.close(on: &session.loop)
+        recentChains.add(
+            answer.chain, of: answer.model.digest, prompt: answer.promptIDs, at: SystemClock.now())
         request.reportEnd(of: place.answer, answer)
         if case .generate(_, _, let watch) = request.task {
             closing.append(ClosingAnswer(answer, request: id, watch: watch))

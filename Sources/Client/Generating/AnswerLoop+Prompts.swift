@@ -135,6 +135,8 @@ extension AnswerLoop {
                 let added = try RunningAnswer(
                     model, prompt, draftedBy: drafter, timeout: settings.session.timeout)
                 added.generation.allowedPeers = residence?.allowedPeers
+                added.generation.preferredChain = recentChains.take(
+                    of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                 added.generation.customer = request.customer
                 if let asked = request.asked { added.follow(asked, model, promptIDs: prompt.ids) }
                 request.answers.append(added)

@@ -27,6 +27,7 @@ struct AnswerLoop: ~Copyable {
     let longReader: FairWorker
     var requests: [ClientRequestID: RunningRequest] = [:]
     var scheduler = AnswerScheduler()
+    var recentChains = RecentChains()
     /// Finished responses that wait for the receipts of their stages.
     var closing: [ClosingAnswer] = []
     var defaults = DefaultModelQueue()

@@ -69,6 +69,10 @@ public enum RequestError: Error, CustomStringConvertible {
             return "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
                 + "the response. Shorten it"
                 + (limit < Limits.positionCount ? ", or run it locally with --alone." : ".")
+        case .generation(.promptExceedsCaches(let tokenCount, let limit), let model, _, _):
+            return
+                "The prompt has \(tokenCount) tokens, but the KV caches of \(model) have room for "
+                + "only \(limit). Shorten it, use --kv-cache q8, or raise the nodes' --cache."
         case .generation(.privateCacheFull, _, _, _): return Self.privateCacheAdvice
         case .generation(.cancelled, _, _, _): return "Interrupted before the first token."
         case .generation(.request(let end), let model, _, let names):
@@ -88,7 +92,8 @@ public enum RequestError: Error, CustomStringConvertible {
     public var isPromptTooLong: Bool {
         switch self {
         case .invalid(.contextLengthExceeded), .generation(.generation(.promptTooLong), _, _, _),
-            .generation(.promptTooLongForNodes, _, _, _):
+            .generation(.promptTooLongForNodes, _, _, _),
+            .generation(.promptExceedsCaches, _, _, _):
             true
         default: false
         }

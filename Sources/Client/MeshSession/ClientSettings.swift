@@ -85,8 +85,7 @@ public struct ClientSettings: Sendable {
 
     private init(keys: NodeKeys, loop: NodeLoopSettings, store: ModelStore) {
         (self.keys, storeKeys, self.loop, self.store) = (keys, keys, loop, store)
-        self.loop.cacheByteLimit = min(
-            loop.cacheByteLimit, Int(clamping: MachineMemory.byteCount / 4))
+        self.loop.cacheByteLimit = Int(clamping: MachineMemory.byteCount / 4)
         // The node computes only for its own user, so the limit that protects owners is lifted.
         self.loop.positionCountMaximum = Limits.positionCount
     }

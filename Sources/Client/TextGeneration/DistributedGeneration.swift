@@ -14,6 +14,8 @@ public enum AnswerError: Error, Hashable, Sendable {
     case generation(GenerationError)
     /// The prompt fits the model's context, but exceeds the largest KV cache that nodes allocate.
     case promptTooLongForNodes(tokenCount: Int, limit: Int)
+    /// The prompt's KV cache would not fit in the memory that the model's nodes have for it.
+    case promptExceedsCaches(tokenCount: Int, limit: Int)
     case request(RequestEnd)
     /// The memory for the KV caches of the private layers is used up.
     case privateCacheFull
@@ -75,6 +77,8 @@ public struct DistributedGeneration {
     private let localLayers: LocalLayers
     /// The only peers that may run layers of the response, or nil for any. Set before `begin`.
     public var allowedPeers: [NodeID]?
+    /// The chain that may have the start of the prompt in its prefix cache. Set before `begin`.
+    public var preferredChain: [StageAssignment] = []
     /// The customer that a response is billed to, and whose prefix cache it uses. Set before
     /// `begin`.
     public var customer = CustomerID.owner
@@ -179,7 +183,7 @@ public struct DistributedGeneration {
         var load = RequestLoad(
             precision: precision, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
-        load.customer = customer
+        (load.customer, load.preferredChain) = (customer, preferredChain)
         load.imageValueCount = imageValueCount
         restartPrivateSequence(on: loop)
         request = loop.with { node, now, outbox in
@@ -228,6 +232,7 @@ public struct DistributedGeneration {
     ) throws(AnswerError) -> ReturnedRows? {
         switch event {
         case .requestOpened(request, let stages):
+            if firstAt == nil { try requireRoom(on: stages, loop.node) }
             take(stages)
             packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
             sendNext(on: &loop, &buffers)
@@ -264,6 +269,19 @@ public struct DistributedGeneration {
         default: break
         }
         return nil
+    }
+
+    /// Throws if the prompt fits neither its chain nor other nodes. The stages would only notice
+    /// once they had computed most of it.
+    private func requireRoom(on stages: [StageAssignment], _ node: borrowing Node)
+        throws(AnswerError)
+    {
+        let (count, format) = (generation.promptCount, precision.cache)
+        guard let own = CacheRoom(stages).positionCount(model.shape, format: format), own < count
+        else { return }
+        let others = isLocal ? nil : CacheRoom(of: model.manifest.digest, knownTo: node)
+        let limit = max(own, others?.positionCount(model.shape, format: format) ?? 0)
+        if limit < count { throw .promptExceedsCaches(tokenCount: count, limit: limit) }
     }
 
     private mutating func take(_ stages: [StageAssignment]) {

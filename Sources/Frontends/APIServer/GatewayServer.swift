@@ -526,7 +526,7 @@ extension AnswerSettings {
         else { return model }
         let template = chatTemplates.source(for: stored.manifest, in: store) ?? tokens.chatTemplate
         var traits = ModelTraits(stored.manifest, chatTemplate: template)
-        traits.origin = model.origin
+        (traits.origin, traits.usableContextLength) = (model.origin, model.usableContextLength)
         traits.advisedSampling = SamplingOverrides(
             store.advisedSampling(of: stored.manifest.digest))
         return traits

@@ -71,6 +71,7 @@ public struct NodeLoopSettings: Sendable {
         var settings = node
         settings.taskSlotCount = hasStore ? threadCount : 0
         settings.ownerRules = ownerRules
+        settings.cacheByteCount = cacheByteLimit
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         settings.residentByteCounts = { manifest, percent in

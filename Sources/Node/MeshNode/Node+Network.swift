@@ -112,7 +112,8 @@ extension Node {
         record = NodeRecord(
             keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,
             region: settings.region, reach: reachability.reach, uplink: uplink.claim,
-            software: settings.software, capabilities: settings.capabilities)
+            software: settings.software, capabilities: settings.capabilities,
+            cacheByteCount: settings.cacheByteCount)
         sessions.update(record: record)
         kademlia.update(record: record)
         gossip.update(record: record, at: now, into: &outgoing)

@@ -83,7 +83,8 @@ public struct Node: ~Copyable, Core {
         let record = NodeRecord(
             keys: keys, sequence: settings.firstSequence, addresses: reachability.addresses,
             flags: settings.recordFlags, region: settings.region, reach: Reach(),
-            software: settings.software, capabilities: settings.capabilities)
+            software: settings.software, capabilities: settings.capabilities,
+            cacheByteCount: settings.cacheByteCount)
         self.reachability = reachability
         self.keys = keys
         self.record = record

@@ -62,6 +62,8 @@ public struct NodeSettings: Sendable {
     /// of it stays there. Returns nil if it can't be told.
     public var residentByteCounts: ResidentByteCounts = { _, _ in nil }
     public typealias ResidentByteCounts = @Sendable (ModelManifest, _ percent: Int) -> [UInt64]?
+    /// The driver's memory for KV caches, which the node announces.
+    public var cacheByteCount: Int?
     public var trust = TrustSettings()
     public var circle = CircleSettings()
     /// The hours, threads and daily traffic to which the owner limits the node. The driver enforces

@@ -9,6 +9,7 @@ import Runtime
 import Store
 import Tensors
 import TextGeneration
+import Transformers
 import Wire
 import Workloads
 
@@ -395,8 +396,9 @@ struct ModelCache {
     func look(_ loop: inout NodeLoop, _ completion: @escaping @Sendable (MeshView) -> Void) {
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
-            models: loop.node.askableModels)
+            models: loop.node.askableModels(format: settings.precision.cache))
         let fleet = FleetSnapshot(loop.node, at: SystemClock.now())
+        let format = settings.precision.cache
         reader.require { [session = settings.session, computesText = settings.computesText] in
             let store = session.store
             var view = view
@@ -405,13 +407,17 @@ struct ModelCache {
                 ownMemoryByteCount: computesText ? MachineMemory.byteCount : 0)
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
                 guard computesText || stored.sequencePurpose != nil else { continue }
-                let traits = ModelTraits(stored.manifest, chatTemplate: nil)
+                let traits = ModelTraits(stored.manifest, format: format) {
+                    CacheRoom($0, byteCount: session.loop.cacheByteLimit)
+                }
                 // Its name means another import of the same model.
                 guard stored.supersededBy == nil else {
-                    view.models.removeAll { $0 == traits }
+                    view.models.removeAll { $0.digest == traits.digest }
                     continue
                 }
-                if !view.models.contains(traits) { view.models.append(traits) }
+                if !view.models.contains(where: { $0.digest == traits.digest }) {
+                    view.models.append(traits)
+                }
                 if computesText, stored.generatesText { view.ownModels.append(traits.name) }
             }
             let others = view.fleet.models.filter { model in
@@ -451,15 +457,24 @@ extension ModelSearch {
 
 extension Node {
     /// The models whose layers all have an available holder.
-    fileprivate var askableModels: [ModelTraits] {
+    fileprivate func askableModels(format: CacheFormat) -> [ModelTraits] {
         HealthReport(self, states: workingStates).models.compactMap { line in
             guard line.isHeld, let manifest = manifest(line.digest)?.manifest else { return nil }
-            return ModelTraits(manifest, chatTemplate: nil)
+            let room = CacheRoom(of: line.digest, knownTo: self)
+            return ModelTraits(manifest, format: format) { _ in room }
         }
     }
 }
 
 extension ModelTraits {
+    fileprivate init(
+        _ manifest: ModelManifest, format: CacheFormat, room: (ModelShape) -> CacheRoom
+    ) {
+        self.init(manifest, chatTemplate: nil)
+        guard generatesText, let shape = try? ModelShape(decoding: manifest.shape) else { return }
+        usableContextLength = room(shape).positionCount(shape, format: format)
+    }
+
     fileprivate init(unloaded copy: ModelCopy) {
         self.init(
             name: copy.name, digest: copy.model.description, contextLength: Int(copy.contextLength),

@@ -31,7 +31,7 @@ enum ServiceOptions {
         [
             .init(
                 "cache", .value("SIZE"),
-                "memory for local KV caches (default: 1G or a quarter of RAM, whichever is less)"),
+                "memory for local KV caches (default: a quarter of RAM)"),
             .threads, .kernel, .config,
         ])
 

@@ -12,6 +12,8 @@ enum CodingAgent: String, CaseIterable {
         var key: String
         var model: String
         var contextLength: Int
+        /// Whether the model's own context is longer, but does not fit in its nodes' KV caches.
+        var isLimitedByMemory: Bool
         var acceptsImages: Bool
 
         /// The part of the context that is kept free for a response.
@@ -87,7 +89,7 @@ enum CodingAgent: String, CaseIterable {
             "CLAUDE_CODE_SUBAGENT_MODEL": target.model,
             "CLAUDE_CODE_MAX_CONTEXT_TOKENS": "\(target.contextLength)",
             "CLAUDE_CODE_MAX_OUTPUT_TOKENS": "\(target.responseTokenCount)",
-            "CLAUDE_CODE_ATTRIBUTION_HEADER": "0",
+            "CLAUDE_CODE_ATTRIBUTION_HEADER": "0", "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
             // A long prompt can take more than the default of ten minutes.
             "API_TIMEOUT_MS": "\(24 * 3_600_000)",
         ]

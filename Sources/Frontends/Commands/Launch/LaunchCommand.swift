@@ -39,19 +39,34 @@ enum LaunchCommand: Command {
         let target = try target(
             settings.string("model"), on: server, patience: own == nil ? .zero : searchTime)
         Console.note("(\(target.model), with a context of \(target.contextLength) tokens)")
-        if target.contextLength < agent.leastContextLength {
+        if target.isLimitedByMemory {
+            Console.note(
+                "(that is what fits in the memory for KV caches. For more, use --kv-cache q8 or "
+                    + "\(Installation.command(setting: "--cache SIZE")))")
+        } else if target.contextLength < agent.leastContextLength {
             Console.note(
                 "(\(agent.rawValue) needs about \(agent.leastContextLength) tokens and may fail. "
                     + "Choose a model with a longer context.)")
         }
         let directory = try TemporaryDirectory(prefix: "bored-launch")
         let file = directory.path + "/settings.json"
-        let invocation = agent.invocation(
+        var invocation = agent.invocation(
             target, arguments: Array(settings.operands.dropFirst()), file: file)
+        invocation.environment.merge(bypassingProxies(for: target.url)) { own, _ in own }
         if let contents = invocation.file { try Files.write(Array(contents.text.utf8), to: file) }
         let code = try run(program, invocation, beside: own)
         _ = consume directory
         return code
+    }
+
+    /// The variables that keep an agent from sending its prompts to an HTTP proxy.
+    private static func bypassingProxies(for url: String) -> [String: String] {
+        let authority = url.dropFirst("http://".count)
+        let host = authority[..<(authority.lastIndex(of: ":") ?? authority.endIndex)]
+            .filter { $0 != "[" && $0 != "]" }
+        let own = ["no_proxy", "NO_PROXY"].compactMap(environmentValue).filter { !$0.isEmpty }
+        let list = own.contains("*") ? "*" : (own.prefix(1) + [String(host)]).joined(separator: ",")
+        return ["no_proxy": list, "NO_PROXY": list]
     }
 
     private static func needsOwnServer(_ settings: Settings, _ server: LocalServer) throws -> Bool {
@@ -121,9 +136,11 @@ enum LaunchCommand: Command {
         guard model["kind"]?.string == "text", let id = model["id"]?.string,
             let contextLength = model["context_length"]?.integer
         else { throw CommandError("'\(name)' can't generate text. Choose another --model.") }
+        let usable = model["usable_context_length"]?.integer ?? contextLength
         return CodingAgent.Target(
             url: "http://\(server.address)", key: server.key ?? "none", model: id,
-            contextLength: contextLength, acceptsImages: model["accepts_images"]?.bool ?? false)
+            contextLength: usable, isLimitedByMemory: usable < contextLength,
+            acceptsImages: model["accepts_images"]?.bool ?? false)
     }
 
     /// The server's one text model, apart from the built-in one.

@@ -51,7 +51,7 @@ extension NodeCommand {
             .init("layers", .value("N"), "maximum layers to run per model"),
             .init(
                 "cache", .value("SIZE"),
-                "memory for KV caches (default: 1G or a quarter of RAM, whichever is less)"
+                "memory for KV caches (default: half of --memory or 1G, up to a quarter of RAM)"
             ),
             .init(
                 "keep", .value("SECONDS"),
@@ -92,10 +92,11 @@ extension NodeCommand {
         loop.kernels = try settings.kernels()
         loop.node.expertMemoryPercent = try settings.percentage("expert-memory") ?? 100
         loop.jobs = try settings.jobPermission()
-        loop.cacheByteLimit =
-            try settings.byteCount("cache")
-            ?? min(Limits.cacheByteCountDefault, Int(clamping: whole / 4))
-        loop.node.bufferByteLimit = Limits.bufferByteCount(beside: loop.cacheByteLimit)
+        let cache = try settings.byteCount("cache")
+        let share = max(Limits.cacheByteCountDefault, Int(clamping: node.memoryByteCount / 2))
+        loop.cacheByteLimit = cache ?? min(share, Int(clamping: whole / 4))
+        loop.node.bufferByteLimit = Limits.bufferByteCount(
+            beside: cache ?? min(loop.cacheByteLimit, Limits.cacheByteCountDefault))
         if let seconds = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum) {
             loop.cacheKeepTime = .seconds(seconds)
         }

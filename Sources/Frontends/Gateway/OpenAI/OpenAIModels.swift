@@ -41,6 +41,7 @@ extension OpenAI {
         line.add("created_at", UTCTime(unixSeconds: created).timestamp)
         line.add("max_model_len", model.contextLength)
         line.add("context_length", model.contextLength)
+        line.add("usable_context_length", model.usableContextLength ?? model.contextLength)
         line.add("meta", meta)
         line.add("kind", model.kind)
         line.add("accepts_images", model.acceptsImages)

@@ -13,6 +13,8 @@ public struct ModelTraits: Hashable, Sendable {
     /// The model's context length: the maximum number of tokens in the prompt and response
     /// together.
     public var contextLength: Int
+    /// How much of the context fits in the KV caches of the model's nodes, if that is known.
+    public var usableContextLength: Int?
     /// Whether the model only produces embeddings.
     public var isEncoder: Bool
     /// Whether the model only scores the relevance of documents to a query.

@@ -120,9 +120,30 @@ package struct ChainPlanner: Sendable {
     /// Chooses a request's first chain. Nodes that recently failed to reply are used only if no
     /// chain exists without them.
     package func firstChain() -> Choice {
+        if let stages = preferredChain() { return .stages(stages) }
         let choice = choose(request.layers, among: candidates())
         if case .stages = choice { return choice }
         return choose(request.layers, among: candidates(allowsSuspects: true))
+    }
+
+    /// The chain with the request's cached prefix, if its nodes are still eligible and not crowded.
+    /// A stage's cache serves only the very same layers.
+    private func preferredChain() -> [StageAssignment]? {
+        let wanted = request.load.preferredChain
+        guard wanted.first?.layers.lower == request.layers.lower,
+            wanted.last?.layers.upper == request.layers.upper
+        else { return nil }
+        let eligible = candidates()
+        let stages = wanted.compactMap { stage -> StageAssignment? in
+            // A node's state may still count the request before this one.
+            let isFree = eligible.contains {
+                $0.id == stage.node && $0.holding.layers.contains(stage.layers)
+                    && $0.activeRequestCount <= 2
+            }
+            guard isFree, let record = links[stage.node]?.record else { return nil }
+            return StageAssignment(record: record, layers: stage.layers)
+        }
+        return stages.count == wanted.count ? stages : nil
     }
 
     /// Chooses a single node outside a request's chain to take over from a stage that is leaving.

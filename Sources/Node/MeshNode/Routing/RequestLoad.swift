@@ -1,3 +1,4 @@
+public import Pipelines
 public import Primitives
 
 /// What a request will send through its chain. The activation format limits which nodes can serve
@@ -11,6 +12,8 @@ public struct RequestLoad: Hashable, Sendable {
     /// The floats that each token of a request with images carries after its activations. They are
     /// few or mostly zeros, so link costs ignore them.
     public var imageValueCount = 0
+    /// The stages that may have the start of the prompt in their prefix caches.
+    public var preferredChain: [StageAssignment] = []
 
     public init(
         precision: Precision = .full, promptTokenCount: Int = 0, responseTokenCount: Int = 1
