@@ -10,6 +10,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let quantizedCache = Capabilities(rawValue: 1 << 0)
     /// The node reads experts from disk, so its memory does not tell how many layers it can hold.
     public static let readsExperts = Capabilities(rawValue: 1 << 1)
+    /// The node's stages can fail over and migrate while tentative steps are in flight.
+    public static let tentativeSteps = Capabilities(rawValue: 1 << 2)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

@@ -322,9 +322,11 @@ public enum Limits {
     public static let stepHeaderByteCount = 1_024
     /// The maximum number of steps (forward passes) in one request.
     public static let stepIndex = 1 << 32
-    /// The maximum number of a request's steps that are in flight or queued at a stage. The entry
-    /// sends no more, and a stage that receives more ends the request.
+    /// The maximum number of a request's steps that are in flight.
     public static let stepsInFlight = 8
+    /// The maximum number of a request's steps that are queued at a stage, which ends the request
+    /// if it receives more. A failover resends completed steps along with those in flight.
+    public static let stepsQueued = 4 * stepsInFlight
     /// The maximum number of closed requests for which an entry awaits the stages' receipts, the
     /// signed summaries of their work. Receipts for further ones are not awaited.
     public static let closingRequestCount = 64

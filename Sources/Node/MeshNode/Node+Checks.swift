@@ -130,6 +130,7 @@ extension Node {
                 return pipelines.step(
                     batch.request, position: step.position, rowCount: step.rowCount,
                     resultCount: step.resultCount, rows: step.rows, embeddings: step.embeddings,
+                    settledPosition: step.settledPosition,
                     mayBeCached: index < batch.cacheableCount, at: now, into: &outgoing)
             }
             verifier.sent(stepCount: sent.count, on: batch.request)

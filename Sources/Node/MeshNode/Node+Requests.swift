@@ -66,18 +66,19 @@ extension Node {
     /// - Parameters:
     ///   - resultCount: The number of trailing tokens whose results are wanted.
     ///   - embeddings: The same activations in the model's storage format, if they are embeddings.
+    ///   - settledPosition: For a tentative step, a position below which no later step starts.
     ///   - mayBeCached: Whether an earlier request may share the prefix that ends with these
     ///     tokens.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
-        embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
-        into outbox: inout Outbox
+        embeddings: [PackedRow] = [], settledPosition: Int? = nil, mayBeCached: Bool = false,
+        at now: Instant, into outbox: inout Outbox
     ) -> Bool {
         if verifier.isChecking(id) {
             var step = Step(
                 request: id, index: 0, position: position, rowCount: rowCount,
                 resultCount: resultCount, rows: rows)
-            step.embeddings = embeddings
+            (step.embeddings, step.settledPosition) = (embeddings, settledPosition)
             let isAdded = verifier.add(step, mayBeCached: mayBeCached, to: id)
             sendUnsentSteps(of: id, at: now)
             settle(at: now, into: &outbox)
@@ -86,7 +87,8 @@ extension Node {
         guard router.contains(id) else { return false }
         let isSent = pipelines.step(
             id, position: position, rowCount: rowCount, resultCount: resultCount, rows: rows,
-            embeddings: embeddings, mayBeCached: mayBeCached, at: now, into: &outgoing)
+            embeddings: embeddings, settledPosition: settledPosition, mayBeCached: mayBeCached,
+            at: now, into: &outgoing)
         settle(at: now, into: &outbox)
         return isSent
     }
@@ -122,6 +124,22 @@ extension Node {
         let stages = pipelines.client.chain(of: id).map(\.node)
         return links(to: stages, at: now).stepRowLimit(
             of: request, on: stages, rowsPerSecond: pipelines.client.rowsPerSecond(of: id))
+    }
+
+    /// What speculative decoding has to respect on the chains that run a request.
+    public func conditions(of id: RequestID) -> ChainConditions {
+        let replicas = verifier.replicas(of: id)
+        let stages = replicas.flatMap { pipelines.client.chain(of: $0) }
+        let demand = router[id].flatMap { request in
+            stages.compactMap { gossip.known[$0.node]?.signed.state.demand(for: request.model) }
+                .max()
+        }
+        return ChainConditions(
+            acceptsTentativeSteps: replicas.allSatisfy {
+                pipelines.client.acceptsTentativeSteps($0)
+            },
+            isMetered: record.isMetered || stages.contains { $0.record.isMetered },
+            requestCount: Double(demand ?? 0) / 10)
     }
 
     /// The number of a request's leading tokens that came from the prefix caches of its chain.

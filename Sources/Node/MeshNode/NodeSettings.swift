@@ -81,7 +81,7 @@ public struct NodeSettings: Sendable {
     }
 
     var capabilities: Capabilities {
-        expertMemoryPercent == 100 ? [.quantizedCache] : [.quantizedCache, .readsExperts]
+        [.quantizedCache, .tentativeSteps, expertMemoryPercent < 100 ? .readsExperts : []]
     }
 
     /// The memory that each of a model's layers takes on this node.

@@ -99,8 +99,9 @@ struct SimulatedCache: Sendable {
     let layers: LayerRange
     private(set) var position = 0
     private var states: [UInt64]
-    /// Snapshots of a simulated KV cache before each of the last step's first tokens. They allow a
-    /// rewind when a step is canceled or rerun, or when draft tokens are rejected.
+    /// Snapshots of a simulated KV cache at its latest positions, and at the start of the last
+    /// step. They allow a rewind when a step is canceled or rerun, or when draft tokens are
+    /// rejected.
     private var marks: [(position: Int, states: [UInt64])] = []
 
     /// The step that a simulated stage is computing for a request, followed by the steps queued
@@ -110,23 +111,24 @@ struct SimulatedCache: Sendable {
     /// unknown.
     private var hashes: PrefixHashes?
 
-    static let markCount = 8
-
     init(layers: LayerRange, hashes: PrefixHashes? = nil) {
         self.layers = layers
         self.hashes = hashes
         states = Array(repeating: 0xCBF2_9CE4_8422_2325, count: layers.count)
     }
 
-    mutating func beginStep() { marks = [(position, states)] }
+    mutating func beginStep() {
+        marks.removeAll { !(position - Limits.shortStepRowCount..<position).contains($0.position) }
+        marks.append((position, states))
+    }
 
     mutating func endRow() {
         position += 1
-        if marks.count < Self.markCount { marks.append((position, states)) }
+        if marks.count < 2 * Limits.shortStepRowCount { marks.append((position, states)) }
     }
 
-    /// Rewinds a simulated KV cache to a position near the start of the last step. Returns false if
-    /// there is no snapshot for that position.
+    /// Rewinds a simulated KV cache to a recent position. Returns false if there is no snapshot for
+    /// that position.
     mutating func rewind(to position: Int) -> Bool {
         guard position != self.position else { return true }
         guard let mark = marks.first(where: { $0.position == position }) else { return false }
@@ -153,7 +155,8 @@ struct SimulatedCache: Sendable {
     func bytes(at end: Int) -> [UInt8]? {
         var copy = self
         guard copy.rewind(to: end) else { return nil }
-        return ([UInt64(end)] + copy.states).flatMap { number in
+        copy.beginStep()
+        return copy.marks.flatMap { [UInt64($0.position)] + $0.states }.flatMap { number in
             (0..<8).map { UInt8(truncatingIfNeeded: number >> (8 * $0)) }
         }
     }
@@ -161,13 +164,15 @@ struct SimulatedCache: Sendable {
     /// Replaces a simulated KV cache with a serialized one from another node. Returns the new
     /// position, or nil if the bytes are malformed.
     mutating func take(_ bytes: [UInt8]) -> Int? {
-        guard bytes.count == 8 * (layers.count + 1) else { return nil }
-        var numbers = stride(from: 0, to: bytes.count, by: 8).map { first in
+        let width = layers.count + 1
+        guard !bytes.isEmpty, bytes.count % (8 * width) == 0 else { return nil }
+        let numbers = stride(from: 0, to: bytes.count, by: 8).map { first in
             (0..<8).reduce(UInt64(0)) { $0 | UInt64(bytes[first + $1]) << (8 * $1) }
         }
-        position = Int(numbers.removeFirst())
-        states = numbers
-        marks = []
+        marks = stride(from: 0, to: numbers.count, by: width).map {
+            (Int(numbers[$0]), Array(numbers[$0 + 1..<$0 + width]))
+        }
+        (position, states) = marks[marks.count - 1]
         hashes = nil
         return position
     }

@@ -16,6 +16,7 @@ struct SimulatedPrompt: Sendable {
         var resultCount: Int
         var rows: [UInt8]
         var expected: ArraySlice<UInt8>
+        var settledPosition: Int?
     }
 
     /// All forward passes of a simulated request so far, starting with the prefill steps.
@@ -107,6 +108,23 @@ extension World {
         let draftCount = random.below(3) == 0 ? 1 + random.below(4) : 0
         let rows = randomRows(1 + draftCount)
         addStep(to: &prompt, rows: rows, resultCount: 1 + draftCount, draftCount: draftCount)
+        if draftCount > 0, random.below(2) == 0 { addTentativeSteps(to: &prompt) }
+    }
+
+    /// Adds steps that continue the last step's draft tokens, and one that corrects any of them.
+    private func addTentativeSteps(to prompt: inout SimulatedPrompt) {
+        guard let settled = prompt.steps.last?.position, prompt.stepsLeft > 1 else { return }
+        let count = 1 + random.below(min(5, prompt.stepsLeft - 1))
+        prompt.stepsLeft -= count + 1
+        for _ in 0..<count {
+            let rowCount = 1 + random.below(2)
+            addStep(to: &prompt, rows: randomRows(rowCount), resultCount: rowCount)
+            prompt.steps[prompt.steps.count - 1].settledPosition = settled
+        }
+        let missed = settled + 1 + random.below(prompt.cache.position - settled)
+        let isThere = prompt.cache.rewind(to: missed)
+        precondition(isThere, "a cache remembers all positions that are not settled")
+        addStep(to: &prompt, rows: randomRows(1), resultCount: 1)
     }
 
     /// Sends as many of a simulated request's pending steps as its chain accepts. If the chain has
@@ -118,6 +136,7 @@ extension World {
             let isSent = simulated.machine?.node.step(
                 ticket, position: step.position, rowCount: step.rowCount,
                 resultCount: step.resultCount, rows: step.rows,
+                settledPosition: step.settledPosition,
                 mayBeCached: settings.allowsPrefixCache
                     && prompt.sentCount < prompt.promptStepCount, at: now, into: &outbox)
             guard isSent == true else { return }

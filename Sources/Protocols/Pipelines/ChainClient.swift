@@ -59,36 +59,39 @@ public struct ChainClient: ~Copyable {
         return request.inFlight.count < Limits.stepsInFlight
     }
 
+    /// Whether every stage of a request's chain is running and supports tentative steps.
+    public func acceptsTentativeSteps(_ id: RequestID) -> Bool {
+        requests[id.number].map { $0.phase == .running && $0.supportsTentativeSteps } ?? false
+    }
+
     /// Sends one step's activations from the entry to a request's first stage, or buffers them
     /// while there is none. Returns false if the request is not open or has the maximum number of
     /// steps in flight.
     ///
-    /// - Parameters:
-    ///   - resultCount: The number of trailing tokens whose results are needed.
-    ///   - mayBeCached: Whether the prefix up to the end of this step may be in the prefix cache.
-    mutating func step(
-        _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
-        embeddings: [PackedRow], mayBeCached: Bool, budget: RowBudget, at now: Instant,
+    /// - Parameter mayBeCached: Whether the prefix up to the end of this step may be in the prefix
+    ///   cache.
+    mutating func send(
+        _ step: Step, mayBeCached: Bool, budget: RowBudget, at now: Instant,
         into outgoing: inout MessageQueue
     ) -> Bool {
+        let (id, rowCount) = (step.request, step.rowCount)
         guard acceptsStep(id), var request = requests[id.number] else { return false }
-        precondition(rows.count == rowCount * request.hiddenSize * 4)
-        precondition(rowCount > 0 && (0...rowCount).contains(resultCount))
+        precondition(step.rows.count == rowCount * request.hiddenSize * 4)
+        precondition(rowCount > 0 && (0...rowCount).contains(step.resultCount))
         let rowLimit = Step.rowCountMaximum(
             hiddenSize: request.hiddenSize, hasImageValues: request.hasImageValues)
         precondition(rowCount <= rowLimit)
-        precondition(embeddings.isEmpty || embeddings.count == rowCount)
-        var step = Step(
-            request: id, index: request.nextStepIndex, position: position, rowCount: rowCount,
-            resultCount: resultCount, rows: rows)
-        step.embeddings = embeddings
+        precondition(step.embeddings.isEmpty || step.embeddings.count == rowCount)
+        var step = step
+        step.index = request.nextStepIndex
+        request.history.add(step)
         if request.inFlight.isEmpty, request.phase == .running {
             request.askAt = now + request.timeout.forStep
         }
         request.inFlight.append(
             .init(
-                index: step.index, position: position, rowCount: rowCount,
-                resultCount: resultCount, sentAt: now, isDisturbed: request.phase != .running,
+                index: step.index, position: step.position, rowCount: rowCount,
+                resultCount: step.resultCount, sentAt: now, isDisturbed: request.phase != .running,
                 rowsInFlight: request.inFlight.reduce(rowCount) { $0 + $1.rowCount }))
         request.nextStepIndex += 1
         request.nextPosition = step.end
@@ -276,7 +279,6 @@ public struct ChainClient: ~Copyable {
             let done = request.arrived.remove(oldest.index)
         {
             request.inFlight.removeFirst()
-            request.lastDone = (oldest.index, oldest.position)
             if !oldest.isDisturbed {
                 request.timeout.add(now.since(oldest.sentAt))
                 request.rowsPerSecond = now.since(oldest.sentAt).rate(of: oldest.rowsInFlight)
@@ -511,8 +513,7 @@ struct ClientRequest: Sendable {
     var nextPosition = 0
     /// The steps (forward passes) of a request that were sent and have no result yet, oldest first.
     var inFlight: [StepInFlight] = []
-    /// The index and token position of the latest step of a request whose result reached the entry.
-    var lastDone: (index: Int, position: Int)?
+    var history = StepHistory()
     /// Results of a request's steps that reached the entry out of order, by step index.
     var arrived = OrderedTable<Int, Step>()
     /// The furthest token position at which a stage has failed to compute a step of a request, and
@@ -555,6 +556,10 @@ struct ClientRequest: Sendable {
     }
 
     var hasImageValues: Bool { unpacker.hasImageValues }
+
+    var supportsTentativeSteps: Bool {
+        stages.allSatisfy { $0.record.capabilities.contains(.tentativeSteps) }
+    }
 
     func index(ofSeat seat: Int) -> Int? { stages.firstIndex { $0.seat == seat } }
 

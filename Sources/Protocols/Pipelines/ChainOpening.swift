@@ -175,6 +175,13 @@ extension ChainClient {
             requests[number] = request
             return
         }
+        let resumeIndex = request.resumePoint(before: 0).index
+        guard request.supportsTentativeSteps || request.history.lastTentativeIndex < resumeIndex
+        else {
+            // An older stage can't resend a step that a later one has overwritten.
+            requests[number] = request
+            return rewind(number, at: now)
+        }
         tellNext(&request, into: &outgoing)
         let isRewound = request.isRewinding
         request.isRewinding = false

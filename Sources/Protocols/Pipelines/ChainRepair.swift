@@ -200,7 +200,7 @@ extension ChainClient {
         request.inFlight = []
         request.arrived = OrderedTable()
         request.nextPosition = 0
-        request.lastDone = nil
+        request.history = StepHistory()
         request.toldFirst = nil
         senders[number] = HopSender(
             request.id, seat: 0, hop: StageHop(record: nil, seat: 0),
@@ -394,11 +394,10 @@ extension ClientRequest {
     }
 
     /// The step and token position at which replacement stages upstream of chain index `place` must
-    /// resume: the oldest step in flight, or earlier if a downstream stage is still rebuilding its
-    /// KV cache. With nothing in flight they resume at the last completed step, because it is not
-    /// yet known which of its draft tokens were accepted.
+    /// resume: at or before the oldest step in flight, and earlier if a downstream stage is still
+    /// rebuilding its KV cache.
     func resumePoint(before place: Int) -> (index: Int, position: Int) {
-        var point = inFlight.isEmpty ? lastDone ?? resumePoint : resumePoint
+        var point = history.resumePoint(notAfter: resumePoint.index) ?? resumePoint
         for stage in stages[place...] where !stage.isRebuilt && stage.resumeIndex < point.index {
             point = (stage.resumeIndex, stage.resumePosition)
         }

@@ -246,7 +246,7 @@ struct RowUnpacker: Sendable {
             }
         }
         // Steps whose slots were lost with a session never complete; the entry resends them.
-        early.removeFirst(max(0, early.count - 2 * Limits.stepsInFlight))
+        early.removeFirst(max(0, early.count - Limits.stepsQueued))
         return ready
     }
 }

@@ -55,13 +55,14 @@ public struct PipelineCore: ~Copyable, MessageCore {
     ///   - mayBeCached: Whether the prefix up to the end of this step may be in the prefix cache.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
-        embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
-        into outgoing: inout MessageQueue
+        embeddings: [PackedRow] = [], settledPosition: Int? = nil, mayBeCached: Bool = false,
+        at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
-        client.step(
-            id, position: position, rowCount: rowCount, resultCount: resultCount, rows: rows,
-            embeddings: embeddings, mayBeCached: mayBeCached, budget: budget, at: now,
-            into: &outgoing)
+        var step = Step(
+            request: id, index: 0, position: position, rowCount: rowCount,
+            resultCount: resultCount, rows: rows)
+        (step.embeddings, step.settledPosition) = (embeddings, settledPosition)
+        return client.send(step, mayBeCached: mayBeCached, budget: budget, at: now, into: &outgoing)
     }
 
     /// Hands a stage the driver's result of work that it asked for, such as computing a step or

@@ -705,10 +705,9 @@ extension EndMigration {
             guard rowCount > 0, rows.count % rowCount == 0, !rows.isEmpty || resultCount == 0
             else { throw .invalid }
             // The steps must be consecutive and end at the successor's first step. Positions can
-            // have gaps, because results for the entry omit tokens that it did not ask for.
-            if let last = results.last {
-                guard index == last.index + 1, start >= last.end else { throw .invalid }
-            }
+            // have gaps, because results for the entry omit tokens that it did not ask for, and can
+            // overlap, because of rejected drafts.
+            if let last = results.last, index != last.index + 1 { throw .invalid }
             results.append(
                 Step(
                     request: request, seat: seat, index: index, position: start,
@@ -717,7 +716,7 @@ extension EndMigration {
         }
         try reader.finish()
         if let last = results.last {
-            guard last.index + 1 == nextStepIndex, last.end == position else { throw .invalid }
+            guard last.index + 1 == nextStepIndex, last.end >= position else { throw .invalid }
         }
     }
 }

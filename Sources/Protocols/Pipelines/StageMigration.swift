@@ -63,7 +63,8 @@ extension StageServer {
             // If this successor replaces a lost one, the transfer starts over.
             request.migrationOut?.successor = MigrationOut.Successor(
                 node: message.successor.id, seat: message.successorSeat,
-                resumeIndex: message.resumeIndex)
+                resumeIndex: message.resumeIndex,
+                takesWholeSteps: message.successor.capabilities.contains(.tentativeSteps))
             request.migrationOut?.sentPosition = 0
             request.migrationOut?.sentStateCount = 0
             request.migrationOut?.partsUnderWay = []
@@ -100,7 +101,7 @@ extension StageServer {
         let end = EndMigration(
             request: id, seat: successor.seat, position: request.position,
             nextStepIndex: request.nextStepIndex,
-            results: results(of: id, from: successor.resumeIndex, upTo: request.nextStepIndex))
+            results: results(of: id, for: successor, upTo: request.nextStepIndex))
         outgoing.send(end.encode(), to: successor.node, priority: .activation)
     }
 
@@ -116,11 +117,15 @@ extension StageServer {
 
     /// A migrating stage's recent outputs that may not have been delivered, to pass to the node
     /// that takes over; empty if they do not fit in one message.
-    private func results(of id: RequestID, from index: Int, upTo end: Int) -> [Step] {
-        let steps = senders[id]?.steps(from: index) ?? []
+    private func results(of id: RequestID, for successor: MigrationOut.Successor, upTo end: Int)
+        -> [Step]
+    {
+        let steps =
+            senders[id]?.steps(from: successor.resumeIndex, areWhole: successor.takesWholeSteps)
+            ?? []
         let byteCount = steps.reduce(0) { $0 + $1.rows.count }
         guard steps.count <= Limits.stepsInFlight, byteCount <= Limits.migrationResultByteCount,
-            steps.last?.index == end - 1
+            steps.map(\.index) == Array(end - steps.count..<end)
         else { return [] }
         return steps
     }
@@ -268,8 +273,8 @@ extension StageServer {
         requests.update(id) { request in
             request.migrationIn = nil
             request.nextStepIndex = end.nextStepIndex
-            // If the source's last step is unknown, any position may still be overwritten.
-            request.settledPosition = end.results.last?.position ?? 0
+            // If the source's last steps are unknown, any position may still be overwritten.
+            request.lastStart = end.results.map(\.position).min() ?? 0
         }
         var (sender, budget) = (
             HopSender(
@@ -325,6 +330,8 @@ struct MigrationOut: Hashable, Sendable {
         var node: NodeID
         var seat: Int
         var resumeIndex: Int
+        /// Whether the node accepts results with rows that later steps have overwritten.
+        var takesWholeSteps: Bool
     }
 
     /// The time after which a stage that is migrating to another node starts no more steps.

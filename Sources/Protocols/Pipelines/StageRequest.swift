@@ -37,9 +37,11 @@ struct StageRequest: Sendable {
     var position = 0 {
         didSet { isRebuilt = isRebuilt || position >= offer.resumePosition }
     }
-    /// How many positions of a stage's KV cache can no longer be overwritten: those before the most
-    /// recently started step. That step's own tokens may be drafts that get rejected.
-    var settledPosition = 0
+    /// The position of the most recently started step, whose tokens may be rejected drafts.
+    var lastStart = 0
+    /// Whether a step has overwritten the whole of its predecessor, which shows that the entry
+    /// sends tentative steps.
+    var hasTentativeSteps = false
     /// The number of parts in which a stage's recurrent states are sent when it migrates.
     var statePartCount = 0
     /// Whether a stage's KV cache has caught up to where the stage joined the request. It stays
@@ -81,6 +83,10 @@ struct StageRequest: Sendable {
     }
 
     var seat: Int { offer.seat }
+    /// How many positions of a stage's KV cache are not expected to be overwritten.
+    var settledPosition: Int {
+        max(0, hasTentativeSteps ? min(lastStart, position - Limits.shortStepRowCount) : lastStart)
+    }
     var isRebuilding: Bool { !isRebuilt && position < offer.resumePosition }
 
     /// Dequeues a request's step after the one being computed, so that the driver can start it
@@ -101,7 +107,9 @@ struct StageRequest: Sendable {
         followingPosition = nil
         runsHashes = isHashed
         phase = position.map { .computing(position: $0) } ?? .ready
-        if let position { settledPosition = position }
+        guard let position else { return }
+        if hasRunPrompt, position <= lastStart { hasTentativeSteps = true }
+        lastStart = position
     }
 
     /// Handles a prefix cache miss on this stage. The running step and all queued steps that carry

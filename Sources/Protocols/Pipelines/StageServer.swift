@@ -314,7 +314,7 @@ public struct StageServer: ~Copyable {
             return
         }
         let waitingCount = step.isReplay ? request.waitingReplays.count : request.waiting.count
-        let limit = step.isReplay ? PipelineSettings.replayWindowCount : Limits.stepsInFlight
+        let limit = step.isReplay ? PipelineSettings.replayWindowCount : Limits.stepsQueued
         guard waitingCount < limit || request.waiting[step.index]?.isHashed == true else {
             counters.stepsRefused += 1
             abort(id, reason: .busy, into: &outgoing)
@@ -355,7 +355,7 @@ public struct StageServer: ~Copyable {
                 next = request.takeNext()
                 guard let step = next else { return }
                 request.begin(at: step.position, isHashed: step.isHashed)
-                if step.isReplay { request.settledPosition = step.end }
+                if step.isReplay { request.lastStart = step.end }
             }
             guard let step = next, hand(step, of: id, into: &outgoing) else { return }
         }
@@ -380,7 +380,7 @@ public struct StageServer: ~Copyable {
     }
 
     /// Aborts a migrating stage and returns false if a step would overwrite KV cache positions that
-    /// were already sent to the node taking over. A correct entry never rolls back that far.
+    /// were already sent to the node taking over. Only the first rollback of a tentative step can.
     private mutating func isAheadOfSuccessor(
         _ position: Int, of id: RequestID, into outgoing: inout MessageQueue
     ) -> Bool {

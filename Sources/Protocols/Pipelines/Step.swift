@@ -31,6 +31,9 @@ public struct Step: Hashable, Sendable {
     /// At the entry, the embedding of each token of a step in the model's storage format. May be
     /// empty.
     public var embeddings: [PackedRow] = []
+    /// At the entry, a position below which no later step starts, if that is less than the step's
+    /// own. The step is then tentative: it follows draft tokens that are not verified yet.
+    public var settledPosition: Int?
     /// Whether a step is a failover replay of tokens that another node has already run. It only
     /// rebuilds a KV cache, and its output is forwarded only to stages that are rebuilding too.
     public var isReplay: Bool

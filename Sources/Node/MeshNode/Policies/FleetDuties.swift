@@ -106,7 +106,7 @@ struct FleetDuties: Sendable {
 
 extension NodeState {
     /// The recent number of concurrent requests on a node's layers of a model, in tenths.
-    fileprivate func demand(for model: Digest) -> Int {
+    func demand(for model: Digest) -> Int {
         zip(holdings, demands).first { $0.0.model == model }?.1 ?? 0
     }
 }
