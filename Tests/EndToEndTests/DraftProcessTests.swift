@@ -10,9 +10,11 @@ import Testing
 @Suite(.serialized, .built("bored")) struct DraftProcessTests {
     @Test func `a small model's guesses go through the chain and change no token`() throws {
         let mesh = try ProcessMesh(named: "draft")
-        try mesh.start(0, ["--layers", "3"])
+        // The stages are much slower than the draft model, which is the same model.
+        let slow = ["--layers", "3", "--kernel", "scalar"]
+        try mesh.start(0, slow)
         let peer = try mesh.address(0)
-        try mesh.start(1, peer: peer, ["--layers", "3"])
+        try mesh.start(1, peer: peer, slow)
         let text = "Tell me a story about a fox named Ruby."
         for temperature in ["0", "0.8"] {
             let wishes = ["--seed", "3", "--temperature", temperature]
@@ -21,19 +23,34 @@ import Testing
             #expect(alone.code == 0 && plain.code == 0, "\(plain.output)")
             #expect(alone.field("ids") != nil && plain.field("ids") == alone.field("ids"))
             #expect(plain.field("drafted") == "0", "\(plain.output)")
-            // The draft model is also the target model, so most of the 40 tokens are accepted. On a
-            // busy machine drafting can cost more than it saves and few tokens are drafted, so
-            // retry.
-            var held = 0
-            for _ in 0..<5 where held <= 25 {
-                let drafted = try mesh.prompt(
-                    text, through: peer, wishes + ["--draft", "boredling"])
+            let drafting = wishes + ["--draft", "boredling"]
+            for more in [[], ["--private-layers", "1"], ["--draft-limit", "0"]] {
+                let drafted = try mesh.prompt(text, through: peer, drafting + more)
                 #expect(drafted.code == 0, "\(drafted.output)")
                 #expect(drafted.field("ids") == alone.field("ids"), "\(drafted.output)")
-                held = max(held, drafted.field("draftsHeld").flatMap { Int($0) } ?? 0)
+                #expect(
+                    (drafted.field("draftsHeld") == "0") == (more.last == "0"), "\(drafted.output)")
             }
-            #expect(held > 25)
         }
+    }
+
+    @Test func `a much smaller stored model drafts for a chain without being named`() throws {
+        let mesh = try ProcessMesh(named: "draft-auto")
+        let (client, node) = (mesh.clientData, mesh.data(0))
+        for (name, layerCount, data) in [
+            ("large", 24, node), ("large", 24, client), ("half", 12, client), ("small", 1, client),
+        ] {
+            let file = try TinyModelFile(layerCount: layerCount).write(in: mesh)
+            try #require(
+                try mesh.run(["model", "import", file, "--name", name, "--data", data]).code == 0)
+        }
+        try mesh.start(0, ["--model", "large", "--kernel", "scalar"])
+        let wishes = ["--model", "large", "--raw", "--seed", "3"]
+        let alone = try mesh.prompt("A car", wishes)
+        let drafted = try mesh.prompt("A car", through: try mesh.address(0), wishes)
+        #expect(alone.output.contains(#""drafter":"prompt lookup""#), "\(alone.output)")
+        #expect(drafted.output.contains(#""drafter":"small""#), "\(drafted.output)")
+        #expect(alone.field("ids") != nil && drafted.field("ids") == alone.field("ids"))
     }
 
     @Test(.reference)
@@ -49,7 +66,7 @@ import Testing
         #expect(whole.code == 0, "\(whole.output)")
         let wishes = ["--model", "own", "--raw", "--seed", "3", "--temperature", "1"]
         let without = try mesh.prompt("A car", through: peer, wishes)
-        #expect(without.code == 0 && without.field("drafted") == "0", "\(without.output)")
+        #expect(without.code == 0 && without.output.contains("prompt lookup"), "\(without.output)")
 
         let server = try mesh.begin([
             "serve", "--model", "own", "--listen", "127.0.0.1:0", "--peer", peer.description,
@@ -66,7 +83,7 @@ import Testing
         #expect(server.finish().code == 0)
 
         let with = try mesh.prompt("A car", through: peer, wishes)
-        #expect(with.field("drafted") != "0", "\(with.output)")
+        #expect(with.output.contains("MTP layer"), "\(with.output)")
         #expect(with.field("ids") != nil && with.field("ids") == without.field("ids"))
     }
 

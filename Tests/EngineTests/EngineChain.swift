@@ -18,14 +18,18 @@ final class EngineChain {
         var core: PipelineCore
         var isUp = true
 
-        init(_ number: Int, layers: LayerRange, cacheByteLimit: Int, keepTime: Interval) throws {
+        init(
+            _ number: Int, layers: LayerRange, cacheByteLimit: Int, keepTime: Interval,
+            isOlder: Bool = false
+        ) throws {
             let keys = NodeKeys.make(
                 entropy: Array(repeating: UInt8(number + 1), count: 64), puzzleBitCount: 0,
                 suite: .simulated)
             record = NodeRecord(
                 keys: keys, sequence: 1,
                 addresses: [PeerAddress(127, 0, 0, 1, port: UInt16(7_000 + number))],
-                flags: .linkAware, reach: Reach(), capabilities: .quantizedCache)
+                flags: .linkAware, reach: Reach(),
+                capabilities: [.quantizedCache, isOlder ? [] : .tentativeSteps])
             self.layers = layers
             core = PipelineCore(keys: keys, record: record, puzzleBitCount: 0, firstNumber: 1)
             engine = StageEngine(
@@ -47,6 +51,8 @@ final class EngineChain {
     var plan: [(tokenCount: Int, act: (EngineChain) -> Void)] = []
     private(set) var losses: [StageLoss] = []
     private(set) var migrationCount = 0
+    /// The number of steps that were in flight at each kill.
+    private(set) var killedStepCounts: [Int] = []
     /// The sizes of the messages that each member has sent.
     private(set) var sentByteCounts: [Int: [Int]] = [:]
 
@@ -54,14 +60,18 @@ final class EngineChain {
     private(set) var id: RequestID?
     private var generation: Generation
     private var drafter: (any Drafter)?
+    /// The generation's clock, by which a round trip is long and the stages are fast.
+    private var draftTime = Instant.origin
     private var inFlight: [Generation.Rows] = []
     private var waiting: Generation.Rows?
     private var hidden: FloatBuffer
     private var scratch: HeadScratch
 
-    /// - Parameter holderCount: how many nodes hold each third of the layers.
+    /// - Parameters:
+    ///   - holderCount: how many nodes hold each third of the layers.
+    ///   - olderMembers: the members that predate tentative steps.
     init(
-        _ model: LocalModel, pieces: [WeightBytes], holderCount: Int = 2,
+        _ model: LocalModel, pieces: [WeightBytes], holderCount: Int = 2, olderMembers: [Int] = [],
         cacheByteLimit: Int = 1 << 28, keepTime: Interval = .zero
     ) throws {
         shape = model.shape
@@ -74,7 +84,8 @@ final class EngineChain {
             let third = number % 3
             let layers = LayerRange(count * third / 3, count * (third + 1) / 3)
             let member = try Member(
-                number + 1, layers: layers, cacheByteLimit: cacheByteLimit, keepTime: keepTime)
+                number + 1, layers: layers, cacheByteLimit: cacheByteLimit, keepTime: keepTime,
+                isOlder: olderMembers.contains(number + 1))
             _ = try member.engine.load(
                 Self.model, shape: shape, layers: layers, pieces: Array(pieces[layers.range]))
             let holding = Holding(
@@ -101,6 +112,7 @@ final class EngineChain {
     func kill(stage: Int) {
         guard let number = member(ofStage: stage) else { return }
         members[number].isUp = false
+        killedStepCounts.append(inFlight.count)
         let gone = members[number].record.id
         for other in members.indices where members[other].isUp {
             speak(other) { core, now, outgoing in core.peerLost(gone, at: now, into: &outgoing) }
@@ -306,15 +318,20 @@ final class EngineChain {
 
     private func sendRows() {
         guard let id else { return }
-        while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
+        generation.draftConditions.isRemote = true
+        generation.draftConditions.isPipelined =
+            members[0].core.client.acceptsTentativeSteps(id) && !shape.hasRecurrentState
+        if let drafter { generation.draft(with: Drafting(drafter) { [draftTime] in draftTime }) }
+        while let rows = waiting ?? nextRows() {
             waiting = nil
             let ids = generation.ids(of: rows)
             let bytes = ends.rows(
-                of: ids, after: generation.ids[..<rows.start], images: generation.images)
+                of: ids, after: generation.ids(before: rows), images: generation.images)
             let isSent = speak(0) { core, now, outgoing in
                 core.step(
                     id, position: rows.start, rowCount: ids.count,
                     resultCount: rows.yieldingRowCount, rows: bytes,
+                    settledPosition: generation.settledPosition(before: rows),
                     mayBeCached: rows.start + ids.count <= generation.promptCount, at: now,
                     into: &outgoing)
             }
@@ -326,8 +343,17 @@ final class EngineChain {
         }
     }
 
+    private func nextRows() -> Generation.Rows? {
+        if let rows = generation.nextRows(at: draftTime) { return rows }
+        guard generation.nextDeadline != .never else { return nil }
+        draftTime = generation.nextDeadline
+        return generation.nextRows(at: draftTime)
+    }
+
     private func receive(_ step: Step) {
         let rows = inFlight.removeFirst()
+        if generation.discardStale() { return sendRows() }
+        draftTime = draftTime + .milliseconds(100)
         if rows.yieldingRowCount == 0 {
             generation.accept(rows)
         } else {
@@ -344,15 +370,16 @@ final class EngineChain {
             let count = rows.yieldingRowCount * shape.vocabularySize
             scratch.logits.withSpan { logits in
                 generation.accept(
-                    rows, logits: logits.extracting(0..<count), microseconds: 1_000
+                    rows, logits: logits.extracting(0..<count), stageMicroseconds: [100],
+                    at: draftTime
                 ) { _ in true }
             }
         }
+        sendRows()
         while let next = plan.first, generation.answerIDs.count >= next.tokenCount {
             plan.removeFirst()
             next.act(self)
         }
-        if generation.finishReason == nil { sendRows() }
     }
 }
 
@@ -372,14 +399,14 @@ extension EmbeddingAndHead {
 
 /// A drafter that proposes the single-machine response with occasional mistakes.
 final class CarelessDrafter: Drafter {
+    let name = "careless"
     private let text: [Int]
 
     init(_ text: [Int]) { self.text = text }
 
-    func draft(after ids: [Int], count: Int) -> [Int] {
-        var guess = Array(text[min(ids.count, text.count)...].prefix(count))
-        let place = ids.count % 7
-        if place < guess.count { guess[place] ^= 1 }
-        return guess
+    func draft(_ request: DraftRequest) -> DraftOutcome {
+        let position = request.ids.count
+        guard position < text.count else { return .nothing }
+        return .token(text[position] ^ (position % 7 % 5 == 0 ? 1 : 0), confidence: 0.9)
     }
 }

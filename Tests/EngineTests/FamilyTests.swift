@@ -60,12 +60,31 @@ import Transformers
             ]
             let answer = try chain.answer(
                 to: Self.prompt, settings: try Self.settings(tokenCount: 60, cache: cache),
-                draftedBy: stage == 0 ? PromptLookup() : CarelessDrafter(Self.prompt + expected))
+                draftedBy: CarelessDrafter(Self.prompt + expected))
             #expect(answer == expected, "stage \(stage)")
+            #expect(chain.killedStepCounts.allSatisfy { ($0 > 1) != model.shape.hasRecurrentState })
             #expect(
                 chain.losses.map(\.cause) == [.unreachable] && chain.migrationCount == 1,
                 "stage \(stage): \(chain.losses.map { ($0.layers, $0.cause) })")
         }
+    }
+
+    /// Member 2 is the second stage, and member 5 its spare.
+    @Test(arguments: [[], [2], [5]], 10..<17)
+    func `survives two losses at any point among tentative steps`(older: [Int], tokenCount: Int)
+        throws
+    {
+        let (model, pieces) = try ReferenceModels.random("granite")
+        let expected = try Self.answerAlone(model, to: Self.prompt, tokenCount: 40)
+        let chain = try EngineChain(model, pieces: pieces, holderCount: 3, olderMembers: older)
+        chain.plan = [(tokenCount, { $0.kill(stage: 1) }), (tokenCount + 2, { $0.kill(stage: 2) })]
+        let answer = try chain.answer(
+            to: Self.prompt, settings: try Self.settings(tokenCount: 40),
+            draftedBy: CarelessDrafter(Self.prompt + expected))
+        #expect(answer == expected)
+        // An older stage gets one step at a time, and as a replacement it needs a fresh start.
+        #expect((chain.killedStepCounts[0] == 1) == (older == [2]))
+        #expect(chain.losses.contains { $0.cause == .givenUp } == (older == [5]))
     }
 
     @Test(arguments: statefulNames)

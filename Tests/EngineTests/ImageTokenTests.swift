@@ -49,12 +49,12 @@ import Transformers
                 try MTPLayer(WeightBytes(copying: piece), ends: made.model.ends),
                 sampling: settings.sampling, promptCount: 150, kernels: kernels, pool: SerialFor()),
             ModelDrafter(
-                made.model, sampling: settings.sampling, promptCount: 150, positionCount: 200,
+                made.model, sampling: settings.sampling, promptCount: 150,
                 kernels: kernels, pool: SerialFor()),
         ]
         let expected = try made.alone(settings).likelihoods
         for drafter in drafters {
-            let drafted = try made.alone(settings, drafting: Drafting(drafter) { 0 })
+            let drafted = try made.alone(settings, drafting: Drafting(drafter) { .origin })
             #expect(drafted.likelihoods == expected && drafted.draftedCount > 0)
         }
     }

@@ -3,11 +3,31 @@ import Tensors
 import Testing
 import Transformers
 
-/// A drafter whose proposals come from a closure that the test supplies.
-private final class ScriptedDrafter: Drafter {
-    let guess: ([Int], Int) -> [Int]
-    init(_ guess: @escaping ([Int], Int) -> [Int]) { self.guess = guess }
-    func draft(after ids: [Int], count: Int) -> [Int] { guess(ids, count) }
+/// A drafter whose proposals come from a closure, which is given the tokens before them.
+final class ScriptedDrafter: Drafter {
+    let name = "script"
+    let guess: ([Int]) -> Int?
+
+    init(_ guess: @escaping ([Int]) -> Int?) { self.guess = guess }
+
+    func draft(_ request: DraftRequest) -> DraftOutcome {
+        guess(request.ids).map { .token($0, confidence: 0.9) } ?? .nothing
+    }
+}
+
+extension Drafter {
+    /// Up to `count` drafts, each of which continues the one before.
+    func draft(after ids: [Int], count: Int) -> [Int] {
+        var request = DraftRequest(ids: ids)
+        while request.ids.count < ids.count + count {
+            switch draft(request) {
+            case .token(let id, _): request.ids.append(id)
+            case .behind: continue
+            case .nothing: return Array(request.ids[ids.count...])
+            }
+        }
+        return Array(request.ids[ids.count...])
+    }
 }
 
 private let prompt = (0..<30).map { ($0 * 37 + 11) % 100 }
@@ -33,7 +53,7 @@ private func makeGeneration(
             model, kernels: fastestKernels, positionCount: generation.positionCountMaximum,
             rowCountMaximum: 64)
         var told: [Int] = []
-        run.run(&generation, drafting: drafter.map { Drafting($0) { 0 } }) { id in
+        run.run(&generation, drafting: drafter.map { Drafting($0) { .origin } }) { id in
             told.append(id)
             return told.count < telling
         }
@@ -50,32 +70,28 @@ private func makeGeneration(
         let drafters: [any Drafter] = [
             PromptLookup(),
             // Drafts that are always right, always wrong, and sometimes right.
-            ScriptedDrafter { ids, count in Array(whole.dropFirst(ids.count).prefix(count)) },
-            ScriptedDrafter { ids, count in
-                whole.dropFirst(ids.count).prefix(count).map { ($0 + 1) % 100 }
-            },
-            ScriptedDrafter { ids, count in
-                whole.dropFirst(ids.count).prefix(random.below(count + 1)).map {
-                    random.below(4) == 0 ? ($0 + 1) % 100 : $0
-                }
+            ScriptedDrafter { whole[$0.count] },
+            ScriptedDrafter { (whole[$0.count] + 1) % 100 },
+            ScriptedDrafter { ids in
+                random.below(6) == 0 ? nil : (whole[ids.count] + random.below(4) / 3) % 100
             },
             ModelDrafter(
                 model, sampling: try SamplingSettings(temperature: temperature, topP: 0.9, seed: 4),
-                promptCount: prompt.count, positionCount: 90, kernels: fastestKernels,
+                promptCount: prompt.count, kernels: fastestKernels,
                 pool: SerialFor()),
             ModelDrafter(
                 RandomModel.make(shape: try small.make(), seed: 99),
                 sampling: try SamplingSettings(temperature: temperature, topP: 0.9, seed: 4),
-                promptCount: prompt.count, positionCount: 90, kernels: fastestKernels,
+                promptCount: prompt.count, kernels: fastestKernels,
                 pool: SerialFor()),
         ]
         for (index, drafter) in drafters.enumerated() {
             let drafted = try answer(model, drafter, temperature: temperature)
             #expect(drafted.ids == plain, "drafter \(index)")
             #expect(drafted.drafted > 0 || index == 0)
-            // Correct drafts are always accepted. The model drafter tries prompt lookup first.
+            // Correct drafts are always accepted.
             if index == 1 { #expect(drafted.held == drafted.drafted) }
-            if index == 4 { #expect(drafted.held > 0) }
+            if index == 4, temperature == 0 { #expect(drafted.held > 0) }
             if index == 2 { #expect(drafted.held == 0) }
             let cut = try answer(model, drafter, temperature: temperature, telling: 7)
             #expect(cut.ids == Array(plain.prefix(7)))
@@ -99,7 +115,7 @@ private func makeGeneration(
             var run = LocalRun(
                 model, kernels: fastestKernels, positionCount: generation.cachePositionCount,
                 rowCountMaximum: 64)
-            run.run(&generation, drafting: drafter.map { Drafting($0) { 0 } })
+            run.run(&generation, drafting: drafter.map { Drafting($0) { .origin } })
             return generation.ids
         }
         let prompt = Array(1...37)
@@ -113,6 +129,24 @@ private func makeGeneration(
         }
     }
 
+    @Test func `a draft model reads a long prompt in parts, and only its end`() throws {
+        let model = try SmallShape.sinks.model()
+        func drafter() -> any Drafter {
+            ModelDrafter(
+                model, sampling: .greedy, promptCount: 0, kernels: fastestKernels, pool: SerialFor()
+            )
+        }
+        var random = SeededRandom(seed: 2)
+        let window = model.shape.contextLength
+        let ids = (0..<3 * window).map { _ in random.below(100) }
+        let long = drafter()
+        #expect(long.draft(DraftRequest(ids: ids)) == .behind)
+        let end = drafter().draft(after: ids.suffix(window / 2), count: 1)
+        #expect(long.draft(after: ids, count: 1) == end && end.count == 1)
+        // It also drafts beyond its own context length.
+        #expect(long.draft(after: ids, count: window).count == window)
+    }
+
     @Test func `a lookup guesses what followed before`() {
         let lookup = PromptLookup()
         #expect(lookup.draft(after: [1, 2, 3, 4, 5], count: 3).isEmpty)
@@ -123,69 +157,5 @@ private func makeGeneration(
         #expect(PromptLookup().draft(after: [7, 8, 7, 8, 7], count: 5) == [8, 7, 8, 7, 8])
         #expect(PromptLookup().draft(after: [7], count: 5).isEmpty)
         #expect(PromptLookup().draft(after: [], count: 5).isEmpty)
-    }
-}
-
-@Suite struct `what drafts cost` {
-    /// Returns the simulated time to generate `tokenCount` tokens, where `truth(position)` is the
-    /// correct token.
-    private func time(
-        tokenCount: Int, drafter: (any Drafter)?, perRow: UInt64, truth: (Int) -> Int
-    ) throws -> UInt64 {
-        var generation = try Generation(
-            promptIDs: [0],
-            settings: GenerationSettings(maximumTokenCount: tokenCount), vocabularySize: 100,
-            contextLength: 10_000)
-        var time: UInt64 = 0
-        while let rows = generation.nextRows(draftedBy: drafter) {
-            var logits: [Float] = []
-            for row in 0..<rows.yieldingRowCount {
-                var one = [Float](repeating: 0, count: 100)
-                one[truth(generation.ids.count + row)] = 1
-                logits += one
-            }
-            let step = 1_000 + perRow * UInt64(rows.draft.count)
-            time += step
-            generation.accept(rows, logits: logits.span, microseconds: step) { _ in true }
-        }
-        #expect(generation.answerIDs.count == tokenCount)
-        #expect(
-            zip(generation.ids.indices, generation.ids).dropFirst().allSatisfy { truth($0) == $1 })
-        return time
-    }
-
-    @Test(arguments: [10, 300, 1_000] as [UInt64])
-    func `is a small part of the time where none holds`(perRow: UInt64) throws {
-        let wrong = ScriptedDrafter { _, count in Array(repeating: 99, count: count) }
-        for tokenCount in [100, 1_000] {
-            let plain = try time(
-                tokenCount: tokenCount, drafter: nil, perRow: perRow, truth: { $0 % 90 })
-            let drafted = try time(
-                tokenCount: tokenCount, drafter: wrong, perRow: perRow, truth: { $0 % 90 })
-            #expect(Double(drafted) < 1.08 * Double(plain))
-            if tokenCount == 1_000 { #expect(Double(drafted) < 1.05 * Double(plain)) }
-        }
-    }
-
-    @Test func `comes back many times where they hold`() throws {
-        let text = (0..<2_000).map { $0 / 40 % 2 == 0 ? $0 % 40 : $0 % 40 + 50 }
-        let plain = try time(
-            tokenCount: 1_000, drafter: nil, perRow: 50, truth: { text[$0] })
-        let drafted = try time(
-            tokenCount: 1_000, drafter: PromptLookup(), perRow: 50, truth: { text[$0] })
-        #expect(2 * drafted < plain)
-    }
-
-    @Test func `where rows cost as much as steps they are left alone`() throws {
-        var random = SeededRandom(seed: 1)
-        let text = (0..<2_000).map { _ in random.below(90) }
-        let half = ScriptedDrafter { ids, count in
-            (0..<count).map { $0 % 2 == 0 ? text[ids.count + $0] : 99 }
-        }
-        let plain = try time(
-            tokenCount: 1_000, drafter: nil, perRow: 1_000, truth: { text[$0] })
-        let drafted = try time(
-            tokenCount: 1_000, drafter: half, perRow: 1_000, truth: { text[$0] })
-        #expect(Double(drafted) < 1.05 * Double(plain))
     }
 }

@@ -1,3 +1,4 @@
+import Primitives
 import Testing
 import Transformers
 
@@ -19,13 +20,6 @@ private func makeGeneration(
 extension Generation {
     fileprivate mutating func accept(_ rows: Rows, logits: [Float]) -> Int? {
         accept(rows, logits: logits.span)
-    }
-}
-
-/// A drafter that always repeats the last token.
-private final class Repeater: Drafter {
-    func draft(after ids: [Int], count: Int) -> [Int] {
-        Array(repeating: ids[ids.count - 1], count: count)
     }
 }
 
@@ -82,12 +76,13 @@ private func run(_ generation: inout Generation) -> [Generation.Rows] {
         #expect(generation.positionCountMaximum == 10)
         for count in 3...5 {
             #expect(generation.ids.count == count && generation.cachePositionCount == 5)
-            let next = generation.nextRows(draftedBy: Repeater())
-            var rows = try #require(next)
+            generation.draft(with: Drafting(ScriptedDrafter { _ in 9 }) { .origin })
+            let next = generation.nextRows()
+            let rows = try #require(next)
             // Draft tokens never exceed the cache's capacity.
             #expect(rows.start + rows.rowCount <= 5)
-            rows.draft = []
-            _ = generation.accept(rows, logits: logits(after: generation.ids))
+            let zeros = [Float](repeating: 0, count: 10 * rows.yieldingRowCount)
+            _ = generation.accept(rows, logits: zeros.span)
         }
         #expect(generation.cachePositionCount == 10)
         generation.rewind()

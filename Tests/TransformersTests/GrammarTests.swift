@@ -1,5 +1,6 @@
 import Grammars
 import JSON
+import Primitives
 import Tensors
 import Testing
 import Transformers
@@ -19,18 +20,9 @@ private func schema(_ text: String) throws -> Grammar {
 }
 
 /// A drafter that proposes a known sequence, with a wrong token at chosen positions.
-private final class Foreteller: Drafter {
-    let ids: [Int]
-    let isWrong: (Int) -> Bool
-
-    init(_ ids: [Int], isWrong: @escaping (Int) -> Bool) {
-        (self.ids, self.isWrong) = (ids, isWrong)
-    }
-
-    func draft(after known: [Int], count: Int) -> [Int] {
-        (known.count..<known.count + count).filter { $0 < ids.count }.map {
-            isWrong($0) ? (ids[$0] + 1) % 100 : ids[$0]
-        }
+private func foreteller(_ ids: [Int], isWrong: @escaping (Int) -> Bool) -> any Drafter {
+    ScriptedDrafter { known in
+        ids.dropFirst(known.count).first.map { isWrong(known.count) ? ($0 + 1) % 100 : $0 }
     }
 }
 
@@ -68,7 +60,7 @@ private final class Foreteller: Drafter {
             var run = LocalRun(
                 model, kernels: fastestKernels, positionCount: generation.positionCountMaximum,
                 rowCountMaximum: 64)
-            run.run(&generation, drafting: drafter.map { Drafting($0) { 0 } })
+            run.run(&generation, drafting: drafter.map { Drafting($0) { .origin } })
             return generation
         }
         let plain = try answer(nil)
@@ -76,13 +68,13 @@ private final class Foreteller: Drafter {
         let document = try JSONValue(parsing: Array(text(plain.answerIDs).utf8))
         #expect(document.object?.keys.contains("tags") == true)
         for drafter in [
-            PromptLookup(), Foreteller(plain.ids) { _ in false },
-            Foreteller(plain.ids) { $0 % 5 == 0 },
+            PromptLookup(), foreteller(plain.ids) { _ in false },
+            foreteller(plain.ids) { $0 % 5 == 0 },
         ] as [any Drafter] {
             let drafted = try answer(drafter)
             #expect(drafted.ids == plain.ids && drafted.finishReason == .stop)
             #expect(drafted.likelihoods == plain.likelihoods)
-            if drafter is Foreteller { #expect(drafted.heldDraftCount > 0) }
+            if drafter is ScriptedDrafter { #expect(drafted.heldDraftCount > 0) }
         }
     }
 
@@ -155,7 +147,7 @@ private final class Foreteller: Drafter {
             while let rows = generation.nextRows() {
                 #expect(rows.rowCount <= 2)
                 let logits = [Float](repeating: 0, count: 10 * rows.yieldingRowCount)
-                generation.accept(rows, logits: logits.span, microseconds: 0) { _ in true }
+                generation.accept(rows, logits: logits.span, at: .origin) { _ in true }
                 if !isSecond { break }
             }
             if !isSecond { generation.rewind() }

@@ -113,7 +113,7 @@ private struct MTPVectors: Decodable {
                 $0, sampling: sampling, promptCount: generation.promptCount,
                 kernels: fastestKernels, pool: SerialFor())
         }
-        run.run(&generation, drafting: drafter.map { Drafting($0) { 0 } })
+        run.run(&generation, drafting: drafter.map { Drafting($0) { .origin } })
         return generation
     }
 }

@@ -117,6 +117,7 @@ extension AnswerLoop {
             let old = request.answers[place.answer].generation.request
         else { return }
         let buffers = models.buffers(for: model, session.loop.engine.kernels)
+        request.answers[place.answer].generation.concurrentCount = scheduler.running.count
         request.answers[place.answer].generation.sendNext(on: &session.loop, &buffers.ends)
         note(place, old)
     }
@@ -128,6 +129,8 @@ extension AnswerLoop {
         case .requestOpened(_, let chain):
             note(chain, of: place, request)
             request.reportBeginning(of: place.answer, chain, model)
+            beginDrafting(request.answers[place.answer], model)
+            sendNext(place)
         case .requestRepaired(_, let chain):
             note(chain, of: place, request)
             request.reportRepair(of: place.answer, chain)
@@ -149,6 +152,7 @@ extension AnswerLoop {
     ) {
         let (own, answer) = (session.loop.node.id, request.answers[place.answer])
         let others = chain.map(\.node).filter { $0 != own && $0 != request.localNode }
+        answer.generation.isRemote = !others.isEmpty
         let names = session.loop.node.names
         for node in chain.map(\.node) {
             let name = others.contains(node) ? names.label(of: node) : "this computer"

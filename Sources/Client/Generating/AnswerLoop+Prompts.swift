@@ -128,12 +128,9 @@ extension AnswerLoop {
         request.localNode = residence?.localNode
         if let residence { models.update(model, pieces: residence.pieces, &session.loop) }
         for (number, prompt) in prompts.enumerated() {
-            let drafter = model.drafter(
-                for: prompt, isBusy: scheduler.count >= Limits.mtpAnswerCount,
-                kernels: session.loop.engine.kernels, pool: session.loop.engine.pool)
             do throws(AnswerError) {
                 let added = try RunningAnswer(
-                    model, prompt, draftedBy: drafter, timeout: settings.session.timeout)
+                    model, prompt, timeout: settings.session.timeout)
                 added.generation.allowedPeers = residence?.allowedPeers
                 added.generation.preferredChain = recentChains.take(
                     of: model.digest, prompt: prompt.ids, at: SystemClock.now())

@@ -25,6 +25,8 @@ struct AnswerLoop: ~Copyable {
     /// A worker thread that tokenizes long prompts, taking turns between API clients, so that short
     /// prompts are not delayed.
     let longReader: FairWorker
+    /// The thread that runs draft models. It starts with the first response that has one.
+    var draftThread: WorkerThread?
     var requests: [ClientRequestID: RunningRequest] = [:]
     var scheduler = AnswerScheduler()
     var recentChains = RecentChains()
@@ -57,6 +59,7 @@ struct AnswerLoop: ~Copyable {
             }
             for message in messages.takeAll() { message(&self) }
             advance(events)
+            advanceDrafts()
             for (id, name) in defaults.takeDecided(session.loop.node) { want(name, for: id) }
             for (id, outcome) in models.advance(&session.loop) { read(id, outcome) }
             for (id, outcome) in encoders.advance(events, &session.loop) { read(id, outcome) }
@@ -80,7 +83,7 @@ struct AnswerLoop: ~Copyable {
     private var nextDeadline: Instant {
         var deadline = min(
             models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline,
-            fleetWatch.deadline)
+            fleetWatch.deadline, draftDeadline)
         for answer in closing { deadline = min(deadline, answer.deadline) }
         for place in scheduler.polled {
             let generation = requests[place.request]?.answers[place.answer].generation
@@ -92,10 +95,11 @@ struct AnswerLoop: ~Copyable {
     consuming func finish() {
         for id in Array(requests.keys) { fail(id, .shuttingDown) }
         for index in closing.indices { closing[index].deliver() }
-        let (longReader, imageWorkers) = (longReader, images?.workers)
+        let (longReader, imageWorkers, draftThread) = (longReader, images?.workers, draftThread)
         session.finish {
             longReader.finish()
             imageWorkers?.finish()
+            draftThread?.finish()
         }
     }
 

@@ -14,6 +14,8 @@ public struct AnswerSettings: Sendable {
     /// The most tokens that an image may take in a prompt, or nil for each model's default.
     public var imageTokenLimit: Int?
     public var draft = DraftSource.automatic
+    /// The most rejected draft tokens per generated token.
+    public var draftWasteLimit = Double.infinity
     public var chatTemplates = ChatTemplates()
     /// How long peers are queried for a model before its name counts as unknown.
     public var modelSearchTime = Interval.seconds(3)

@@ -41,7 +41,6 @@ extension Limits {
     /// The maximum number of tokens per batch in a model's output head. With a vocabulary of
     /// 150,000, their logits take 19 MB.
     public static let endsBatchRowCount = 32
-    /// Once this many responses are queued or running, new ones draft speculative tokens without
-    /// the model's multi-token prediction (MTP) layer.
-    public static let mtpAnswerCount = 4
+    /// With more responses queued or running, new ones draft tokens by prompt lookup only.
+    public static let draftModelAnswerCount = 4
 }

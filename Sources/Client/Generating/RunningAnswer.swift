@@ -35,15 +35,14 @@ final class RunningAnswer: @unchecked Sendable {
     var isUnderWay: Bool { generation.request != nil && !hasEnded }
 
     init(
-        _ model: OpenedModel, _ prompt: TokenPrompt, draftedBy drafter: (any Drafter)?,
-        timeout: Interval
+        _ model: OpenedModel, _ prompt: TokenPrompt, timeout: Interval
     ) throws(AnswerError) {
         let collector = Collector()
         self.collector = collector
         self.model = model.text
         heldTokenCount = prompt.heldTokenCount
         generation = try DistributedGeneration(
-            model.text, promptIDs: prompt.ids, settings: prompt.settings, draftedBy: drafter,
+            model.text, promptIDs: prompt.ids, settings: prompt.settings,
             localLayers: model.localLayers, timeout: timeout, pace: prompt.pace,
             onText: collector.add)
     }

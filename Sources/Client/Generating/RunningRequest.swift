@@ -206,6 +206,6 @@ final class RunningRequest: @unchecked Sendable {
                     firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
                     decodeMicroseconds: answer.stats.decodeMicroseconds,
                     computers: answers[index].computers,
-                    cachedTokenCount: answer.stats.cachedTokenCount)))
+                    cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts)))
     }
 }

@@ -1,3 +1,4 @@
+public import Chats
 public import MeshNode
 public import Pipelines
 public import Primitives
@@ -66,6 +67,10 @@ public struct AnswerStats: Hashable, Sendable {
     /// were accepted.
     public var draftedCount = 0
     public var acceptedDraftCount = 0
+    /// What the drafts came from, or nil if speculative decoding was off.
+    public var drafter: String?
+    /// The estimated time of a decoding step without drafts.
+    public var plainStepTime = Interval.zero
     /// The number of a response's stages whose signed receipt arrived.
     public var receiptCount = 0
     /// The measured rate, loss and round-trip time of the links along a response's chain, in chain
@@ -78,6 +83,14 @@ public struct AnswerStats: Hashable, Sendable {
     public var tokensPerSecond: Double {
         guard decodeMicroseconds > 0 else { return 0 }
         return Double(decodedTokenCount) * 1e6 / Double(decodeMicroseconds)
+    }
+
+    /// Nil if no draft was verified.
+    public var drafts: DraftReport? {
+        guard draftedCount > 0 else { return nil }
+        return DraftReport(
+            draftedCount: draftedCount, acceptedCount: acceptedDraftCount,
+            speedup: tokensPerSecond * plainStepTime.seconds)
     }
 
     /// The share of a response's round-trip time through the chain in which no stage computed:
@@ -100,6 +113,7 @@ extension Answer {
         precision = generation.settings.precision
         stats.draftedCount = generation.draftedCount
         stats.acceptedDraftCount = generation.heldDraftCount
+        stats.plainStepTime = generation.plainStepTime
         finish = generation.finishReason == .stop || writer.isStopped ? .stop : .length
     }
 }

@@ -34,7 +34,7 @@ public struct DistributedGeneration {
     public struct ReturnedRows: Sendable {
         let rows: Generation.Rows
         let bytes: [UInt8]
-        let begunAt: Instant
+        let stageMicroseconds: [UInt32]
         var count: Int { rows.yieldingRowCount }
         var numbers: [Float] {
             var buffer = FloatBuffer(count: bytes.count / 4)
@@ -45,27 +45,34 @@ public struct DistributedGeneration {
 
     public let model: TextModel
     private var generation: Generation
-    private let drafter: (any Drafter)?
+    /// The source of draft tokens, or nil for none.
+    public var drafts: DraftChannel?
+    /// The most rejected drafts per generated token.
+    public var wasteLimit = Double.infinity
+    /// Whether the chain includes another computer.
+    public var isRemote = false
+    /// The number of responses that this process is generating.
+    public var concurrentCount = 1
     private var writer: AnswerText
     public private(set) var answer: Answer
     /// The ID under which the client's node tracks a response's chain; nil before the chain is
     /// requested.
     public private(set) var request: RequestID?
     private let timeout: Interval
+    private let hasRecurrentState: Bool
     /// The floats that each token carries after its activations to tell stages about images; 0 for
     /// a prompt without images.
     private let imageValueCount: Int
     /// The capacity of the chain's KV caches, in positions.
     private var openedPositionCount = 0
     /// A response's steps that are passing through its chain, oldest first, with the times they
-    /// were sent and their drafting began.
-    private var inFlight: [(rows: Generation.Rows, sentAt: Instant, begunAt: Instant)] = []
+    /// were sent.
+    private var inFlight: [(rows: Generation.Rows, sentAt: Instant)] = []
     /// Whether a response's first stage is another node, which makes it worthwhile to send token
     /// embeddings in the model's compact storage format.
     private var packsEmbeddings = false
-    /// The tokens of a response's next step, held back because its chain has too many steps in
-    /// flight.
-    private var waiting: Generation.Rows?
+    /// A response's next step, held back because its chain has too many steps in flight.
+    private var waiting: (rows: Generation.Rows, step: Step)?
     private var startedAt = Instant.origin
     private var firstAt: Instant?
     private let pace: Interval
@@ -97,7 +104,7 @@ public struct DistributedGeneration {
     ///   - pace: the minimum time between tokens, for demos.
     public init(
         _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
-        draftedBy drafter: (any Drafter)?, localLayers: LocalLayers, timeout: Interval,
+        localLayers: LocalLayers, timeout: Interval,
         pace: Interval, onText: @escaping (String) -> Void
     ) throws(AnswerError) {
         var settings = settings
@@ -126,12 +133,13 @@ public struct DistributedGeneration {
             model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
         answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
-        self.drafter = drafter
         self.localLayers = localLayers
         self.timeout = timeout
+        hasRecurrentState = model.shape.hasRecurrentState
         self.pace = pace
     }
 
+    public var settings: GenerationSettings { generation.settings }
     private var precision: Precision { generation.settings.precision }
 
     /// Whether the first and last layers of a response run in this process, outside its chain.
@@ -143,6 +151,14 @@ public struct DistributedGeneration {
     public var needsPolling: Bool { privateLayers != nil || pace > .zero }
     /// When a response with a minimum time between tokens must be polled to send its next step.
     public var nextDeadline: Instant { isResting && !isHeld ? nextAt : .never }
+    /// When `sendNext` is due for speculative decoding: a draft has arrived, or a step has waited
+    /// long enough.
+    public var draftDeadline: Instant {
+        guard let drafts, !isHeld, !isResting, !isFinished, generation.failure == nil,
+            request != nil, waiting == nil
+        else { return .never }
+        return drafts.hasResult ? .origin : generation.nextDeadline
+    }
 
     private var privateLayers: PrivateLayers? {
         if case .ends(let layers) = localLayers { layers } else { nil }
@@ -290,7 +306,8 @@ public struct DistributedGeneration {
 
     private mutating func receive(_ step: Step) -> ReturnedRows? {
         precondition(!inFlight.isEmpty, "steps come back in the order in which they left")
-        let (rows, sentAt, begunAt) = inFlight.removeFirst()
+        let (rows, sentAt) = inFlight.removeFirst()
+        guard !generation.discardStale() else { return nil }
         guard rows.yieldingRowCount > 0 else {
             generation.accept(rows)
             return nil
@@ -299,7 +316,9 @@ public struct DistributedGeneration {
             answer.stats.chainMicroseconds += SystemClock.now().since(sentAt).microseconds
             answer.stats.computeMicroseconds += step.stageMicroseconds.reduce(0) { $0 + UInt64($1) }
         }
-        return ReturnedRows(rows: rows, bytes: withoutImageValues(step.rows), begunAt: begunAt)
+        return ReturnedRows(
+            rows: rows, bytes: withoutImageValues(step.rows),
+            stageMicroseconds: step.stageMicroseconds)
     }
 
     /// The size in bytes of one token's activations in a response's steps.
@@ -322,10 +341,10 @@ public struct DistributedGeneration {
     /// Samples a response's next tokens from the logits of the hidden states that its chain
     /// returned.
     public mutating func accept(_ returned: ReturnedRows, logits: Span<Float>) {
-        drafter?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
+        drafts?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
         generation.accept(
             returned.rows, logits: logits,
-            microseconds: SystemClock.now().since(returned.begunAt).microseconds,
+            stageMicroseconds: returned.stageMicroseconds, at: SystemClock.now(),
             forced: writer.nextForcedToken
         ) { id in
             let tokenAt = SystemClock.now()
@@ -343,36 +362,60 @@ public struct DistributedGeneration {
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
             // The sequence has outgrown its KV caches, so recompute it in larger ones.
+            (inFlight, waiting) = ([], nil)
             generation.rewind()
             return begin(on: &loop)
         }
-        var begunAt = SystemClock.now()
-        isResting = begunAt < nextAt
+        let now = SystemClock.now()
+        isResting = now < nextAt
         if isResting { return }
         if generation.hasPromptRows {
-            generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: begunAt)
+            generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: now)
         }
-        while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
-            waiting = rows
-            guard hasRoom(for: rows) else { return }
-            let (ids, images) = (generation.ids(of: rows), generation.images)
-            var step = Step(
-                request: request, index: 0, position: rows.start, rowCount: ids.count,
-                resultCount: rows.yieldingRowCount,
-                rows: buffers.embed(ids, after: generation.ids[..<rows.start], images: images))
-            if packsEmbeddings {
-                step.embeddings = buffers.packedEmbeddings(of: ids, images: images, in: step)
-            }
+        if let drafts {
+            generation.draftConditions = draftConditions(loop.node.conditions(of: request))
+            drafts.serve(&generation)
+        }
+        while let (rows, step) = waiting ?? nextStep(of: request, &buffers) {
+            waiting = (rows, step)
             // Stages may have cached the prompt in an earlier chat turn, but not the per-token
             // outputs that prompt logprobs need.
             let mayBeCached =
-                !rows.foretellsPrompt && rows.start + ids.count <= generation.promptCount
-            guard send(step, mayBeCached: mayBeCached, on: &loop) else { return }
+                !rows.foretellsPrompt && rows.start + rows.rowCount <= generation.promptCount
+            guard hasRoom(for: rows), send(step, mayBeCached: mayBeCached, on: &loop) else {
+                return
+            }
             waiting = nil
-            let sentAt = SystemClock.now()
-            inFlight.append((rows, sentAt, begunAt))
-            begunAt = sentAt
+            inFlight.append((rows, SystemClock.now()))
         }
+    }
+
+    private func draftConditions(_ chain: ChainConditions) -> DraftConditions {
+        var conditions = DraftConditions()
+        conditions.isRemote = isRemote
+        // A recurrent state can only be rolled back within its last step.
+        conditions.isPipelined =
+            isRemote && chain.acceptsTentativeSteps && !hasRecurrentState && pace == .zero
+        conditions.requestCount = max(Double(concurrentCount), chain.requestCount.rounded(.down))
+        conditions.wasteLimit = chain.isMetered ? min(wasteLimit, 0.25) : wasteLimit
+        return conditions
+    }
+
+    /// Embeds the tokens of the next step, if one is due.
+    private mutating func nextStep(of request: RequestID, _ buffers: inout HeadBuffers)
+        -> (rows: Generation.Rows, step: Step)?
+    {
+        guard let rows = generation.nextRows(at: SystemClock.now()) else { return nil }
+        let (ids, images) = (generation.ids(of: rows), generation.images)
+        var step = Step(
+            request: request, index: 0, position: rows.start, rowCount: ids.count,
+            resultCount: rows.yieldingRowCount,
+            rows: buffers.embed(ids, after: generation.ids(before: rows), images: images))
+        step.settledPosition = generation.settledPosition(before: rows)
+        if packsEmbeddings {
+            step.embeddings = buffers.packedEmbeddings(of: ids, images: images, in: step)
+        }
+        return (rows, step)
     }
 
     /// Sends a step to the chain, by way of any private first layers. Returns false if the maximum
@@ -383,7 +426,7 @@ public struct DistributedGeneration {
                 node.step(
                     step.request, position: step.position, rowCount: step.rowCount,
                     resultCount: step.resultCount, rows: step.rows, embeddings: step.embeddings,
-                    mayBeCached: mayBeCached,
+                    settledPosition: step.settledPosition, mayBeCached: mayBeCached,
                     at: now, into: &outbox)
             }
         }
@@ -414,6 +457,7 @@ public struct DistributedGeneration {
         let end = SystemClock.now()
         let isCancelled = answer.finish == .cancelled
         answer.take(generation, writer)
+        answer.stats.drafter = drafts?.name
         if isCancelled { answer.finish = .cancelled }
         answer.stats.firstTokenMicroseconds = (firstAt ?? end).since(startedAt).microseconds
         answer.stats.decodeMicroseconds = end.since(firstAt ?? end).microseconds

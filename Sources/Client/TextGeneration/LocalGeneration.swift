@@ -44,9 +44,7 @@ public enum LocalGeneration {
             precision: settings.precision)
         let start = SystemClock.now()
         var first: Instant?
-        let drafting = drafter.map { drafter in
-            Drafting(drafter) { SystemClock.now().since(start).microseconds }
-        }
+        let drafting = drafter.map { Drafting($0, now: SystemClock.now) }
         run.run(&generation, drafting: drafting, pool: pool) { id in
             first = first ?? SystemClock.now()
             return writer.append(id)

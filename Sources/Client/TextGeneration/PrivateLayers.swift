@@ -119,7 +119,8 @@ final class PrivateSequence {
             let isSent = loop.with { node, now, outbox in
                 node.step(
                     step.request, position: step.position, rowCount: step.rowCount,
-                    resultCount: step.rowCount, rows: step.rows, at: now, into: &outbox)
+                    resultCount: step.rowCount, rows: step.rows,
+                    settledPosition: step.settledPosition, at: now, into: &outbox)
             }
             guard isSent else { break }
             unsent.removeFirst()

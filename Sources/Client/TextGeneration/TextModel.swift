@@ -153,10 +153,18 @@ public struct TextModel: Sendable {
     }
 
     /// Whether two models have the same vocabulary, so that one can draft tokens for the other in
-    /// speculative decoding.
+    /// speculative decoding. One may have a few more tokens at its end.
     public func hasVocabulary(of other: TextModel) -> Bool {
-        tokenizer.model.kind == other.tokenizer.model.kind
-            && tokenizer.model.tokens == other.tokenizer.model.tokens
+        let (own, theirs) = (tokenizer.model, other.tokenizer.model)
+        return own.kind == theirs.kind
+            && Self.differByPadding(own.tokens.count, theirs.tokens.count)
+            && zip(own.tokens, theirs.tokens).allSatisfy { $0 == $1 }
+    }
+
+    /// Whether two vocabulary sizes are as close as those within a family, whose models pad the
+    /// vocabulary to different multiples.
+    public static func differByPadding(_ one: Int, _ other: Int) -> Bool {
+        abs(one - other) <= min(one, other) / 100
     }
 
     /// The end-of-sequence token IDs.

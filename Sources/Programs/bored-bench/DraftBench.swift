@@ -21,13 +21,14 @@ enum DraftBench {
                 var words = WordTable()
                 let ids = (prompt: words.ids(of: prompt), answer: words.ids(of: answer))
                 try compare(what, roundTrip) { drafter in
-                    try follow(ids.prompt, ids.answer, model, drafter, roundTrip)
+                    try generate(ids.prompt, ids.answer, model, drafter, roundTrip)
                 }
             }
             // A random model loops under greedy decoding, and never repeats at a high temperature.
             for (what, temperature) in [("that loops", Float(0)), ("without repeats", 1.5)] {
                 try compare("text " + what, roundTrip) { drafter in
-                    try answer(model, drafter, roundTrip, temperature)
+                    try generate(
+                        [1, 5, 9], nil, temperature: temperature, model, drafter, roundTrip)
                 }
             }
         }
@@ -44,54 +45,38 @@ enum DraftBench {
                 + (plain.ids == drafted.ids ? "same output" : "DIFFERENT OUTPUT"))
     }
 
-    /// Benchmarks speculative decoding on an arbitrary prompt, for which the model generates its
-    /// own response.
-    private static func answer(
-        _ model: LocalModel, _ drafter: (any Drafter)?, _ roundTrip: UInt64, _ temperature: Float
+    /// Generates a response, one step at a time. The model computes every token, but if there is a
+    /// script, the next token ID comes from that.
+    private static func generate(
+        _ prompt: [Int], _ script: [Int]?, temperature: Float = 0, _ model: LocalModel,
+        _ drafter: (any Drafter)?, _ roundTrip: UInt64
     ) throws -> Outcome {
         var generation = try generation(
-            [1, 5, 9], 160, try SamplingSettings(temperature: temperature, seed: 1), model)
+            prompt, script?.count ?? 160, try SamplingSettings(temperature: temperature, seed: 1),
+            model)
         var run = localRun(generation, model)
-        var way = Way(roundTrip: roundTrip)
-        run.run(
-            &generation,
-            drafting: Drafting(drafter ?? NoDrafter()) { way.microseconds() },
-            pool: SerialFor())
-        return outcome(of: generation, at: way.microseconds())
-    }
-
-    /// Benchmarks speculative decoding on a scripted response. The model computes every token, but
-    /// the next token ID always comes from the script.
-    private static func follow(
-        _ prompt: [Int], _ answer: [Int], _ model: LocalModel, _ drafter: (any Drafter)?,
-        _ roundTrip: UInt64
-    ) throws -> Outcome {
-        let script = prompt + answer
-        var generation = try generation(prompt, answer.count, .greedy, model)
-        var run = localRun(generation, model)
-        var way = Way(roundTrip: roundTrip)
-        var decodeStart: UInt64?
-        var last: UInt64 = 0
-        while let rows = generation.nextRows(draftedBy: drafter) {
-            let start = way.microseconds()
+        var (networkTime, decodeStart) = (Interval.zero, Instant?.none)
+        func now() -> Instant { SystemClock.now() + networkTime }
+        while true {
+            if let drafter { generation.draft(with: Drafting(drafter, now: now)) }
+            let start = now()
+            guard let rows = generation.nextRows(at: start) else { break }
             run.truncate(to: rows.start)
-            run.append(generation.ids(of: rows)[...])
+            run.append(generation.ids(of: rows)[...], outputRowCount: rows.yieldingRowCount)
             guard rows.yieldsToken else {
                 generation.accept(rows)
                 continue
             }
-            let width = model.shape.vocabularySize
-            var logits = [Float](repeating: 0, count: rows.yieldingRowCount * width)
-            for row in 0..<rows.yieldingRowCount where generation.ids.count + row < script.count {
-                logits[row * width + script[generation.ids.count + row]] = 1
-            }
-            last = way.microseconds()
+            let logits = (0..<rows.yieldingRowCount).flatMap { run.logits(row: $0) }
+            let stage = UInt32(now().since(start).microseconds)
+            networkTime = networkTime + .microseconds(Int(roundTrip))
+            var rest = script?[generation.answerIDs.count...]
             generation.accept(
-                rows, logits: logits.span, microseconds: last - start, tell: { _ in true })
-            decodeStart = decodeStart ?? last
+                rows, logits: logits.span, stageMicroseconds: [stage], at: now(),
+                forced: { rest?.popFirst() }, tell: { _ in true })
+            decodeStart = decodeStart ?? now()
         }
-        precondition(generation.ids == script, "the best id is the script's")
-        return outcome(of: generation, at: last - (decodeStart ?? 0))
+        return outcome(of: generation, at: now().since(decodeStart ?? now()).microseconds)
     }
 
     private static func generation(
@@ -114,26 +99,6 @@ enum DraftBench {
             ids: generation.ids, microseconds: microseconds,
             draftedCount: generation.draftedCount, heldCount: generation.heldDraftCount)
     }
-}
-
-/// A clock that simulates network delay. Each step reads it twice, and it adds one round trip
-/// between the two readings.
-private struct Way {
-    let roundTrip: UInt64
-    private let start = SystemClock.now()
-    private var lookCount: UInt64 = 0
-
-    init(roundTrip: UInt64) { self.roundTrip = roundTrip }
-
-    mutating func microseconds() -> UInt64 {
-        lookCount += 1
-        return SystemClock.now().since(start).microseconds + lookCount / 2 * roundTrip
-    }
-}
-
-/// A speculative decoding drafter that proposes no tokens, used as the benchmark's baseline.
-private final class NoDrafter: Drafter {
-    func draft(after ids: [Int], count: Int) -> [Int] { [] }
 }
 
 /// A simple tokenizer for the benchmark texts. A token is a word with its leading space, a line

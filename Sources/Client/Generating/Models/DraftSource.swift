@@ -13,7 +13,7 @@ public enum DraftSource: Sendable {
     /// (prompt lookup).
     case text
     /// Speculative decoding drafts tokens with the model's multi-token prediction (MTP) layer if it
-    /// is on disk, or else by prompt lookup.
+    /// is on disk, or else with a much smaller stored model if other computers run the layers.
     case automatic
     case model(DraftModel)
 }
@@ -30,34 +30,42 @@ public struct DraftModel: Sendable {
     /// Loads a stored model as the draft model for speculative decoding. Throws if a piece is
     /// missing or damaged.
     public init(_ manifest: ModelManifest, store: ModelStore, isRequired: Bool) throws {
-        text = try TextModel(manifest, store: store)
+        try self.init(try TextModel(manifest, store: store), store: store, isRequired: isRequired)
+    }
+
+    init(_ text: TextModel, store: ModelStore, isRequired: Bool) throws {
+        self.text = text
         layers = try LocalGeneration.load(text, store: store)
         self.isRequired = isRequired
     }
 }
 
 extension OpenedModel {
-    /// Creates the source of draft tokens for one response's speculative decoding; nil if that is
-    /// off.
+    /// Returns a function that creates the drafter of one response, which runs a model or an MTP
+    /// layer. Nil if drafts can come from prompt lookup at most.
     ///
-    /// - Parameter isBusy: whether many responses are running. MTP layers and draft models run on
-    ///   the client's event loop, one response at a time, so under load they cost more than they
-    ///   save.
-    func drafter(
-        for prompt: TokenPrompt, isBusy: Bool, kernels: Kernels, pool: ThreadPool
-    ) -> (any Drafter)? {
+    /// - Parameter isRemote: whether other computers run layers. If not, a draft model would read
+    ///   the prompt at the expense of the first token, so it is used only on request.
+    func modelDrafter(
+        for settings: GenerationSettings, promptCount: Int, isRemote: Bool, kernels: Kernels,
+        pool: ThreadPool
+    ) -> (@Sendable () -> any Drafter)? {
+        @Sendable func drafter(_ small: DraftModel) -> any Drafter {
+            ModelDrafter(
+                small.layers, name: small.text.manifest.name, sampling: settings.sampling,
+                promptCount: promptCount,
+                kernels: kernels, pool: pool)
+        }
         switch draft {
-        case .none: return nil
-        case .text: return PromptLookup()
-        case .automatic where isBusy, .model where isBusy: return PromptLookup()
+        case .none, .text: return nil
+        case .model(let small): return { drafter(small) }
+        case .automatic where text.mtpLayer != nil:
+            return {
+                text.drafter(for: settings, promptCount: promptCount, kernels: kernels, pool: pool)
+            }
         case .automatic:
-            return text.drafter(
-                for: prompt.settings, promptCount: prompt.ids.count, kernels: kernels, pool: pool)
-        case .model(let small):
-            let tokenCount = min(prompt.settings.maximumTokenCount, Limits.cachePositionCount)
-            return ModelDrafter(
-                small.layers, sampling: prompt.settings.sampling, promptCount: prompt.ids.count,
-                positionCount: prompt.ids.count + tokenCount, kernels: kernels, pool: pool)
+            guard isRemote, let storedDrafter else { return nil }
+            return { storedDrafter.model(for: text).map(drafter) ?? PromptLookup() }
         }
     }
 }

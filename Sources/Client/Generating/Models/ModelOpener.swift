@@ -23,6 +23,9 @@ struct ModelOpener: Sendable {
         var model = try settings.session.store.open(
             name, keys: settings.session.storeKeys, templates: settings.chatTemplates)
         model.draft = try draft(for: model.text)
+        if case .automatic = model.draft, !settings.session.isAlone {
+            model.storedDrafter = StoredDrafter(for: model.text.shape, in: settings.session.store)
+        }
         model.localLayers = try localLayers(of: model)
         model.residence = Residence(of: model.text.manifest, settings.session)
         return model

@@ -22,6 +22,7 @@ public struct OpenedModel: Sendable {
     /// The name or digest by which the model was requested.
     var requestedName: String
     var draft = DraftSource.automatic
+    var storedDrafter: StoredDrafter?
     var localLayers = LocalLayers.none
     /// The model's state on this computer when it was opened.
     var residence: Residence?

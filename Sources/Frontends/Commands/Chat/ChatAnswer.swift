@@ -87,6 +87,7 @@ struct ChatAnswer {
                 "\(end.tokenCount) tokens", "\(decimal(speed, 1)) tokens/s",
                 "first token in \(decimal(Double(end.firstTokenMicroseconds) / 1_000, 1)) ms",
             ]
+            words += end.drafts?.words(tokenCount: end.tokenCount) ?? []
         } else {
             words = ["stopped"]
         }

@@ -14,7 +14,7 @@ final class SequenceClient {
     static let options: [OptionSpecification] = ServiceOptions.all.compactMap { option in
         var option = option
         switch option.name {
-        case "model", "activations", "kv-cache", "as", "draft", "cache": return nil
+        case "model", "activations", "kv-cache", "as", "draft", "draft-limit", "cache": return nil
         case "alone", "private": option.help = "keep the texts on this computer"
         case "private-layers": option.help = "the same as --private, whatever N is"
         case "wait": option.help = "how long a task waits for a node"

@@ -25,8 +25,12 @@ enum ServiceOptions {
             .init(
                 "draft", .value("MODEL"),
                 "speculative decoding: a small model with the same vocabulary, text (draft from "
-                    + "repeated text), auto (also use the model's MTP layer) or none",
+                    + "repeated text), auto (also use an MTP layer or a stored model) or none",
                 standard: "auto"),
+            .init(
+                "draft-limit", .value("PERCENT"),
+                "most rejected drafts per 100 generated tokens, which nodes are paid for too "
+                    + "(default: no limit, or 25 on a metered link)"),
         ], OptionSpecification.trusting,
         [
             .init(
@@ -61,6 +65,9 @@ enum ServiceOptions {
         answering.imageTokenLimit = try settings.integer(
             "image-tokens", in: 1...Limits.positionCount)
         answering.draft = try draft(settings, session.store)
+        answering.draftWasteLimit =
+            try settings.percentage("draft-limit", in: 0...1_000).map { Double($0) / 100 }
+            ?? .infinity
         answering.chatTemplates = try settings.chatTemplates(
             for: answering.modelName, in: session.store)
         return answering

@@ -60,7 +60,7 @@ enum OptionGroups {
         "when to serve others": OptionSpecification.policy.map(\.name),
         "speed": [
             "threads", "kernel", "device", "device-memory", "cache", "keep", "draft", "activations",
-            "kv-cache", "expert-memory",
+            "kv-cache", "expert-memory", "draft-limit",
             "as",
         ],
         "network": [

@@ -77,12 +77,14 @@ public struct Settings: Sendable {
         return value
     }
 
-    /// Parses a command-line option's value as a whole percentage from 1 to 100, with or without
+    /// Parses a command-line option's value as a whole percentage in `range`, with or without
     /// the percent sign. Nil if the option is not set.
-    public func percentage(_ name: String) throws(UsageError) -> Int? {
+    public func percentage(_ name: String, in range: ClosedRange<Int>) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
-        guard let value = Int(text.dropLast(text.hasSuffix("%") ? 1 : 0)), (1...100).contains(value)
-        else { throw wrong(name, text, "an integer from 1 to 100") }
+        guard let value = Int(text.dropLast(text.hasSuffix("%") ? 1 : 0)), range.contains(value)
+        else {
+            throw wrong(name, text, "an integer from \(range.lowerBound) to \(range.upperBound)")
+        }
         return value
     }
 

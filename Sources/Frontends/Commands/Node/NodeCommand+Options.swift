@@ -90,7 +90,7 @@ extension NodeCommand {
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
-        loop.node.expertMemoryPercent = try settings.percentage("expert-memory") ?? 100
+        loop.node.expertMemoryPercent = try settings.percentage("expert-memory", in: 1...100) ?? 100
         loop.jobs = try settings.jobPermission()
         let cache = try settings.byteCount("cache")
         let share = max(Limits.cacheByteCountDefault, Int(clamping: node.memoryByteCount / 2))

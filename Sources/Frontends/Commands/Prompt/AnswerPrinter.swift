@@ -105,9 +105,7 @@ final class AnswerPrinter {
             "\(answer.ids.count) tokens", "\(decimal(stats.tokensPerSecond, 1)) tokens/s",
             "first token in \(decimal(Double(stats.firstTokenMicroseconds) / 1_000, 1)) ms",
         ]
-        if stats.draftedCount > 0 {
-            words.append("\(stats.acceptedDraftCount) of \(stats.draftedCount) drafts accepted")
-        }
+        words += stats.drafts?.words(tokenCount: answer.ids.count) ?? []
         if !answer.chain.isEmpty {
             words.append("network \(decimal(100 * stats.networkShare, 0))%")
             if stats.repairCount > 0 { words.append(counted(stats.repairCount, "failover")) }
@@ -121,6 +119,9 @@ final class AnswerPrinter {
         let (activations, cache) = (answer.precision.activations, answer.precision.cache)
         if activations != .f32 { words.append("\(activations.name) activations") }
         if cache != .f16 { words.append("\(cache.name) KV cache") }
+        if let drafter = stats.drafter, stats.draftedCount > 0 {
+            Console.note("(drafter: \(drafter))")
+        }
         for hop in stats.hops { Console.note("(\(text(of: hop)))") }
         Console.note("(\(words.joined(separator: ", ")), seed \(answer.seed))")
     }
@@ -174,6 +175,8 @@ final class AnswerPrinter {
         object.add("networkShare", stats.networkShare)
         object.add("drafted", stats.draftedCount)
         object.add("draftsHeld", stats.acceptedDraftCount)
+        if let drafter = stats.drafter { object.add("drafter", drafter) }
+        object.add("draftSpeedup", stats.drafts?.speedup ?? 1)
         object.add("accounts", stats.receiptCount)
         object.add("check", stats.check.word)
         object.add("mended", stats.repairCount)

@@ -148,9 +148,11 @@ struct OpenAIChatWriter: AnswerWriter {
     private mutating func lastChunk(of answer: Int) -> String {
         let wasRepaired = answers[answer].wasRepaired
         let computers = answers[answer].end?.computers ?? []
+        let drafts = answers[answer].end?.drafts
         return chunk(answer, JSONLine(), reason: reason(of: answers[answer])) { line in
             if wasRepaired { line.add("mended", true) }
             if !computers.isEmpty { line.add("computed_by", computers) }
+            if let drafts { line.add("speculation", drafts.object) }
         }
     }
 

@@ -79,6 +79,7 @@ export class Answering {
       if (chunk.seed) answer.seed = chunk.seed;
       if (chunk.mended) answer.isMended = true;
       if (Array.isArray(chunk.computed_by)) answer.computers = chunk.computed_by;
+      if (chunk.speculation) answer.speculation = chunk.speculation;
       if (chunk.usage) answer.tokens = chunk.usage.completion_tokens;
       const choice = chunk.choices?.[0];
       if (choice?.finish_reason) answer.reason = choice.finish_reason;

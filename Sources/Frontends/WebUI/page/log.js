@@ -179,9 +179,12 @@ function foot(message) {
     same.title = "Reproduce: the same seed gives the same response on any computer";
     tools.append(same);
   }
+  const drafts = message.speculation;
   const facts = [
     isolated(message.model), message.tokens && many(message.tokens, "token"),
-    message.speed && `${+message.speed.toPrecision(message.speed < 100 ? 2 : 3)} tokens/s`, `seed ${message.seed}`,
+    message.speed && `${+message.speed.toPrecision(message.speed < 100 ? 2 : 3)} tokens/s`,
+    drafts?.drafted && `${drafts.accepted} of ${drafts.drafted} drafts accepted, ${(+drafts.speedup).toFixed(1)}× speed`,
+    `seed ${message.seed}`,
     message.computers?.length && `computed by ${message.computers.map(computerName).map(isolated).join(", ")}`,
   ];
   tools.append(make("span", "facts", facts.filter(Boolean).join(" · ")));

@@ -79,11 +79,13 @@ public struct AnswerEnd: Hashable, Sendable {
     public var decodeMicroseconds: UInt64
     /// The computers that ran the layers of a response: `this computer`, or a short node ID.
     public var computers: [String]
+    public var drafts: DraftReport?
 
     public init(
         reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
-        computers: [String] = [], cachedTokenCount: Int = 0
+        computers: [String] = [], cachedTokenCount: Int = 0, drafts: DraftReport? = nil
     ) {
+        self.drafts = drafts
         self.cachedTokenCount = cachedTokenCount
         self.computers = computers
         self.reason = reason

@@ -281,6 +281,9 @@ final class KeptStates {
 }
 
 extension ModelShape {
+    /// Whether a request has state besides its KV cache, which can be rolled back only a little.
+    public var hasRecurrentState: Bool { RecurrentState.Layout(self, layers).count > 0 }
+
     /// The number of values in a layer's recurrent state, per request.
     func recurrentSize(ofLayer layer: Int) -> Int {
         let earlierCount = (recurrence?.rowCount ?? 1) - 1

@@ -1,14 +1,17 @@
 public import Grammars
+public import Primitives
 
 /// The state of one response's decoding loop. It decides which positions to run next and samples
 /// tokens from their logits.
 ///
 /// The caller takes `nextRows`, embeds the tokens, runs them through all layers, and passes the
 /// result to `accept`. Several prefill steps may be in flight at once, and only the final position
-/// of the last one yields a token. Local and distributed generation share this loop.
+/// of the last one yields a token. With speculative decoding, several decoding steps may be in
+/// flight too, and `discardStale` comes before `accept`. Local and distributed generation share
+/// this loop.
 public struct Generation: Sendable {
     /// The input of one forward pass: a range of the prompt and response tokens, followed by any
-    /// draft tokens.
+    /// draft tokens. A tentative step has only draft tokens, which continue those in flight.
     public struct Rows: Hashable, Sendable {
         public var start: Int
         public var count: Int
@@ -35,8 +38,9 @@ public struct Generation: Sendable {
         public var rowCount: Int { count + draft.count }
         /// The number of positions at the end of a step whose logits are needed.
         public var yieldingRowCount: Int {
-            foretellsPrompt ? rowCount : yieldsToken ? 1 + draft.count : 0
+            foretellsPrompt ? rowCount : yieldsToken ? sampledCount : 0
         }
+        fileprivate var sampledCount: Int { min(count, 1) + draft.count }
         /// The first sequence position in a step whose logits are needed.
         public var firstYieldingPosition: Int { start + rowCount - yieldingRowCount }
     }
@@ -56,6 +60,7 @@ public struct Generation: Sendable {
     /// The logprobs of the prompt tokens, if the settings request them. They start at the second
     /// token, because nothing predicts the first.
     public private(set) var promptLikelihoods: [LogProbabilities] = []
+    private let vocabularySize: Int
     private let contextLength: Int
     private let originalContextLength: Int
     /// The initial KV cache capacity, which applies until the sequence outgrows it.
@@ -68,13 +73,17 @@ public struct Generation: Sendable {
     private var issuedCount = 0
     /// The number of sequence positions whose forward pass has completed.
     private var acceptedCount = 0
-    private var budget = DraftBudget()
+    private var speculation = Speculation()
+    /// When each step in flight was handed out, oldest first.
+    private var issueTimes: [Instant] = []
+    /// How many of the oldest steps in flight follow a rejected draft token.
+    private var staleCount = 0
     /// The maximum number of prompt tokens in each upcoming step. Affects speed but never the
     /// output.
     public var stepRowLimit = Int.max
     /// The number of tokens drafted, and how many of them were accepted.
-    public private(set) var draftedCount = 0
-    public private(set) var heldDraftCount = 0
+    public var draftedCount: Int { speculation.draftedCount }
+    public var heldDraftCount: Int { speculation.acceptedCount }
 
     /// Starts generating a response to a prompt. Throws if the prompt or the settings are invalid.
     ///
@@ -105,6 +114,7 @@ public struct Generation: Sendable {
         self.images = images
         self.settings = settings
         promptCount = promptIDs.count
+        self.vocabularySize = vocabularySize
         self.contextLength = contextLength
         self.originalContextLength = originalContextLength
         self.firstCachePositionCount = firstCachePositionCount
@@ -135,10 +145,21 @@ public struct Generation: Sendable {
         return count
     }
 
-    /// Returns the token positions for the next forward pass, or nil if all are in flight or
-    /// generation has finished.
-    public mutating func nextRows() -> Rows? {
-        guard finishReason == nil, failure == nil, issuedCount < ids.count else { return nil }
+    /// Returns the tokens for the next forward pass, or nil if none is due: all are in flight,
+    /// generation has finished, or a step waits until `nextDeadline` or the next draft.
+    public mutating func nextRows(at now: Instant = .origin) -> Rows? {
+        guard !hasEnded else { return nil }
+        guard let rows = issuedCount < ids.count ? dueRows(at: now) : tentativeRows(at: now) else {
+            return nil
+        }
+        issuedCount += rows.count
+        issueTimes.append(now)
+        return rows
+    }
+
+    private var hasEnded: Bool { finishReason != nil || failure != nil }
+
+    private mutating func dueRows(at now: Instant) -> Rows? {
         let start = issuedCount
         var count = settings.rowCount(left: ids.count - start, limit: stepRowLimit)
         let foretellsPrompt =
@@ -147,34 +168,53 @@ public struct Generation: Sendable {
         // Callers only have room for this many positions' logits.
         if foretellsPrompt { count = min(count, 1 + settings.draftCountMaximum) }
         if let images { count = images.stepCount(from: start, wanted: count) }
-        issuedCount += count
-        return Rows(
-            start: start, count: count, yieldsToken: issuedCount == ids.count,
+        var rows = Rows(
+            start: start, count: count, yieldsToken: start + count == ids.count,
             foretellsPrompt: foretellsPrompt)
-    }
-
-    /// Returns the token positions for the next forward pass, and appends speculative draft tokens
-    /// from `drafter` if it is a single-token decode step.
-    public mutating func nextRows(draftedBy drafter: (any Drafter)?) -> Rows? {
-        guard var rows = nextRows() else { return nil }
-        guard let drafter, rows.count == 1, rows.yieldsToken else { return rows }
-        // The response's last token needs no forward pass, but the last token that fits a smaller
-        // cache does.
-        let room = min(positionCountMaximum - 1, cachePositionCount) - ids.count
-        let count = budget.draftCount(maximum: min(settings.draftCountMaximum, room))
-        if count > 0 {
-            rows.draft = drafter.draft(after: ids, count: count)
-            precondition(rows.draft.count <= count, "the drafter returned too many tokens")
-            if let allowedCount = matcher?.allowedCount(of: rows.draft) {
-                rows.draft.removeLast(rows.draft.count - allowedCount)
-            }
+        if isDecoding(rows) {
+            guard let draft = speculation.draftsForDueStep(at: now) else { return nil }
+            rows.draft = draft
         }
         return rows
     }
 
+    private mutating func tentativeRows(at now: Instant) -> Rows? {
+        // Leave room for the step that corrects a rejected draft.
+        guard acceptedCount == ids.count - 1, issueTimes.count < Limits.stepsInFlight - 1 else {
+            speculation.pause()
+            return nil
+        }
+        let start = ids.count + speculation.sentCount
+        return speculation.draftsForTentativeStep(at: now).map {
+            Rows(start: start, count: 0, draft: $0, yieldsToken: true)
+        }
+    }
+
+    private func isDecoding(_ rows: Rows) -> Bool {
+        rows.count <= 1 && rows.yieldsToken && rows.start >= promptCount
+    }
+
     /// Returns the token IDs that a step feeds to the model, including any draft tokens.
     public func ids(of rows: Rows) -> [Int] {
-        Array(ids[rows.start..<rows.start + rows.count]) + rows.draft
+        Array(ids.dropFirst(rows.start).prefix(rows.count)) + rows.draft
+    }
+
+    /// Returns the token IDs before a step that `nextRows` has just returned.
+    public func ids(before rows: Rows) -> ArraySlice<Int> {
+        (rows.start <= ids.count ? ids : ids + speculation.ids)[..<rows.start]
+    }
+
+    /// For a tentative step, a position below which no later step starts.
+    public func settledPosition(before rows: Rows) -> Int? {
+        rows.count == 0 ? min(rows.start, ids.count) - 1 : nil
+    }
+
+    /// Drops the oldest step in flight if its result is of no use, and returns whether it did.
+    public mutating func discardStale() -> Bool {
+        guard staleCount > 0 || hasEnded else { return false }
+        issueTimes.removeFirst()
+        staleCount = max(0, staleCount - 1)
+        return true
     }
 
     /// Completes a prefill step that needs no logits. Steps must complete in the order they were
@@ -182,6 +222,7 @@ public struct Generation: Sendable {
     public mutating func accept(_ rows: Rows) {
         precondition(
             rows.yieldingRowCount == 0 && rows.start == acceptedCount, "rows out of order")
+        issueTimes.removeFirst()
         acceptedCount += rows.count
     }
 
@@ -190,7 +231,7 @@ public struct Generation: Sendable {
     /// continues.
     public mutating func accept(_ rows: Rows, logits: Span<Float>) -> Int? {
         var chosen: Int?
-        accept(rows, logits: logits, microseconds: 0) { id in
+        accept(rows, logits: logits, at: .origin) { id in
             chosen = id
             return true
         }
@@ -202,16 +243,16 @@ public struct Generation: Sendable {
     /// `tell` returns true.
     ///
     /// - Parameters:
-    ///   - microseconds: the duration of the step, which is used to adapt the draft length.
+    ///   - stageMicroseconds: each stage's compute time, to which speculation adapts.
     ///   - forced: returns a token to take instead of sampling one, if the grammar allows it.
     public mutating func accept(
-        _ rows: Rows, logits: Span<Float>, microseconds: UInt64, forced: () -> Int? = { nil },
-        tell: (Int) -> Bool
+        _ rows: Rows, logits: Span<Float>, stageMicroseconds: [UInt32] = [], at now: Instant,
+        forced: () -> Int? = { nil }, tell: (Int) -> Bool
     ) {
         precondition(
             rows.yieldingRowCount > 0 && rows.start == acceptedCount, "rows out of order")
         precondition(finishReason == nil && logits.count % rows.yieldingRowCount == 0)
-        let width = logits.count / rows.yieldingRowCount
+        let (width, issuedAt) = (logits.count / rows.yieldingRowCount, issueTimes.removeFirst())
         if rows.foretellsPrompt {
             guard admit(logits.extracting(0..<rows.count * width)) else { return }
             notePrompt(rows, logits, width: width)
@@ -220,11 +261,10 @@ public struct Generation: Sendable {
             acceptedCount += rows.count
             return
         }
-        let firstRow = rows.yieldingRowCount - 1 - rows.draft.count
-        var heldCount = 0
-        for row in 0...rows.draft.count {
-            let place = (firstRow + row) * width
-            let rowLogits = logits.extracting(place..<place + width)
+        let earlierCount = ids.count
+        var isAccepted = false
+        for row in rows.yieldingRowCount - rows.sampledCount..<rows.yieldingRowCount {
+            let rowLogits = logits.extracting(row * width..<(row + 1) * width)
             guard admit(rowLogits) else { return }
             let allowed = matcher?.allowedIDs()
             if let allowed, allowed.isEmpty {
@@ -248,16 +288,19 @@ public struct Generation: Sendable {
             }
             if ids.count == positionCountMaximum { finishReason = .length }
             if !tell(id) || matcher?.isComplete == true { finishReason = .stop }
-            guard finishReason == nil, row < rows.draft.count, id == rows.draft[row] else { break }
-            heldCount += 1
+            isAccepted = speculation.confirm(id)
+            guard finishReason == nil, isAccepted else { break }
         }
-        // The next step overwrites the positions of rejected draft tokens.
-        issuedCount = rows.start + rows.count + heldCount
-        acceptedCount = issuedCount
-        draftedCount += rows.draft.count
-        heldDraftCount += heldCount
-        budget.note(
-            draftCount: rows.draft.count, acceptedCount: heldCount, microseconds: microseconds)
+        // Unless the last token is in flight already, its step overwrites any rejected drafts.
+        acceptedCount = ids.count - 1
+        issuedCount = isAccepted ? ids.count : acceptedCount
+        if !isAccepted { staleCount = issueTimes.count }
+        guard isDecoding(rows) else {
+            return speculation.notePrompt(rowCount: rows.rowCount, stages: stageMicroseconds)
+        }
+        speculation.noteStep(
+            rowCount: rows.rowCount, tokenCount: ids.count - earlierCount, sentAt: issuedAt,
+            stages: stageMicroseconds, at: now)
     }
 
     /// Returns whether logits can be sampled from, and fails the response if not. Negative infinity
@@ -291,89 +334,56 @@ public struct Generation: Sendable {
     /// Restarts a response's forward passes from position 0 but keeps its tokens, so that new KV
     /// caches are filled and the response continues unchanged.
     public mutating func rewind() {
-        issuedCount = 0
-        acceptedCount = 0
+        (issuedCount, acceptedCount, issueTimes, staleCount) = (0, 0, [], 0)
+        speculation.discard()
     }
 }
 
-/// Follows a response's text, and chooses some of its tokens in the model's place.
-public protocol TokenForcing: Sendable {
-    /// Returns the response's next token, or nil to let the model choose it.
-    mutating func nextToken() -> Int?
-    /// Takes the text that a token has added to the response.
-    mutating func read(_ text: String)
-}
+/// Speculative decoding. Before each `nextRows`, the caller passes any `nextDraftRequest` to a
+/// drafter, whose outcome it may report later.
+extension Generation {
+    public var draftConditions: DraftConditions {
+        get { speculation.conditions }
+        set { speculation.conditions = newValue }
+    }
+    /// When `nextRows` may return a step even if nothing else happens.
+    public var nextDeadline: Instant { hasEnded ? .never : speculation.deadline }
+    /// The estimated time of a decoding step without drafts, or zero before the first.
+    public var plainStepTime: Interval { speculation.plainTime }
 
-/// A stop condition that is evaluated on a response's streamed text.
-public protocol TextStops: Sendable {
-    /// The text that matched a stop condition and ended the response, if any.
-    var found: String? { get }
-    /// Checks more of a response's text for a stop condition, and returns the part that can be
-    /// streamed because it cannot belong to a match.
-    mutating func append(_ text: String) -> String
-    /// Ends a response's text and returns whatever was held back as a possible start of a stop
-    /// match.
-    mutating func finish() -> String
-}
-
-/// Finds the first stop string in streamed text, holding back any suffix that could be the start of
-/// one.
-public struct StopStrings: TextStops {
-    private let patterns: [[UInt8]]
-    private var held: [UInt8] = []
-    /// The stop string that was found in the response, if any.
-    public private(set) var found: String?
-    public var isFound: Bool { found != nil }
-
-    public init(_ texts: [String]) {
-        precondition(texts.allSatisfy { !$0.isEmpty })
-        patterns = texts.map { Array($0.utf8) }
+    /// Returns what to ask the drafter, or nil if it is busy or no draft is worthwhile now.
+    public mutating func nextDraftRequest(at now: Instant) -> DraftRequest? {
+        // The response's last token needs no forward pass, but the last token that fits a smaller
+        // cache does.
+        let room = min(positionCountMaximum - 1, cachePositionCount) - ids.count
+        guard !hasEnded,
+            speculation.ask(
+                room: min(room, settings.draftCountMaximum), hasStepsInFlight: !issueTimes.isEmpty,
+                at: now)
+        else { return nil }
+        return DraftRequest(ids: ids + speculation.ids, confirmedCount: ids.count)
     }
 
-    /// Scans more of a response's text for stop strings, and returns the part that can be streamed.
-    /// Returns nothing once a stop string has matched.
-    public mutating func append(_ text: String) -> String {
-        guard !isFound else { return "" }
-        guard !patterns.isEmpty else { return text }
-        held.append(contentsOf: text.utf8)
-        return scan(isComplete: false)
-    }
-
-    /// Ends a response and returns the text that was held back as a possible start of a stop
-    /// string, up to any complete stop string in it.
-    public mutating func finish() -> String { isFound ? "" : scan(isComplete: true) }
-
-    /// Returns a response's buffered text up to the first full or partial match of a stop string.
-    private mutating func scan(isComplete: Bool) -> String {
-        var shownCount = 0
-        while shownCount < held.count {
-            if let pattern = patterns.first(where: { matches($0, at: shownCount) == .whole }) {
-                found = String(decoding: pattern, as: UTF8.self)
-                return release(shownCount, keepRest: false)
+    /// Takes the outcome of the last draft request, on which the drafter spent `time`.
+    public mutating func take(_ outcome: DraftOutcome, in time: Interval) {
+        var matcher = self.matcher.take()
+        speculation.take(outcome, in: time) { [settings, vocabularySize] drafts in
+            guard let id = drafts.last, id < vocabularySize, !settings.stopIDs.contains(id) else {
+                return false
             }
-            if !isComplete,
-                patterns.contains(where: { matches($0, at: shownCount) == .beginning })
-            {
-                break
-            }
-            shownCount += 1
+            return (matcher?.allowedCount(of: drafts) ?? drafts.count) == drafts.count
         }
-        return release(shownCount, keepRest: true)
+        self.matcher = matcher
     }
 
-    /// Whether none, the beginning or all of a stop string matches at an offset in a response's
-    /// text.
-    private enum Match { case none, beginning, whole }
-
-    private func matches(_ pattern: [UInt8], at start: Int) -> Match {
-        let count = min(pattern.count, held.count - start)
-        for index in 0..<count where held[start + index] != pattern[index] { return .none }
-        return count == pattern.count ? .whole : .beginning
-    }
-
-    private mutating func release(_ count: Int, keepRest: Bool) -> String {
-        let shown = String(decoding: held[..<count], as: UTF8.self)
-        held.removeSubrange(..<(keepRest ? count : held.count))
-        return shown
+    /// Runs a drafter on the calling thread for as long as that is worthwhile.
+    public mutating func draft(with drafting: Drafting) {
+        var start = drafting.now()
+        while let request = nextDraftRequest(at: start) {
+            let outcome = drafting.drafter.draft(request)
+            let end = drafting.now()
+            take(outcome, in: end.since(start))
+            start = end
+        }
     }
 }

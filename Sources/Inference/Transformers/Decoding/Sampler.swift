@@ -67,7 +67,7 @@ public struct Sampler: Sendable {
         return best
     }
 
-    private mutating func load(_ newLogits: Span<Float>) {
+    mutating func load(_ newLogits: Span<Float>) {
         if logits.count != newLogits.count {
             logits = Array(repeating: 0, count: newLogits.count)
             weights = Array(repeating: 0, count: newLogits.count)

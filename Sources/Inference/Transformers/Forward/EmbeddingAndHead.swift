@@ -122,7 +122,7 @@ public struct EmbeddingAndHead: Sendable {
     }
 
     /// Computes logits with `norm` in place of the model's final norm, as multi-token prediction
-    /// does. Leaves the normalized hidden states in `scratch`.
+    /// does.
     func computeLogits(
         of rows: Span<Float>, behind norm: NormWeights, scratch: inout HeadScratch,
         kernels: Kernels, pool: some ParallelFor
@@ -182,26 +182,6 @@ public struct HeadScratch: ~Copyable {
             rowCount: rowCountMaximum, inputCount: shape.hiddenSize,
             twoTermOutputCount: shape.termCount == 1 ? nil : shape.vocabularySize)
         logits = FloatBuffer(count: rowCountMaximum * shape.vocabularySize)
-    }
-}
-
-extension Generation {
-    /// Completes a step from the last layer's output. `lastRows` holds the hidden states whose
-    /// logits are needed. Passes each sampled token to `tell`, like
-    /// `accept(_:logits:microseconds:tell:)`.
-    ///
-    /// - Parameter microseconds: the duration of the step so far.
-    public mutating func accept(
-        _ rows: Rows, lastRows: Span<Float>, microseconds: UInt64, ends: EmbeddingAndHead,
-        scratch: inout HeadScratch, kernels: Kernels, pool: some ParallelFor, tell: (Int) -> Bool
-    ) {
-        ends.computeLogits(of: lastRows, scratch: &scratch, kernels: kernels, pool: pool)
-        let count = rows.yieldingRowCount * ends.shape.vocabularySize
-        scratch.logits.withSpan { logits in
-            accept(
-                rows, logits: logits.extracting(0..<count), microseconds: microseconds,
-                tell: tell)
-        }
     }
 }
 

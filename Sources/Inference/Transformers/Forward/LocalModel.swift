@@ -143,8 +143,6 @@ public struct LocalRun: ~Copyable {
         _ generation: inout Generation, drafting: Drafting? = nil,
         pool: some ParallelFor = SerialFor(), tell: (Int) -> Bool = { _ in true }
     ) {
-        // A step's duration includes the time spent drafting.
-        var start = drafting?.microseconds() ?? 0
         while true {
             if generation.cachePositionCount > forward.positionCountMaximum {
                 self = LocalRun(
@@ -152,8 +150,8 @@ public struct LocalRun: ~Copyable {
                     rowCountMaximum: rowCountMaximum, precision: cache.precision)
                 generation.rewind()
             }
-            guard let rows = generation.nextRows(draftedBy: drafting?.drafter) else { break }
-            defer { start = drafting?.microseconds() ?? 0 }
+            if let drafting { generation.draft(with: drafting) }
+            guard let rows = generation.nextRows(at: drafting?.now() ?? .origin) else { break }
             truncate(to: rows.start)
             append(
                 generation.ids(of: rows)[...], images: generation.images,
@@ -170,10 +168,10 @@ public struct LocalRun: ~Copyable {
                     kernels: forward.kernels, pool: pool)
             }
             let count = rows.yieldingRowCount * model.shape.vocabularySize
-            let time = (drafting?.microseconds() ?? 0) - start
+            let now = drafting?.now() ?? .origin
             endsScratch.logits.withSpan { logits in
                 generation.accept(
-                    rows, logits: logits.extracting(0..<count), microseconds: time, tell: tell)
+                    rows, logits: logits.extracting(0..<count), at: now, tell: tell)
             }
         }
     }

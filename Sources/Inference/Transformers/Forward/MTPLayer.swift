@@ -93,11 +93,22 @@ struct MTPRun: ~Copyable {
     /// Runs the multi-token prediction layer on one more draft token, together with the hidden
     /// state that the layer last predicted.
     mutating func append(id: Int, pool: some ParallelFor) {
-        rows.copy(ends.normed, count: layer.shape.hiddenSize)
+        forward.kernels.norm(
+            hidden, layer.finalNorm, epsilon: layer.shape.norms.epsilon, rowCount: 1,
+            width: layer.shape.hiddenSize, into: &rows, pool: pool)
         run([id], pool)
     }
 
-    func withLogits<Result>(_ use: (Span<Float>) -> Result) -> Result { ends.logits.withSpan(use) }
+    mutating func withLogits<Result>(pool: some ParallelFor, _ use: (Span<Float>) -> Result)
+        -> Result
+    {
+        hidden.withSpan { hidden in
+            layer.ends.computeLogits(
+                of: hidden.extracting(0..<layer.ends.shape.rowSize), behind: layer.finalNorm,
+                scratch: &ends, kernels: forward.kernels, pool: pool)
+        }
+        return ends.logits.withSpan(use)
+    }
 
     private mutating func run(_ ids: ArraySlice<Int>, _ pool: some ParallelFor) {
         let (width, epsilon) = (layer.shape.hiddenSize, layer.shape.norms.epsilon)
@@ -121,11 +132,6 @@ struct MTPRun: ~Copyable {
         forward.run(
             [layer.layer], hidden: &hidden, startPosition: positionCount, rowCount: ids.count,
             outputRowCount: 1, cache: cache, scratch: &scratch, pool: pool)
-        hidden.withSpan { hidden in
-            layer.ends.computeLogits(
-                of: hidden.extracting(0..<layer.ends.shape.rowSize), behind: layer.finalNorm,
-                scratch: &ends, kernels: kernels, pool: pool)
-        }
     }
 
     /// Reduces the main model's rows in `hidden` to their hidden states.

@@ -6,6 +6,11 @@ extension ModelShape {
     /// credited.
     public var layerWork: [LayerWork] { (0..<layerCount).map(work(ofLayer:)) }
 
+    /// The multiply-adds of the matmuls that generate one token, including the output head's.
+    public var tokenWork: UInt64 {
+        layerWork.reduce(UInt64(vocabularySize * hiddenSize)) { $0 + $1.weightCount }
+    }
+
     /// The multiply-adds that an embedding model or a reranker needs for one input of `tokenCount`
     /// tokens. A count beyond the limit for such inputs is treated as that limit.
     public func work(ofInputWith tokenCount: Int) -> UInt64 {

@@ -1,0 +1,66 @@
+import TestVectors
+import Testing
+import Transformers
+
+/// Tests what speculative decoding gains and costs, in virtual time, with recorded drafts.
+@Suite struct SpeculationTests {
+    private struct Records: Decodable {
+        var greedy: [[Int]]
+        var sampled: [[Int]]
+    }
+
+    private let records: Records
+
+    init() throws { records = try VectorFiles.load(Records.self, "drafts.json") }
+
+    @Test(arguments: [TimedChain.internet, .wifi])
+    func `several steps in flight beat one`(chain: TimedChain) throws {
+        var single = chain
+        single.conditions.isPipelined = false
+        let (pipelined, plain) = (try chain.run(records.greedy), try single.run(records.greedy))
+        #expect(pipelined.speedup > 2.5 && pipelined.stepsInFlight > 2)
+        #expect(plain.speedup > 1.8 && plain.stepsInFlight == 1)
+        #expect(pipelined.speedup > 1.05 * plain.speedup)
+        #expect(try chain.run(records.sampled).speedup > 2)
+    }
+
+    @Test func `one computer gains too`() throws {
+        #expect(try TimedChain.alone.run(records.greedy).speedup > 1.3)
+    }
+
+    @Test(arguments: [TimedChain.internet, .wifi, .alone], [5, 50, 99])
+    func `a useless drafter costs at most 3%, however confident`(chain: TimedChain, percent: Int)
+        throws
+    {
+        for count in [80, 1_000] {
+            #expect(try chain.run([Array(repeating: -percent, count: count)]).speedup >= 0.97)
+        }
+    }
+
+    @Test func `drafting resumes after a passage that it could not predict`() throws {
+        let record = Array(repeating: -80, count: 100) + Array(repeating: 80, count: 400)
+        #expect(try TimedChain.internet.run([record]).speedup > 2.5)
+        #expect(try TimedChain.alone.run([record]).speedup > 1.4)
+    }
+
+    @Test func `drafts are left alone where a token costs as much as a step`() throws {
+        var chain = TimedChain.alone
+        chain.rowTime = chain.stepTime
+        #expect(try chain.run([Array(records.greedy.joined())]).speedup >= 0.97)
+    }
+
+    @Test(arguments: [0, 0.25])
+    func `rejected drafts stay within their limit`(limit: Double) throws {
+        var chain = TimedChain.internet
+        #expect(try chain.run(records.greedy).waste > 0.25)
+        chain.conditions.wasteLimit = limit
+        let outcome = try chain.run(records.greedy)
+        #expect(outcome.waste <= limit && (outcome.speedup > 1.3) == (limit > 0))
+    }
+
+    @Test func `stages that serve sixteen requests get no drafts`() throws {
+        var chain = TimedChain.wifi
+        chain.conditions.requestCount = 16
+        #expect(try chain.run(records.greedy).waste == 0)
+    }
+}
