@@ -20,6 +20,7 @@ class Extension(NamedTuple):
     uplink_rate: int | None = None
     release: tuple[int, ...] | None = None
     capabilities: frozenset[int] = frozenset()
+    cache_kibibytes: int | None = None
 
 
 def extension(reader: Reader) -> Extension:
@@ -27,6 +28,7 @@ def extension(reader: Reader) -> Extension:
     record = Record(reader.take(reader.left()))
     check(record.is_authentic(0), "a forged record")
     fields, found = Reader(record.extension), Extension()
+    tagged: dict[int, bytes] = {}
     with suppress(WireError):
         fields.u8()
         found = Extension(len(fields.list(3, lambda item: (item.take(8), item.address()))))
@@ -34,11 +36,13 @@ def extension(reader: Reader) -> Extension:
         found = found._replace(uplink_rate=None if rate == 255 else (8 + rate % 8) << rate // 8)
         software = fields.take(7)
         found = found._replace(release=tuple(software[:3]) if any(software) else None)
-        while fields.u8() != 1:
-            fields.blob(320)
-        bits = int.from_bytes(fields.blob(320), "little")
-        numbers = frozenset(n for n in range(bits.bit_length()) if bits >> n & 1)
-        found = found._replace(capabilities=numbers)
+        while fields.left():
+            tagged.setdefault(fields.u8(), fields.blob(320))
+    bits = int.from_bytes(tagged.get(1, b""), "little")
+    numbers = frozenset(n for n in range(bits.bit_length()) if bits >> n & 1)
+    found = found._replace(capabilities=numbers)
+    with suppress(WireError):
+        found = found._replace(cache_kibibytes=Reader(tagged.get(2, b"")).varint(1 << 34))
     return found
 
 
@@ -52,6 +56,7 @@ def check_records() -> None:
         "unknownCommit": Extension(0, None, release),
         "laterFields": Extension(0, rate, release),
         "capabilities": Extension(0, rate, release, some),
+        "cacheMemory": Extension(0, rate, release, some, 3 << 20),
         "onlyCapabilities": Extension(0, None, None, some),
         "unknownTags": Extension(0, rate, release, some | {70}),
         "repeatedTag": Extension(0, rate, release, some),
