@@ -3,6 +3,7 @@
 //                    panels read concurrently for one row, and for 2 to DOT_ROWS rows
 //   DOT_PREFETCH     1 if passes prefetch the weights of the next stretch
 //   BYTES_AHEAD      weight prefetch distance, in bytes, for a pass of several rows; 0 disables
+//   FIRST_PASS_AHEAD optional: the distance for any pass that reads its weights from memory
 //   SINGLE_ROW_KERNELS
 //                    optional: the function table of another target, which multiplies single rows
 #include "lanes_decoding.h"
@@ -29,9 +30,12 @@ INLINE void prefetch_share(const int format, const uint8_t *block, int g) {
         __builtin_prefetch(block + g * share_bytes(format) + line);
 }
 
-/// Returns the weight prefetch distance in bytes for `rows` rows, or -1 for no prefetching.
-INLINE int bytes_ahead(const int format, const int rows) {
+/// Returns the weight prefetch distance in bytes for a pass of `rows` rows, or -1 for none.
+INLINE int bytes_ahead(const int format, const int rows, int is_first) {
     if (!(bored_formats[format].traits & BORED_REGROUPED)) return INTERLEAVED_AHEAD;
+#ifdef FIRST_PASS_AHEAD
+    if (is_first) return FIRST_PASS_AHEAD;
+#endif
     if (BYTES_AHEAD && rows > 1) return BYTES_AHEAD;
     // With several rows, 4-bit weights take so long to compute that memory would sit idle.
     if (DOT_PREFETCH && (format == BORED_Q4_0 || format == BORED_MXFP4) && rows > 2) return 4096;
@@ -74,7 +78,8 @@ INLINE void rows_by_blocks(
     const int format, const int rows, const int streams, const struct bored_product *p,
     const struct pass *pass) {
     const struct bored_format *shape = &bored_formats[format];
-    const int ahead = bytes_ahead(format, rows), per_block = shape->block_inputs / GROUP;
+    const int ahead = bytes_ahead(format, rows, pass->is_first);
+    const int per_block = shape->block_inputs / GROUP;
     const int per_group = parts_of_group(shape->traits) * BORED_WIDTH;
     const size_t distance = p->stream_distance * p->panel_stride, x_stride = p->group_stride;
     const size_t y_distance = p->stream_distance * BORED_WIDTH;

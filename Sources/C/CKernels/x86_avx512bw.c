@@ -7,6 +7,9 @@
         target("avx2,fma,f16c,avx512f,avx512vl,avx512bw,avx512dq"), min_vector_width(512)))
 #define LEVEL_KERNELS bored_avx512bw_kernels
 
+// Skylake's hardware prefetcher does not run far enough ahead while the core computes.
+#define FIRST_PASS_AHEAD 4096
+
 #define BYTES_OFFSET 0
 #define KEEP(sum) __asm__ volatile("" : "+v"(sum))
 #define SHORT_SUMS 1
