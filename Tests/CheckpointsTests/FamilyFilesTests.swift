@@ -16,13 +16,17 @@ struct FamilyFilesTests {
     func `a folder gives the metadata of its GGUF file`(model: String) throws {
         let (gguf, folder) = try Self.checkpoints(model)
         try #require(folder.architecture == gguf.architecture)
-        for key in gguf.metadata.keys where Self.isNeeded(key, gguf.architecture) {
+        // The converter drops DeepSeek V3's MTP layer, which counts as a block.
+        let dropped =
+            model == "deepseek3" ? ["deepseek2.block_count", "deepseek2.nextn_predict_layers"] : []
+        for key in gguf.metadata.keys
+        where Self.isNeeded(key, gguf.architecture) && !dropped.contains(key) {
             let (wanted, found) = (gguf.metadata[key], folder.metadata[key])
             #expect(found.map(Self.plain) == wanted.map(Self.plain), "\(key)")
         }
         let known = Set(gguf.metadata.keys + Self.extra.map { gguf.architecture + "." + $0 })
         for key in folder.metadata.keys where key.hasPrefix(gguf.architecture + ".") {
-            #expect(known.contains(key), "\(key) is only in the folder")
+            #expect(known.contains(key) || dropped.contains(key), "\(key) is only in the folder")
         }
     }
 

@@ -36,8 +36,11 @@ struct FamilyOrderTests {
                 == [0, 10, 1, 11, 2, 3, 4, 5, 12, 13, 14, 15])
         #expect(
             try Self.places(checkpoint, "blk.0.attn_gate.weight") == [6, 7, 8, 9, 16, 17, 18, 19])
-        #expect(checkpoint.tensors.count == 3)
-        #expect(checkpoint.metadata["qwen3next.attention.recurrent_layers"] == .bools([true]))
+        #expect(checkpoint.tensors.count == 4)
+        #expect(checkpoint.tensor("blk.1.nextn.eh_proj.weight") != nil)
+        #expect(checkpoint.metadata["qwen3next.nextn_predict_layers"] == .integer(1))
+        #expect(
+            checkpoint.metadata["qwen3next.attention.recurrent_layers"] == .bools([true, false]))
     }
 
     @Test func `gpt-oss without MXFP4 has rows and columns changed over`() throws {

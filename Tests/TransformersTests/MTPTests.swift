@@ -1,3 +1,6 @@
+import Checkpoints
+import Foundation
+import ModelFiles
 import Primitives
 import Tensors
 import TestModels
@@ -48,6 +51,41 @@ private struct MTPVectors: Decodable {
                 after: Array(vectors.ids.prefix(reference.count)), count: reference.drafted.count)
             if reference.margin > 0.01 { #expect(drafted == reference.drafted) }
         }
+    }
+
+    @Test(.reference) func `is imported for DeepSeek V3, unless an older import is repeated`()
+        throws
+    {
+        let path = "random/rand-deepseek3/hf/"
+        let files = try ["config.json", "model.safetensors"].map {
+            NamedRegion(
+                name: $0.replacing("model.", with: "main."),
+                region: Region(try ReferenceModels.bytes(path + $0)))
+        }
+        let weights = files[1].region.bytes
+        let length = weights.prefix(8).reversed().reduce(0) { $0 << 8 | Int($1) }
+        let header = try JSONSerialization.jsonObject(with: Data(weights[8..<8 + length]))
+        // As published, it is a fifth layer with its own copies of the embedding and head.
+        var tensors = [
+            ("enorm", [64]), ("hnorm", [64]), ("eh_proj", [64, 128]), ("shared_head.norm", [64]),
+            ("embed_tokens", [1_024, 64]), ("shared_head.head", [1_024, 64]),
+        ].map { (name: "model.layers.4.\($0).weight", shape: $1) }
+        for (name, entry) in try #require(header as? [String: [String: Any]])
+        where name.hasPrefix("model.layers.3.") {
+            let shape = try #require(entry["shape"] as? [Int])
+            tensors.append((name.replacing("layers.3.", with: "layers.4."), shape))
+        }
+        let own = NamedRegion(
+            name: "mtp.safetensors", region: Region(DirectoryBuilder.safetensors(tensors)))
+        var checkpoint = try SafetensorsDirectory.open(files + [own], name: "deepseek")
+        let builder = try PieceBuilder(checkpoint, tokenizerBytes: [])
+        try #require(builder.pieceCount == 6)
+        let model = try LocalModel(builder)
+        let layer = try MTPLayer(WeightBytes(copying: try builder.build(5)), ends: model.ends)
+        let drafted = try answer(model, layer, temperature: 0)
+        #expect(drafted.answerIDs == (try answer(model, nil, temperature: 0).answerIDs))
+        checkpoint.includesMTPLayer = false
+        #expect(try PieceBuilder(checkpoint, tokenizerBytes: []).pieceCount == 5)
     }
 
     @Test(arguments: [SmallShape.deltaNet, .latentTwoTerms, .sinks, .sparse], [0, 1] as [Float])

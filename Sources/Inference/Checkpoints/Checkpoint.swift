@@ -80,6 +80,8 @@ public struct Checkpoint: Sendable {
     /// Whether an import keeps the indexer of a latent attention model, which can do without one in
     /// a short context. A compatible import never does.
     public var includesIndexer = true
+    /// Whether an import keeps the MTP layer, if there is one.
+    public var includesMTPLayer = true
     /// The embedding and output head, if their values were compared to decide whether they are
     /// tied.
     private let comparedTensors: [TensorEntry]

@@ -25,6 +25,8 @@ public enum ImportNotice: Sendable {
     case keepsOlderFormats
     /// The stored model of this name has no indexer for sparse attention, and stays so.
     case keepsShortContext
+    /// The stored model of this name has no MTP layer, and stays so.
+    case keepsNoMTPLayer
     case doesNotFit(ModelPlan)
     /// The layers were spread to the nodes with these names.
     case spread(holders: [String])

@@ -96,7 +96,10 @@ extension ModelStore {
         guard !isCompatible, let older = olderImport(of: checkpoint, name: name) else {
             return checkpoint
         }
-        notify(older.storagePolicy == .compatible ? .keepsOlderFormats : .keepsShortContext)
+        notify(
+            older.storagePolicy == .compatible
+                ? .keepsOlderFormats : older.includesIndexer ? .keepsNoMTPLayer : .keepsShortContext
+        )
         return older
     }
 }

@@ -51,6 +51,11 @@ final class ImportPrinter {
                 "(The stored model of this name has the short context that older nodes support, "
                     + "and stays so. For the full context, remove it with bored model remove and "
                     + "import it again.)")
+        case .keepsNoMTPLayer:
+            Console.note(
+                "(The stored model of this name has no MTP layer, and stays so. For faster "
+                    + "generation, remove it with bored model remove and import it again.)"
+            )
         case .doesNotFit(let plan):
             Console.note(
                 "Warning: \(plan.verdict) Downloading it anyway; press Ctrl-C to stop. For "

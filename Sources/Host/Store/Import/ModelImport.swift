@@ -65,8 +65,9 @@ extension ModelStore {
     }
 
     /// Returns a checkpoint with the settings of an older release's import, if the store seems to
-    /// hold that under the name that it would get: without an indexer, or also in the larger weight
-    /// formats of a compatible import. Importing it the same way keeps its digest.
+    /// hold that under the name that it would get: without an MTP layer, or without an indexer and
+    /// perhaps in the larger weight formats of a compatible import. Importing it the same way keeps
+    /// its digest.
     public func olderImport(of checkpoint: Checkpoint, name: String?) -> Checkpoint? {
         let name = name ?? Self.name(of: checkpoint)
         let stored = models().filter { $0.manifest.name == name }
@@ -77,11 +78,12 @@ extension ModelStore {
             return (try? Namesakes(of: planned, from: builder, in: stored).requireOne()) != nil
         }
         guard !stored.isEmpty, !isStored(checkpoint) else { return nil }
-        var older = checkpoint
-        older.includesIndexer = false
-        if isStored(older) { return older }
-        older.storagePolicy = .compatible
-        return isStored(older) ? older : nil
+        var (short, compatible) = (checkpoint, checkpoint)
+        (short.includesIndexer, compatible.includesIndexer) = (false, false)
+        compatible.storagePolicy = .compatible
+        var plain = [checkpoint, compatible]
+        for index in plain.indices { plain[index].includesMTPLayer = false }
+        return ([short, compatible] + plain).first(where: isStored)
     }
 
     /// Converts a checkpoint into model pieces in memory, without writing them to the store.

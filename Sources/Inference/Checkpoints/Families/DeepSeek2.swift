@@ -14,7 +14,7 @@ struct DeepSeek2: ModelFamily {
                 "n_routed_experts": 64, "n_shared_experts": 2, "routed_scaling_factor": 1,
                 "moe_intermediate_size": 1_407, "norm_topk_prob": false,
             ] + latent),
-        DeepSeek2(type: "deepseek_v3", defaults: third),
+        DeepSeek2(type: "deepseek_v3", hasMTPLayers: true, defaults: third),
         DeepSeek2(type: "kimi_k2", defaults: third),
         DeepSeek2(
             type: "deepseek_v32", architecture: "deepseek32", hasMTPLayers: true,
@@ -70,7 +70,7 @@ struct DeepSeek2: ModelFamily {
 
     let type: String
     var architecture = "deepseek2"
-    /// Whether MTP layers are imported. GGUF omits them for DeepSeek V3 and Kimi K2.
+    /// Whether MTP layers may follow the last layer.
     var hasMTPLayers = false
     /// The expert router's gating function, softmax or sigmoid, if `config.json` names none.
     var gating = ExpertGating.sigmoid

@@ -34,9 +34,13 @@ struct Qwen35: ModelFamily {
         "linear_attn.in_proj_qkv": "attn_qkv", "linear_attn.in_proj_z": "attn_gate",
     ]) { $1 }
 
-    /// Renames Qwen 3.5's multi-token prediction tensors (`mtp.…`) as those of extra layers after
-    /// the model's last one.
     func plainName(_ name: String, layerCount: Int) -> String? {
+        Self.numberingMTPLayers(name, layerCount: layerCount)
+    }
+
+    /// Renames multi-token prediction tensors (`mtp.…`) as those of extra layers after the model's
+    /// last one.
+    static func numberingMTPLayers(_ name: String, layerCount: Int) -> String {
         let parts = name.split(separator: ".", omittingEmptySubsequences: false)
         guard let start = parts.firstIndex(of: "mtp"), start < 2, parts.count > start + 2 else {
             return name

@@ -20,13 +20,13 @@ struct Qwen3Next: ModelFamily {
         "linear_attn.in_proj_qkvz": "attn_qkvz", "linear_attn.in_proj_ba": "ssm_ba",
     ]) { $1 }
 
-    /// Filters out the tensors of Qwen3-Next's multi-token prediction layer, which `config.json`
-    /// does not describe.
     func plainName(_ name: String, layerCount: Int) -> String? {
-        name.hasPrefix("mtp.") ? nil : name
+        Qwen35.numberingMTPLayers(name, layerCount: layerCount)
     }
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
+        // `config.json` does not mention the MTP layer. Without its tensors, the import has none.
+        try configuration.addMTPLayers(1)
         try GatedDeltaNet(configuration).addMetadata(to: &configuration)
         try configuration.readExperts()
     }

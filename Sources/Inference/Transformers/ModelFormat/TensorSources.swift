@@ -390,7 +390,8 @@ extension MTPLayer {
         in checkpoint: Checkpoint, shape: ModelShape
     ) -> (sources: TensorSources, layout: PieceLayout)? {
         let key = "\(checkpoint.architecture).nextn_predict_layers"
-        guard let count = try? checkpoint.metadata.integer(key), count > 0,
+        guard checkpoint.includesMTPLayer, let count = try? checkpoint.metadata.integer(key),
+            count > 0,
             let own = try? shape.mtpShape()
         else { return nil }
         let sources = TensorSources(
