@@ -34,6 +34,21 @@ import Testing
         }
     }
 
+    @Test func `two chains that check each other agree on steps with drafts`() throws {
+        let mesh = try ProcessMesh(named: "draft-twice")
+        try mesh.start(0, ["--kernel", "scalar"])
+        let peer = try mesh.address(0)
+        try mesh.start(1, peer: peer, ["--kernel", "scalar"])
+        for index in 0...1 { try mesh.wait(for: " ready ", in: index) }
+        let wishes = ["--seed", "3", "--temperature", "0.8"]
+        let alone = try mesh.prompt("Tell me a story.", wishes + ["--draft", "none"])
+        let checked = try mesh.prompt(
+            "Tell me a story.", through: peer,
+            wishes + ["--draft", "boredling", "--check", "twice"])
+        #expect(checked.field("check") == #""confirmed""#, "\(checked.output)")
+        #expect(checked.field("draftsHeld") != "0" && checked.field("ids") == alone.field("ids"))
+    }
+
     @Test func `a much smaller stored model drafts for a chain without being named`() throws {
         let mesh = try ProcessMesh(named: "draft-auto")
         let (client, node) = (mesh.clientData, mesh.data(0))
@@ -51,6 +66,8 @@ import Testing
         #expect(alone.output.contains(#""drafter":"prompt lookup""#), "\(alone.output)")
         #expect(drafted.output.contains(#""drafter":"small""#), "\(drafted.output)")
         #expect(alone.field("ids") != nil && drafted.field("ids") == alone.field("ids"))
+        let plan = try mesh.run(["model", "plan", "large", "--alone", "--json", "--data", client])
+        #expect(plan.output.contains(#""drafter":{"name":"small","origin":"stored","#))
     }
 
     @Test(.reference)

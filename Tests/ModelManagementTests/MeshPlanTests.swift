@@ -35,6 +35,16 @@ struct MeshPlanTests {
         return SpeedForecast(model(), stages: stages, here: speed)
     }
 
+    @Test func `drafts gain most from a small drafter and a distant node`() {
+        let (here, far) = (
+            forecast([node(nil, 1_000)]), forecast([node("a", 1_000) { $0.roundTripSeconds = 1 }])
+        )
+        // With 2 ms per draft, the best step has three: 2.73 tokens in 18 ms instead of 1 in 12.
+        #expect(abs(here.speedup(drafterByteCount: 200) - 2.734 * 12 / 18) < 0.01)
+        #expect(here.speedup(drafterByteCount: 1_200) == 1)
+        #expect((3.5..<4).contains(far.speedup(drafterByteCount: 200)))
+    }
+
     @Test func `a model is split over as few nodes as possible`() {
         #expect(placement([node("a", 300), node("b", 1_000)]) == ["b 0..<10"])
         let three = [node("a", 200), node("b", 650), node("c", 400)]

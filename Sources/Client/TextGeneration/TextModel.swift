@@ -153,18 +153,13 @@ public struct TextModel: Sendable {
     }
 
     /// Whether two models have the same vocabulary, so that one can draft tokens for the other in
-    /// speculative decoding. One may have a few more tokens at its end.
+    /// speculative decoding. One may have a few more tokens at its end, or other special tokens.
     public func hasVocabulary(of other: TextModel) -> Bool {
         let (own, theirs) = (tokenizer.model, other.tokenizer.model)
         return own.kind == theirs.kind
-            && Self.differByPadding(own.tokens.count, theirs.tokens.count)
-            && zip(own.tokens, theirs.tokens).allSatisfy { $0 == $1 }
-    }
-
-    /// Whether two vocabulary sizes are as close as those within a family, whose models pad the
-    /// vocabulary to different multiples.
-    public static func differByPadding(_ one: Int, _ other: Int) -> Bool {
-        abs(one - other) <= min(one, other) / 100
+            && ModelShape.isNearlyAll(
+                zip(own.tokens, theirs.tokens).count { $0 == $1 },
+                of: max(own.tokens.count, theirs.tokens.count))
     }
 
     /// The end-of-sequence token IDs.

@@ -64,7 +64,9 @@ extension OpenedModel {
                 text.drafter(for: settings, promptCount: promptCount, kernels: kernels, pool: pool)
             }
         case .automatic:
-            guard isRemote, let storedDrafter else { return nil }
+            guard isRemote, let storedDrafter, storedDrafter.mayExist(at: SystemClock.now()) else {
+                return nil
+            }
             return { storedDrafter.model(for: text).map(drafter) ?? PromptLookup() }
         }
     }

@@ -1,3 +1,4 @@
+import Primitives
 import Store
 import Synchronization
 import TextGeneration
@@ -7,42 +8,53 @@ import Wire
 /// The stored model that drafts for a larger one unless the user chooses otherwise. It is loaded by
 /// the first response that needs it.
 final class StoredDrafter: Sendable {
-    /// How many times as many multiply-adds per token a model must need as its draft model.
-    private static let sizeRatio: UInt64 = 5
+    /// How often the store is searched while there is no draft model.
+    private static let searchInterval = Interval.seconds(5)
 
-    private let store: ModelStore
-    /// The models that may suit, going by their shapes, smallest first.
-    private let candidates: [ModelManifest]
-    private let loaded = Mutex<DraftModel??>(nil)
-
-    /// Returns nil if no stored model may suit.
-    init?(for target: ModelShape, in store: ModelStore) {
-        self.store = store
-        let limit = target.tokenWork / Self.sizeRatio
-        candidates = store.models().compactMap { stored -> (work: UInt64, ModelManifest)? in
-            // A recurrent state would have to be recomputed after every rejected draft.
-            guard stored.hasAllPieces, let shape = try? ModelShape(decoding: stored.manifest.shape),
-                shape.generatesText, !shape.hasRecurrentState, shape.tokenWork <= limit,
-                TextModel.differByPadding(shape.vocabularySize, target.vocabularySize)
-            else { return nil }
-            return (shape.tokenWork, stored.manifest)
-        }.sorted { $0.work < $1.work }.map(\.1)
-        guard !candidates.isEmpty else { return nil }
+    private struct State {
+        var model: DraftModel?
+        /// The models that may suit and have yet to be loaded, cheapest first.
+        var candidates: [ModelManifest] = []
+        var unsuitable: Set<Digest> = []
+        var searchAt = Instant.origin
     }
 
-    /// The smallest candidate that loads and has the target's vocabulary. Reads from disk.
-    func model(for target: TextModel) -> DraftModel? {
-        loaded.withLock { loaded in
-            if let loaded { return loaded }
-            var found: DraftModel?
-            for manifest in candidates where found == nil {
-                guard let text = try? TextModel(manifest, store: store),
-                    text.hasVocabulary(of: target)
-                else { continue }
-                found = try? DraftModel(text, store: store, isRequired: false)
-            }
-            loaded = .some(found)
-            return found
+    private let target: ModelShape
+    private let store: ModelStore
+    private let state = Mutex(State())
+
+    init(for target: ModelShape, in store: ModelStore) {
+        (self.target, self.store) = (target, store)
+    }
+
+    /// Whether the store has a model that may suit, including one that was pulled just now.
+    func mayExist(at now: Instant) -> Bool {
+        let (exists, isDue) = state.withLock {
+            ($0.model != nil || !$0.candidates.isEmpty, now >= $0.searchAt)
         }
+        guard !exists, isDue else { return exists }
+        let found = store.drafters(for: target).map(\.manifest)
+        return state.withLock { state in
+            state.candidates = found.filter { !state.unsuitable.contains($0.digest) }
+            state.searchAt = now + Self.searchInterval
+            return !state.candidates.isEmpty
+        }
+    }
+
+    /// The cheapest candidate that loads and has the target's vocabulary. Reads from disk, and is
+    /// called on one thread only.
+    func model(for target: TextModel) -> DraftModel? {
+        while let manifest = state.withLock({ $0.model == nil ? $0.candidates.first : nil }) {
+            var model: DraftModel?
+            if let text = try? TextModel(manifest, store: store), text.hasVocabulary(of: target) {
+                model = try? DraftModel(text, store: store, isRequired: false)
+            }
+            state.withLock { state in
+                state.model = model
+                state.candidates.removeFirst()
+                if model == nil { state.unsuitable.insert(manifest.digest) }
+            }
+        }
+        return state.withLock { $0.model }
     }
 }

@@ -52,6 +52,12 @@ public struct ModelPlan: Sendable {
             missingByteCount: placement.missingByteCount, tokensPerSecond: speed?.generation)
     }
 
+    /// The drafter that suits the model and its expected speedup.
+    public func drafter(in store: ModelStore?) -> (drafter: SuitableDrafter, speedup: Double)? {
+        guard let speed, let drafter = SuitableDrafter(for: model, in: store) else { return nil }
+        return (drafter, speed.speedup(drafterByteCount: drafter.tokenByteCount))
+    }
+
     public var offeredByteCount: Int { nodes.reduce(0) { $0 + $1.memoryByteCount } }
     public var nodeCount: Int { nodes.count }
 

@@ -24,6 +24,12 @@ public struct ModelWorkload: Hashable, Sendable {
         public private(set) var decodeDiskByteCount = 0.0
         public private(set) var prefillDiskByteCount = 0.0
 
+        /// The bytes that a step of several generated tokens reads, each with its own experts.
+        func decodeByteCount(rowCount: Int) -> Double {
+            let unused = (1..<rowCount).reduce(1.0) { unused, _ in unused * (1 - tokenShare) }
+            return decodeByteCount + max(0, Double(byteCount) - decodeByteCount) * (1 - unused)
+        }
+
         /// Leaves the experts beyond `residentByteCount` on disk. Routing is taken to be uniform,
         /// which is the worst case.
         public mutating func keepResident(_ residentByteCount: Int) {

@@ -7,6 +7,13 @@ public struct SpeedForecast: Hashable, Sendable {
     public let prompt: Double
     /// The expected tokens per second of a response, without speculative decoding.
     public let generation: Double
+    /// The time by which 1, 2, 3, ... draft tokens lengthen a decoding step.
+    private let draftSeconds: [Double]
+    private let bytesPerSecond: Double
+
+    /// The assumed share of drafts that are right, and the most drafts in a step.
+    private static let acceptance = 0.75
+    private static let draftCount = 8
 
     /// The time that a network hop adds to a step for serialization, encryption and a wake-up.
     private static let hopSeconds = 0.000_2
@@ -31,6 +38,7 @@ public struct SpeedForecast: Hashable, Sendable {
         var (token, latency) = (head, head)
         // The time per prompt token of each stage and hop, which all work in parallel.
         var pipeline: [Double] = []
+        var extra = Array(repeating: 0.0, count: Self.draftCount)
         for stage in stages {
             let bandwidth = stage.node.bytesPerSecond ?? here.bytesPerSecond
             let ratio = bandwidth / here.bytesPerSecond
@@ -39,6 +47,14 @@ public struct SpeedForecast: Hashable, Sendable {
             let layers = model.layers[stage.layers]
             token += layers.reduce(0) { $0 + $1.decodeByteCount } / bandwidth
             token += layers.reduce(0) { $0 + $1.decodeDiskByteCount } / DiskOffer.bytesPerSecond
+            for index in extra.indices {
+                let rowCount = index + 2
+                extra[index] += layers.reduce(0) { sum, layer in
+                    let reading = layer.decodeByteCount(rowCount: rowCount) / bandwidth
+                    let computing = Double(rowCount) * layer.multiplyCount / compute
+                    return sum + max(reading, computing) - layer.decodeByteCount / bandwidth
+                }
+            }
             pipeline.append(
                 layers.reduce(0) { sum, layer in
                     let disk = layer.prefillDiskByteCount / DiskOffer.bytesPerSecond
@@ -53,6 +69,7 @@ public struct SpeedForecast: Hashable, Sendable {
             let crossing = hop.roundTrip / 2 + transfer + Self.hopSeconds
             token += crossing
             latency += crossing
+            for index in extra.indices { extra[index] += Double(index + 1) * transfer }
             // Only the prompt's last token returns to the client.
             guard index < hops.count - 1 else { continue }
             latency += Self.setupRoundTripCount * hop.roundTrip
@@ -62,6 +79,20 @@ public struct SpeedForecast: Hashable, Sendable {
         let filling = (pipeline.reduce(0, +) - slowest) * Double(Limits.promptStepRowCount)
         prompt = tokenCount / (tokenCount * slowest + filling + latency)
         generation = 1 / token
+        (draftSeconds, bytesPerSecond) = (extra, here.bytesPerSecond)
+    }
+
+    /// The expected speedup of greedy decoding from a drafter that reads `byteCount` bytes of
+    /// weights per token on this computer.
+    public func speedup(drafterByteCount byteCount: Double) -> Double {
+        var (tokenCount, chance, best) = (1.0, 1.0, 1.0)
+        for (index, extra) in draftSeconds.enumerated() {
+            chance *= Self.acceptance
+            tokenCount += chance
+            let drafting = Double(index + 1) * byteCount / bytesPerSecond
+            best = max(best, tokenCount / (1 + generation * (extra + drafting)))
+        }
+        return best
     }
 
     /// The links of a chain, from the client through the nodes and back. Two nodes are assumed to

@@ -58,10 +58,11 @@ enum PlanCommand: ModelManagingCommand {
             if settings.wantsJSON { Console.line(object(refusal).text) }
             throw CommandError("\(refusal.source) can't be used here. \(refusal.reason)")
         }
+        let store = try? settings.askedStore()
         if settings.wantsJSON {
-            Console.line(json(reports[best], among: reports, found).text)
+            Console.line(json(reports[best], among: reports, found, store).text)
         } else {
-            for line in lines(reports[best], among: reports, found) { Console.line(line) }
+            for line in lines(reports[best], among: reports, found, store) { Console.line(line) }
         }
         return reports[best].placement.fits ? 0 : 1
     }
@@ -84,10 +85,10 @@ enum PlanCommand: ModelManagingCommand {
         }
     }
 
-    private static func lines(_ best: ModelPlan, among all: [ModelPlan], _ found: PlanCandidates)
-        -> [String]
-    {
-        let plan = best.lines(downloadRate: found.downloadRate)
+    private static func lines(
+        _ best: ModelPlan, among all: [ModelPlan], _ found: PlanCandidates, _ store: ModelStore?
+    ) -> [String] {
+        let plan = best.lines(downloadRate: found.downloadRate, store: store)
         guard all.count + found.refusals.count > 1 else { return plan }
         let refused = found.refusals.map { refusal in
             TerminalText.shown(
@@ -101,13 +102,13 @@ enum PlanCommand: ModelManagingCommand {
         return table + refused + ["", advice, ""] + plan
     }
 
-    private static func json(_ best: ModelPlan, among all: [ModelPlan], _ found: PlanCandidates)
-        -> JSONLine
-    {
-        var line = best.json(downloadRate: found.downloadRate)
+    private static func json(
+        _ best: ModelPlan, among all: [ModelPlan], _ found: PlanCandidates, _ store: ModelStore?
+    ) -> JSONLine {
+        var line = best.json(downloadRate: found.downloadRate, store: store)
         guard all.count + found.refusals.count > 1 else { return line }
         if best.placement.fits { line.add("recommended", best.model.source) }
-        let plans = all.map { $0.json(downloadRate: found.downloadRate) }
+        let plans = all.map { $0.json(downloadRate: found.downloadRate, store: store) }
         line.add("quantisations", plans + found.refusals.map(object))
         return line
     }

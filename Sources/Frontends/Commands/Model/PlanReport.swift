@@ -54,7 +54,7 @@ extension ModelPlan {
     /// The lines that describe a model's plan to the user.
     ///
     /// - Parameter downloadRate: the measured download speed in bytes per second, if any.
-    func lines(downloadRate: Double?) -> [String] {
+    func lines(downloadRate: Double?, store: ModelStore?) -> [String] {
         var rows = [
             ["model", TerminalText.shown(model.source)],
             [
@@ -79,9 +79,25 @@ extension ModelPlan {
             rows.append(["prompt", "about \(Self.text(speed.prompt)) tokens/s \(prompt)"])
             rows.append(["generation", "about \(Self.text(speed.generation)) tokens/s"])
         }
+        if let (drafter, speedup) = drafter(in: store), speedup >= 1.1 {
+            rows.append([
+                "with drafts", "about \(decimal(speedup, 1)) times as fast, " + text(drafter),
+            ])
+        }
         let width = Terminal.columnCount() ?? .max
         let lines = columns(rows) + [""] + TextLines.wrap(verdict, width: width)
         return isAlone || placement.stages.isEmpty ? lines : lines + [""] + columns(stageRows)
+    }
+
+    private func text(_ drafter: SuitableDrafter) -> String {
+        let name = TerminalText.shown(drafter.name)
+        // On one computer, a draft model is used only on request.
+        let isNamed = isAlone || nodeCount == 1
+        return switch drafter.origin {
+        case .mtpLayer: "from the model's MTP layer"
+        case .stored: isNamed ? "with --draft \(TargetDirectory.quoted(name))" : "from \(name)"
+        case .published: "after bored pull \(name)" + (isNamed ? ", with --draft" : "")
+        }
     }
 
     private func text(_ remote: RemoteModel, _ rate: Double?) -> String {
@@ -152,7 +168,7 @@ extension ModelPlan {
     /// A model's plan as `bored model plan --json` prints it.
     ///
     /// - Parameter downloadRate: the measured download speed in bytes per second, if any.
-    func json(downloadRate: Double?) -> JSONLine {
+    func json(downloadRate: Double?, store: ModelStore?) -> JSONLine {
         var line = JSONLine()
         line.add("source", model.source)
         line.add("fits", placement.fits)
@@ -176,6 +192,13 @@ extension ModelPlan {
         if let speed {
             line.add("promptTokensPerSecond", speed.prompt)
             line.add("tokensPerSecond", speed.generation)
+        }
+        if let (drafter, speedup) = drafter(in: store) {
+            var object = JSONLine()
+            object.add("name", drafter.name)
+            object.add("origin", drafter.origin.rawValue)
+            object.add("speedup", speedup)
+            line.add("drafter", raw: object.text)
         }
         if let diskOffer {
             var offer = JSONLine()
