@@ -140,6 +140,17 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         #expect(repeating.draw([1, 3, 2], position: 3, ids: [0, 1, 1], promptCount: 3) == 1)
     }
 
+    @Test func `takes the first of the highest logits, wherever it is`() {
+        var random = SeededRandom(seed: 3)
+        let rare: [Float] = [.nan, -.infinity, 0, -0.0, 1, .infinity]
+        for count in 1...300 {
+            var logits = (0..<count).map { _ in -Float(1 + random.below(9)) }
+            for _ in 0..<random.below(5) { logits[random.below(count)] = rare[random.below(6)] }
+            let highest = logits.filter { $0 > -.infinity }.max()
+            #expect(Sampler.best(logits.span) == highest.flatMap(logits.firstIndex) ?? 0)
+        }
+    }
+
     @Test func `draws evenly below one`() {
         var counts = [Int](repeating: 0, count: 16)
         for position in 0..<16_000 {

@@ -60,10 +60,10 @@ public struct Sampler: Sendable {
     /// Returns the argmax of the logits, with ties going to the lowest ID. This is the greedy
     /// choice.
     public static func best(_ logits: Span<Float>) -> Int {
-        var (best, highest) = (0, -Float.infinity)
-        for id in logits.indices where logits[id] > highest {
-            (best, highest) = (id, logits[id])
-        }
+        let highest = logits.highest
+        guard highest > -.infinity else { return 0 }
+        var best = Int.max
+        logits.forEachIndex(atLeast: highest) { best = min(best, $0) }
         return best
     }
 
@@ -72,10 +72,7 @@ public struct Sampler: Sendable {
             logits = Array(repeating: 0, count: newLogits.count)
             weights = Array(repeating: 0, count: newLogits.count)
         }
-        for id in newLogits.indices {
-            let logit = newLogits[id]
-            logits[id] = logit.isNaN ? -.infinity : logit
-        }
+        newLogits.copyWithoutNaN(to: &logits)
     }
 
     private mutating func restrict(to allowed: TokenSet) {
@@ -316,12 +313,10 @@ struct TokenRanking: Sendable {
         // smallest span maximum, so anything below it can be skipped.
         var floor = Float.infinity
         for start in stride(from: 0, to: stretch * wantedCount, by: stretch) {
-            var highest = -Float.infinity
-            for id in start..<start + stretch where logits[id] > highest { highest = logits[id] }
-            floor = min(floor, highest)
+            floor = min(floor, logits.span.extracting(start..<start + stretch).highest)
         }
         var count = 0
-        for id in logits.indices where logits[id] >= floor {
+        logits.span.forEachIndex(atLeast: floor) { id in
             spare[count] = Int32(id)
             count += 1
         }

@@ -42,9 +42,10 @@ struct DraftSampler {
     /// The token with the highest logit, and the odds against it under the softmax.
     private static func likeliest(_ logits: Span<Float>) -> (id: Int, oddsAgainst: Double) {
         let best = Sampler.best(logits)
+        guard logits[best].isFinite else { return (best, 1) }
         var others = 0.001
-        for id in logits.indices where logits[id] > logits[best] - 8 && id != best {
-            others += ExactMath.exponential(Double(logits[id] - logits[best]))
+        logits.forEachIndex(atLeast: logits[best] - 8) { id in
+            if id != best { others += ExactMath.exponential(Double(logits[id] - logits[best])) }
         }
         return (best, others)
     }
