@@ -49,6 +49,16 @@ import Testing
         #expect(gain(stages: 1, requests: requests, costly) > 1.15)
     }
 
+    @Test(arguments: [false, true])
+    func `form one batch if their entry computes on the same cores`(sharesCores: Bool) {
+        let chain = VirtualChain(
+            stageCount: 1, wayMicroseconds: Array(repeating: 50_000, count: 8),
+            batchMicroseconds: costly)
+        chain.sharesCores = sharesCores
+        chain.run(for: .seconds(30))
+        #expect((chain.tokenCount > 7 * chain.stages[0].batchCount) == sharesCores)
+    }
+
     @Test func `keep all stages at work and share what is free`() {
         #expect(gain(stages: 2, requests: 3, free(upTo: 8)) > 1.4)
         #expect(gain(stages: 2, requests: 4, free(upTo: 2)) > 1.4)

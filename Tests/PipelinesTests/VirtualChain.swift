@@ -30,6 +30,7 @@ final class VirtualChain: EventSimulation {
     var stages: [Stage]
     var tokenCounts: [Int]
     var stopped: Set<Int> = []
+    var sharesCores = false
     var longestWait = Interval.zero
 
     init(
@@ -95,7 +96,8 @@ final class VirtualChain: EventSimulation {
         case .halves:
             if stages[index].wasIdle { limit = (stages[index].queue.count + 1) / 2 }
         case .scheduler:
-            let place = BatchScheduler.Place(layers: LayerRange(index, index + 1), of: stages.count)
+            var place = BatchScheduler.Place(layers: LayerRange(index, index + 1), of: stages.count)
+            place.sharesCores = sharesCores
             let wasWaiting = stages[index].waitUntil
             stages[index].waitUntil = .never
             switch stages[index].scheduler.plan(group, place, at: now) {

@@ -3,16 +3,25 @@
 public struct Party: Hashable, Comparable, Sendable {
     public let network: UInt64
     public let peer: NodeID
+    /// Whether the peer is on this computer. It is the same party either way.
+    public let isLoopback: Bool
 
     /// Assigns a peer to its /24 or /48 for fair sharing of a node's resources. A peer on loopback
     /// or a private network counts as a network of its own.
     public init(_ peer: NodeID, at address: PeerAddress? = nil) {
         self.peer = peer
+        isLoopback = address?.isLoopback == true
         network = address.flatMap { $0.isPrivate ? nil : $0.prefix } ?? peer.raw.first
     }
 
     /// Whether the peer has a public IP address, as opposed to a private, loopback or unknown one.
     public var isPublic: Bool { network != peer.raw.first }
+
+    public static func == (left: Party, right: Party) -> Bool {
+        left.network == right.network && left.peer == right.peer
+    }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(peer) }
 
     public static func < (left: Party, right: Party) -> Bool {
         left.network != right.network ? left.network < right.network : left.peer < right.peer

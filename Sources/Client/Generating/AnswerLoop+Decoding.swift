@@ -17,6 +17,27 @@ extension AnswerLoop {
         var rows: DistributedGeneration.ReturnedRows
     }
 
+    /// Waits briefly for the other results of a batch that a stage on this computer has begun to
+    /// return. The output head then reads its weights once, and the batch stays together.
+    mutating func awaitBatch(_ events: inout [NodeEvent]) throws(SystemError) {
+        func number(_ id: RequestID) -> Int? { answer(of: id)?.batchNumber }
+        let numbers = Set(events.compactMap { $0.finishedRequest.flatMap(number) })
+        guard !numbers.isEmpty else { return }
+        var awaited = Set(
+            scheduler.running.keys.filter { number($0).map(numbers.contains) == true })
+        awaited.subtract(events.compactMap(\.request))
+        let deadline = SystemClock.now() + Limits.batchResultTime
+        while !awaited.isEmpty, SystemClock.now() < deadline {
+            let more = try session.turn(until: deadline)
+            awaited.subtract(more.compactMap(\.request))
+            events += more
+        }
+    }
+
+    private func answer(of id: RequestID) -> RunningAnswer? {
+        scheduler.running[id].flatMap { requests[$0.request]?.answers[$0.answer] }
+    }
+
     /// Dispatches a node's events to the responses that they concern, then computes the logits for
     /// all activations that the chains returned, in batches.
     mutating func advance(_ events: [NodeEvent]) {
@@ -50,9 +71,10 @@ extension AnswerLoop {
             let same = returned.filter { requests[$0.place.request]?.model?.digest == digest }
             returned.removeAll { requests[$0.place.request]?.model?.digest == digest }
             // If all responses return at once, the stages sit idle. Sending half back before
-            // computing the other half's logits keeps them busy.
+            // computing the other half's logits keeps them busy, if they have cores of their own.
             let isInStep =
                 same.count >= scheduler.running.count && same.count >= Limits.halvedAnswerCount
+                && requests[first.place.request]?.answers[first.place.answer].sharesCores == false
             let firstCount = isInStep ? same.count / 2 : same.count
             choose(Array(same[..<firstCount]))
             choose(Array(same[firstCount...]))
@@ -96,6 +118,10 @@ extension AnswerLoop {
         }
         let buffers = models.buffers(for: model, session.loop.engine.kernels)
         let answers = returned.map { requests[$0.place.request]?.answers[$0.place.answer] }
+        batchCount += 1
+        for case let answer? in answers {
+            answer.batchNumber = answer.sharesCores ? batchCount : nil
+        }
         let rows = returned.map(\.rows)
         buffers.ends.computeLogits(of: rows, pool: session.loop.engine.pool) { index, logits in
             answers[index]?.generation.accept(rows[index], logits: logits)
@@ -103,11 +129,12 @@ extension AnswerLoop {
         for place in returned.map(\.place) {
             requests[place.request]?.chargeTokens(of: place.answer)
             requests[place.request]?.holdIfDue(place.answer)
-            sendNext(place)
+            // The text goes first, so that streaming it does not preempt the next batch.
+            requests[place.request]?.reportText(of: place.answer)
         }
+        for place in returned.map(\.place) { sendNext(place) }
         for place in returned.map(\.place) {
             guard let request = requests[place.request] else { continue }
-            request.reportText(of: place.answer)
             if request.answers[place.answer].generation.isFinished { end(place) }
         }
     }
@@ -153,6 +180,10 @@ extension AnswerLoop {
         let (own, answer) = (session.loop.node.id, request.answers[place.answer])
         let others = chain.map(\.node).filter { $0 != own && $0 != request.localNode }
         answer.generation.isRemote = !others.isEmpty
+        let isHere = chain.first.map {
+            $0.node == own || session.loop.node.address(of: $0.node)?.isLoopback == true
+        }
+        answer.sharesCores = chain.count == 1 && isHere == true && !answer.generation.needsPolling
         let names = session.loop.node.names
         for node in chain.map(\.node) {
             let name = others.contains(node) ? names.label(of: node) : "this computer"
@@ -184,6 +215,10 @@ extension AnswerLoop {
 }
 
 extension NodeEvent {
+    fileprivate var finishedRequest: RequestID? {
+        if case .stepDone(let step) = self { step.request } else { nil }
+    }
+
     /// The ID of the request whose chain or step a node event concerns; nil for other events.
     fileprivate var request: RequestID? {
         switch self {

@@ -29,6 +29,8 @@ struct AnswerLoop: ~Copyable {
     var draftThread: WorkerThread?
     var requests: [ClientRequestID: RunningRequest] = [:]
     var scheduler = AnswerScheduler()
+    /// The number of batches of logits computed so far.
+    var batchCount = 0
     var recentChains = RecentChains()
     /// Finished responses that wait for the receipts of their stages.
     var closing: [ClosingAnswer] = []
@@ -54,7 +56,10 @@ struct AnswerLoop: ~Copyable {
     mutating func run() {
         while !session.isLeaving {
             var events: [NodeEvent] = []
-            do throws(SystemError) { events = try session.turn(until: nextDeadline) } catch {
+            do throws(SystemError) {
+                events = try session.turn(until: nextDeadline)
+                try awaitBatch(&events)
+            } catch {
                 for id in requests.keys { fail(id, .connectionFailed(error)) }
             }
             for message in messages.takeAll() { message(&self) }

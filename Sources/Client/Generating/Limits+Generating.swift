@@ -35,6 +35,8 @@ extension Limits {
     /// The number of concurrent responses at which a batch may be split into two halves, so that
     /// the entry computes the logits of one half while the chain's stages run the other.
     public static let halvedAnswerCount = 4
+    /// How long a client waits for the other results of a batch from a stage on its own computer.
+    static let batchResultTime = Interval.milliseconds(20)
     /// The maximum number of grammars per model whose matcher states are cached for later
     /// constrained responses. The least recently used is evicted.
     public static let keptGrammarCount = 16

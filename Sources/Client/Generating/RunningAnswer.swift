@@ -16,7 +16,7 @@ final class RunningAnswer: @unchecked Sendable {
         func take() -> [String] { exchange(&parts, with: []) }
     }
 
-    var generation: DistributedGeneration
+    let generation: DistributedGeneration
     let collector: Collector
     private let model: TextModel
     /// The number of a response's tokens whose logprobs have been sent to the API client.
@@ -27,6 +27,10 @@ final class RunningAnswer: @unchecked Sendable {
     var chargedCount = 0
     /// The number of tokens after which the response is held, until that has happened.
     var heldTokenCount: Int?
+    /// Whether the response's only stage runs on this computer.
+    var sharesCores = false
+    /// The number of the batch of logits that gave the response its latest token.
+    var batchNumber: Int?
     var hasBegun = false
     var hasReportedPrompt = false
     var hasEnded = false

@@ -26,10 +26,10 @@ public enum AnswerError: Error, Hashable, Sendable {
 /// Generates a response on a chain of stages. The stages run the layers; this process runs the
 /// embedding, the output head and sampling.
 ///
-/// The value is driven by the node's events, so one loop can serve many responses. `begin` opens
+/// It is driven by the node's events, so one loop can serve many responses. `begin` opens
 /// the chain, `take` handles each event, the hidden states that it returns go to `accept` with
 /// their logits, and `sendNext` sends the next tokens.
-public struct DistributedGeneration {
+public final class DistributedGeneration {
     /// Hidden states returned by the chain, from whose logits the next tokens are sampled.
     public struct ReturnedRows: Sendable {
         let rows: Generation.Rows
@@ -190,7 +190,7 @@ public struct DistributedGeneration {
 
     /// Asks the node for a chain to generate a response on, and closes the response's previous
     /// chain, if any.
-    public mutating func begin(on loop: inout NodeLoop) {
+    public func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
         let (digest, old, timeout) = (model.manifest.digest, request, timeout)
         let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
@@ -211,7 +211,7 @@ public struct DistributedGeneration {
     }
 
     /// Frees a response's chain and KV caches but keeps its tokens, so that `begin` can resume it.
-    public mutating func suspend(on loop: inout NodeLoop) {
+    public func suspend(on loop: inout NodeLoop) {
         (inFlight, waiting) = ([], nil)
         generation.rewind()
         privateSequence.take()?.end(on: loop)
@@ -219,7 +219,7 @@ public struct DistributedGeneration {
         loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
     }
 
-    private mutating func restartPrivateSequence(on loop: borrowing NodeLoop) {
+    private func restartPrivateSequence(on loop: borrowing NodeLoop) {
         privateSequence.take()?.end(on: loop)
         guard let privateLayers else { return }
         privateSequence = PrivateSequence(
@@ -229,7 +229,7 @@ public struct DistributedGeneration {
 
     /// Does the work on a response that no node event triggers: sends a paced step that is due, and
     /// advances the private layers. Returns hidden states that need logits.
-    public mutating func poll(
+    public func poll(
         on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
         if let failure = generation.failure { throw .generation(failure) }
@@ -243,7 +243,7 @@ public struct DistributedGeneration {
 
     /// Advances a response with a node event, such as an opened chain or a completed step, and
     /// returns any hidden states that need logits. Events of other requests are ignored.
-    public mutating func take(
+    public func take(
         _ event: NodeEvent, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
         switch event {
@@ -300,11 +300,11 @@ public struct DistributedGeneration {
         if limit < count { throw .promptExceedsCaches(tokenCount: count, limit: limit) }
     }
 
-    private mutating func take(_ stages: [StageAssignment]) {
+    private func take(_ stages: [StageAssignment]) {
         if !isLocal { answer.chain = stages }
     }
 
-    private mutating func receive(_ step: Step) -> ReturnedRows? {
+    private func receive(_ step: Step) -> ReturnedRows? {
         precondition(!inFlight.isEmpty, "steps come back in the order in which they left")
         let (rows, sentAt) = inFlight.removeFirst()
         guard !generation.discardStale() else { return nil }
@@ -340,7 +340,7 @@ public struct DistributedGeneration {
 
     /// Samples a response's next tokens from the logits of the hidden states that its chain
     /// returned.
-    public mutating func accept(_ returned: ReturnedRows, logits: Span<Float>) {
+    public func accept(_ returned: ReturnedRows, logits: Span<Float>) {
         drafts?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
         generation.accept(
             returned.rows, logits: logits,
@@ -357,7 +357,7 @@ public struct DistributedGeneration {
 
     /// Sends as many of a response's steps as its chain accepts, so that a long prompt keeps all
     /// stages busy.
-    public mutating func sendNext(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
+    public func sendNext(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         if generation.failure != nil, let request { return loop.abandon(request) }
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
@@ -393,16 +393,15 @@ public struct DistributedGeneration {
     private func draftConditions(_ chain: ChainConditions) -> DraftConditions {
         var conditions = DraftConditions()
         conditions.isRemote = isRemote
-        // A recurrent state can only be rolled back within its last step.
-        conditions.isPipelined =
-            isRemote && chain.acceptsTentativeSteps && !hasRecurrentState && pace == .zero
+        conditions.isPipelined = isRemote && chain.acceptsTentativeSteps && pace == .zero
+        conditions.repeatsDrafts = hasRecurrentState
         conditions.requestCount = max(Double(concurrentCount), chain.requestCount.rounded(.down))
         conditions.wasteLimit = chain.isMetered ? min(wasteLimit, 0.25) : wasteLimit
         return conditions
     }
 
     /// Embeds the tokens of the next step, if one is due.
-    private mutating func nextStep(of request: RequestID, _ buffers: inout HeadBuffers)
+    private func nextStep(of request: RequestID, _ buffers: inout HeadBuffers)
         -> (rows: Generation.Rows, step: Step)?
     {
         guard let rows = generation.nextRows(at: SystemClock.now()) else { return nil }
@@ -438,10 +437,10 @@ public struct DistributedGeneration {
     }
 
     /// Ends a response after the tokens that it has just sampled, as if at its length limit.
-    public mutating func cut() { if !isFinished { generation.cut() } }
+    public func cut() { if !isFinished { generation.cut() } }
 
     /// Cancels the response and releases the stages' resources. The text so far is kept.
-    public mutating func cancel(on loop: inout NodeLoop) {
+    public func cancel(on loop: inout NodeLoop) {
         answer.finish = .cancelled
         privateSequence.take()?.end(on: loop)
         guard let old = request else { return }
@@ -451,7 +450,7 @@ public struct DistributedGeneration {
 
     /// Releases a response's chain and returns the finished response. The stages' signed receipts
     /// arrive later.
-    public mutating func close(on loop: inout NodeLoop) -> Answer {
+    public func close(on loop: inout NodeLoop) -> Answer {
         privateSequence.take()?.end(on: loop)
         writer.finish()
         let end = SystemClock.now()

@@ -95,6 +95,10 @@ public final class StageEngine: Sendable {
         /// Whether the recurrent layers' state at the end of the request's prompt has been saved in
         /// the prefix cache, or does not need to be.
         var hasKeptPrompt = false
+        /// Whether a step of the request has yielded a result.
+        var isDecoding = false
+        /// Whether the request's client runs on this computer.
+        var isEntryLocal = false
         /// The position of the first token that was computed for the request, if any. Those before
         /// it came from the prefix cache.
         var firstComputedPosition: Int?
@@ -327,7 +331,8 @@ extension StageEngine {
             offer.request, model: offer.model, layers: offer.layers,
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
-            precision: offer.precision, party: offer.party, customer: offer.customer)
+            precision: offer.precision, party: offer.party, customer: offer.customer,
+            isEntryLocal: offer.isEntryLocal)
     }
 
     /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
@@ -339,7 +344,8 @@ extension StageEngine {
     public func open(
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
         resumePosition: Int = 0, allowsPrefixCache: Bool = true,
-        precision: Precision = .full, party: Party? = nil, customer: CustomerID = .owner
+        precision: Precision = .full, party: Party? = nil, customer: CustomerID = .owner,
+        isEntryLocal: Bool = false
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -363,7 +369,7 @@ extension StageEngine {
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
                     request: id, customer: customer, number: state.openedCount,
                     place: Place(of: party, at: clock()), hiddenSize: hiddenSize)
-                cache.allowsPrefixCache = allowsPrefixCache
+                (cache.allowsPrefixCache, cache.isEntryLocal) = (allowsPrefixCache, isEntryLocal)
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
@@ -455,7 +461,8 @@ extension StageEngine {
         guard !pool.isToBeAbandoned, let group = state.queue.onlyGroup,
             let layerCount = state.models[group.model]?.forward.shape.layerCount
         else { return .run(limit: .max) }
-        let place = BatchScheduler.Place(layers: group.layers, of: layerCount)
+        var place = BatchScheduler.Place(layers: group.layers, of: layerCount)
+        place.sharesCores = kernels.device == nil && state.caches.values.allSatisfy(\.isEntryLocal)
         return state.scheduler.plan(group, place, at: clock())
     }
 
@@ -531,6 +538,7 @@ extension StageEngine {
 
     func answer(_ entry: StepQueue.Entry, _ cache: RequestCache?) -> StageResult {
         var step = entry.step
+        if step.resultCount > 0 { cache?.isDecoding = true }
         step.cachedRowCount = cache?.firstComputedPosition ?? step.position + step.rowCount
         return .computed(
             step, output: entry.output, microseconds: UInt32(clamping: entry.microseconds))

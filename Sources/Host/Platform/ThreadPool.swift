@@ -357,7 +357,8 @@ public struct ThreadThrottle: Sendable {
     public mutating func resumeMember(at now: Instant) {
         guard now >= trialAt else { return }
         activeCount += 1
-        saved = .zero
+        // A trial may begin just when other threads run briefly, as they do between two batches.
+        saved = PlatformSettings.poolCredit
         (gains, costs) = (.zero, .zero)
         trialAt = activeCount < activeLimit ? now + pauseTime : .never
     }

@@ -32,6 +32,8 @@ public struct BatchScheduler: Sendable {
         public var isFirst: Bool
         /// How many stages a chain would have if each ran as many layers as this node's stage.
         public var stageCount: Int
+        /// Whether the entries run their output heads on the cores that run this stage.
+        public var sharesCores = false
 
         /// Estimates a stage's position in its chain from the `layers` that it runs out of the
         /// model's `layerCount`.
@@ -152,6 +154,9 @@ extension BatchScheduler {
         guard let first = waiting.compactMap(\.cameAt).min() else { return .run(limit: .max) }
         let pause = pause(group, rowCount: waiting.reduce(0) { $0 + $1.rowCount })
         let away = members.values.filter { $0.group == group && isExpected($0, pause, at: now) }
+        if place.sharesCores, place.stageCount == 1 {
+            return planOneBatch(group, waiting: waiting, away: away, since: first, at: now)
+        }
         let wanted = place.isFirst ? shape(waiting + away, group, place) : nil
         let size = wanted?.size ?? 0...Int.max
         let end = max(first, freeSince) + pause
@@ -172,6 +177,18 @@ extension BatchScheduler {
         }
         hold.begin(isLarge: isLarge)
         return .run(limit: size.upperBound)
+    }
+
+    /// Waits for the steps that are due within one batch's time. The cores are not idle meanwhile,
+    /// because the entry is computing those steps on them.
+    private func planOneBatch(
+        _ group: StepGroup, waiting: [Member], away: [Member], since first: Instant, at now: Instant
+    ) -> Plan {
+        let rowCount = (waiting + away).reduce(0) { $0 + $1.rowCount }
+        let time = times[group]?.time(rowCount: rowCount) ?? .zero
+        let end = max(first, freeSince) + min(time, PipelineSettings.holdTime)
+        let isDue = away.contains { $0.dueAt ?? .never <= end }
+        return isDue && now < end ? .wait(until: end) : .run(limit: .max)
     }
 
     /// How long a stage waits for straggling decoding steps before it runs a batch without them.

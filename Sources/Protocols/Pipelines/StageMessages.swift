@@ -113,6 +113,8 @@ public struct StageOffer: Hashable, Sendable {
     /// The peer and network against whose quota a stage counts a request. The stage fills this in;
     /// it is not on the wire.
     public var party: Party?
+    /// Whether the entry runs on the stage's computer. The stage fills this in too.
+    public var isEntryLocal = false
 
     /// The most tokens that a stage accepts in one step of the request.
     var stepRowLimit: Int {

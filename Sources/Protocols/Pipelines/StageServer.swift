@@ -180,6 +180,7 @@ public struct StageServer: ~Copyable {
     ) throws(WireError) {
         var offer = try StageOffer(from: &reader)
         offer.party = party
+        offer.isEntryLocal = party.isLoopback || party.peer == keys.id
         let entry = offer.entryRecord
         guard entry.id == party.peer else {
             counters.wrongSender += 1
