@@ -319,8 +319,8 @@ final class EngineChain {
     private func sendRows() {
         guard let id else { return }
         generation.draftConditions.isRemote = true
-        generation.draftConditions.isPipelined =
-            members[0].core.client.acceptsTentativeSteps(id) && !shape.hasRecurrentState
+        generation.draftConditions.isPipelined = members[0].core.client.acceptsTentativeSteps(id)
+        generation.draftConditions.repeatsDrafts = shape.hasRecurrentState
         if let drafter { generation.draft(with: Drafting(drafter) { [draftTime] in draftTime }) }
         while let rows = waiting ?? nextRows() {
             waiting = nil

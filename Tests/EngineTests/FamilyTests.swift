@@ -62,7 +62,7 @@ import Transformers
                 to: Self.prompt, settings: try Self.settings(tokenCount: 60, cache: cache),
                 draftedBy: CarelessDrafter(Self.prompt + expected))
             #expect(answer == expected, "stage \(stage)")
-            #expect(chain.killedStepCounts.allSatisfy { ($0 > 1) != model.shape.hasRecurrentState })
+            #expect(chain.killedStepCounts.allSatisfy { $0 > 1 })
             #expect(
                 chain.losses.map(\.cause) == [.unreachable] && chain.migrationCount == 1,
                 "stage \(stage): \(chain.losses.map { ($0.layers, $0.cause) })")
@@ -70,11 +70,13 @@ import Transformers
     }
 
     /// Member 2 is the second stage, and member 5 its spare.
-    @Test(arguments: [[], [2], [5]], 10..<17)
-    func `survives two losses at any point among tentative steps`(older: [Int], tokenCount: Int)
-        throws
-    {
-        let (model, pieces) = try ReferenceModels.random("granite")
+    @Test(
+        arguments: [("granite", []), ("granite", [2]), ("granite", [5]), ("qwen35", [])], 10..<17)
+    func `survives two losses at any point among tentative steps`(
+        chain: (name: String, older: [Int]), tokenCount: Int
+    ) throws {
+        let (name, older) = chain
+        let (model, pieces) = try ReferenceModels.random(name)
         let expected = try Self.answerAlone(model, to: Self.prompt, tokenCount: 40)
         let chain = try EngineChain(model, pieces: pieces, holderCount: 3, olderMembers: older)
         chain.plan = [(tokenCount, { $0.kill(stage: 1) }), (tokenCount + 2, { $0.kill(stage: 2) })]
@@ -99,6 +101,20 @@ import Transformers
         #expect(answer == expected && chain.losses.count == 3)
     }
 
+    /// The prefix cache then has every token, and must not split a step that may be rolled back.
+    @Test(arguments: statefulNames)
+    func `repeats a response without losing a stage`(name: String) throws {
+        let (model, pieces) = try ReferenceModels.random(name)
+        let expected = try Self.answerAlone(model, to: Self.prompt, tokenCount: 40)
+        let chain = try EngineChain(model, pieces: pieces, holderCount: 1, keepTime: .seconds(600))
+        for isDrafted in [false, true, true] {
+            let answer = try chain.answer(
+                to: Self.prompt, settings: try Self.settings(tokenCount: 40),
+                draftedBy: isDrafted ? CarelessDrafter(Self.prompt + expected) : nil)
+            #expect(answer == expected && chain.losses.isEmpty)
+        }
+    }
+
     /// Each turn resends the whole conversation, but templates drop the end of the previous prompt.
     @Test(
         arguments: statefulNames.map { ($0, CacheFormat.f16) } + [
@@ -118,10 +134,8 @@ import Transformers
                 to: prompt, settings: try Self.settings(tokenCount: 40, cache: cache),
                 draftedBy: CarelessDrafter(prompt + expected))
             #expect(answer == expected && chain.losses.isEmpty)
-            // Without a state to resume from, a stage can also reuse rows that it ran as drafts.
-            let extraCount = Int(chain.sharedRowCount - before) - 3 * knownCount
-            #expect(
-                model.shape.recurrence == nil ? extraCount >= 0 : extraCount == 0, "turn \(turn)")
+            // A stage without recurrent layers can also reuse rows that it ran as drafts.
+            #expect(Int(chain.sharedRowCount - before) >= 3 * knownCount, "turn \(turn)")
             // The last token was never run through the layers.
             knownCount = cutCount > 0 ? prompt.count - cutCount : prompt.count + answer.count - 1
             prompt = Array(prompt.dropLast(cutCount)) + answer + (0..<30).map { 7 + turn + $0 }

@@ -6,6 +6,7 @@ import Transformers
 @Suite struct SpeculationTests {
     private struct Records: Decodable {
         var greedy: [[Int]]
+        var greedyByLarger: [[Int]]
         var sampled: [[Int]]
     }
 
@@ -20,8 +21,34 @@ import Transformers
         let (pipelined, plain) = (try chain.run(records.greedy), try single.run(records.greedy))
         #expect(pipelined.speedup > 2.5 && pipelined.stepsInFlight > 2)
         #expect(plain.speedup > 1.8 && plain.stepsInFlight == 1)
-        #expect(pipelined.speedup > 1.05 * plain.speedup)
+        #expect(pipelined.speedup > 1.1 * plain.speedup)
         #expect(try chain.run(records.sampled).speedup > 2)
+    }
+
+    @Test(arguments: [TimedChain.internet, .wifi])
+    func `a better drafter nearly triples the speed`(chain: TimedChain) throws {
+        #expect(try chain.run(records.greedyByLarger).speedup >= 2.8)
+    }
+
+    @Test(arguments: [TimedChain.internet, .wifi])
+    func `steps that repeat their drafts still beat one at a time`(chain: TimedChain) throws {
+        var (repeating, single) = (chain, chain)
+        (repeating.conditions.repeatsDrafts, single.conditions.isPipelined) = (true, false)
+        let outcome = try repeating.run(records.greedy)
+        #expect(outcome.speedup > (try single.run(records.greedy).speedup))
+        #expect(outcome.stepsInFlight > 2)
+        #expect(try outcome.waste > chain.run(records.greedy).waste)
+        repeating.conditions.wasteLimit = 0.25
+        #expect(try repeating.run(records.greedy).waste <= 0.25)
+    }
+
+    /// One step of sixteen tokens would leave all stages but one idle.
+    @Test(arguments: [TimedChain.internet, .wifi])
+    func `a predictable passage is spread over the stages`(chain: TimedChain) throws {
+        var single = chain
+        single.conditions.isPipelined = false
+        let record = [Array(repeating: 99, count: 200)]
+        #expect(try chain.run(record).speedup > 1.25 * single.run(record).speedup)
     }
 
     @Test func `one computer gains too`() throws {

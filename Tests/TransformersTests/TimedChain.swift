@@ -87,7 +87,8 @@ struct TimedChain {
             steps.removeFirst()
             if generation.discardStale() { continue }
             // After a wrong token, the model computes a wrong one.
-            let logits = isRight.enumerated().flatMap { row, isRight in
+            let logits = isRight.enumerated().suffix(rows.yieldingRowCount).flatMap {
+                row, isRight in
                 (0..<3).map { Float($0 == (isRight ? (rows.start + row + 1) % 2 : 2) ? 1 : 0) }
             }
             let stage = UInt32(stageTime(rows.rowCount).microseconds)
@@ -98,7 +99,7 @@ struct TimedChain {
             firstAt = firstAt ?? now
         }
         #expect(generation.ids == (0...record.count).map { $0 % 2 })
-        outcome.waste += Double(generation.draftedCount - generation.heldDraftCount)
+        outcome.waste += Double(generation.wastedCount)
         return now.since(firstAt ?? now).seconds
     }
 

@@ -67,6 +67,8 @@ public struct AnswerStats: Hashable, Sendable {
     /// were accepted.
     public var draftedCount = 0
     public var acceptedDraftCount = 0
+    /// The number of tokens that stages computed only because of speculative decoding.
+    public var wastedTokenCount = 0
     /// What the drafts came from, or nil if speculative decoding was off.
     public var drafter: String?
     /// The estimated time of a decoding step without drafts.
@@ -90,7 +92,7 @@ public struct AnswerStats: Hashable, Sendable {
         guard draftedCount > 0 else { return nil }
         return DraftReport(
             draftedCount: draftedCount, acceptedCount: acceptedDraftCount,
-            speedup: tokensPerSecond * plainStepTime.seconds)
+            wastedCount: wastedTokenCount, speedup: tokensPerSecond * plainStepTime.seconds)
     }
 
     /// The share of a response's round-trip time through the chain in which no stage computed:
@@ -113,6 +115,7 @@ extension Answer {
         precision = generation.settings.precision
         stats.draftedCount = generation.draftedCount
         stats.acceptedDraftCount = generation.heldDraftCount
+        stats.wastedTokenCount = generation.wastedCount
         stats.plainStepTime = generation.plainStepTime
         finish = generation.finishReason == .stop || writer.isStopped ? .stop : .length
     }

@@ -14,8 +14,8 @@ extension StageEngine {
             guard let cache = caches[entry.step.request], entry.earlierRowCount == 0 else { return }
             // Recurrent layers may need the activations later, which a hashed step lacks. Draft
             // tokens must run together, or they could not be rolled back individually.
-            let isShared =
-                !cache.kvCache.hasStates || !entry.step.isHashed && entry.step.resultCount <= 1
+            let mayHaveDrafts = entry.step.resultCount > (cache.isDecoding ? 0 : 1)
+            let isShared = !cache.kvCache.hasStates || !entry.step.isHashed && !mayHaveDrafts
             while isShared, entry.leftCount > 0 {
                 let rows = entry.rowCount..<entry.step.rowCount
                 let first = entry.step.position + entry.rowCount

@@ -174,6 +174,7 @@ final class AnswerPrinter {
         object.add("firstTokenMilliseconds", Double(stats.firstTokenMicroseconds) / 1_000)
         object.add("networkShare", stats.networkShare)
         object.add("drafted", stats.draftedCount)
+        object.add("wastedTokens", stats.wastedTokenCount)
         object.add("draftsHeld", stats.acceptedDraftCount)
         if let drafter = stats.drafter { object.add("drafter", drafter) }
         object.add("draftSpeedup", stats.drafts?.speedup ?? 1)

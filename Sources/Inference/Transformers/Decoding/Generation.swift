@@ -17,6 +17,8 @@ public struct Generation: Sendable {
         public var count: Int
         /// The speculative draft tokens that a step verifies. Empty if the step samples no token.
         public var draft: [Int]
+        /// The number of leading draft tokens that an earlier step in flight already verifies.
+        public var repeatedCount = 0
         /// Whether a step samples a token from its last position's logits, and from those of any
         /// draft positions.
         public var yieldsToken: Bool
@@ -40,7 +42,7 @@ public struct Generation: Sendable {
         public var yieldingRowCount: Int {
             foretellsPrompt ? rowCount : yieldsToken ? sampledCount : 0
         }
-        fileprivate var sampledCount: Int { min(count, 1) + draft.count }
+        fileprivate var sampledCount: Int { min(count, 1) + draft.count - repeatedCount }
         /// The first sequence position in a step whose logits are needed.
         public var firstYieldingPosition: Int { start + rowCount - yieldingRowCount }
     }
@@ -84,6 +86,8 @@ public struct Generation: Sendable {
     /// The number of tokens drafted, and how many of them were accepted.
     public var draftedCount: Int { speculation.draftedCount }
     public var heldDraftCount: Int { speculation.acceptedCount }
+    /// The number of tokens that were computed only because of speculation.
+    public var wastedCount: Int { speculation.wastedCount }
 
     /// Starts generating a response to a prompt. Throws if the prompt or the settings are invalid.
     ///
@@ -184,10 +188,12 @@ public struct Generation: Sendable {
             speculation.pause()
             return nil
         }
-        let start = ids.count + speculation.sentCount
-        return speculation.draftsForTentativeStep(at: now).map {
-            Rows(start: start, count: 0, draft: $0, yieldsToken: true)
-        }
+        let repeatedCount = speculation.repeatedCount
+        let start = ids.count + speculation.sentCount - repeatedCount
+        guard let draft = speculation.draftsForTentativeStep(at: now) else { return nil }
+        var rows = Rows(start: start, count: 0, draft: draft, yieldsToken: true)
+        rows.repeatedCount = repeatedCount
+        return rows
     }
 
     private func isDecoding(_ rows: Rows) -> Bool {
@@ -250,7 +256,8 @@ public struct Generation: Sendable {
         forced: () -> Int? = { nil }, tell: (Int) -> Bool
     ) {
         precondition(
-            rows.yieldingRowCount > 0 && rows.start == acceptedCount, "rows out of order")
+            rows.yieldingRowCount > 0 && rows.start + rows.repeatedCount == acceptedCount,
+            "rows out of order")
         precondition(finishReason == nil && logits.count % rows.yieldingRowCount == 0)
         let (width, issuedAt) = (logits.count / rows.yieldingRowCount, issueTimes.removeFirst())
         if rows.foretellsPrompt {
@@ -306,11 +313,9 @@ public struct Generation: Sendable {
     /// Returns whether logits can be sampled from, and fails the response if not. Negative infinity
     /// only rules a token out, but NaN or positive infinity means that the forward pass went wrong.
     private mutating func admit(_ logits: Span<Float>) -> Bool {
-        // The loop has no branch, so that it is vectorized.
-        var wrongCount: UInt32 = 0
-        for id in logits.indices { wrongCount &+= logits[id] < .infinity ? 0 : 1 }
-        if wrongCount > 0 { failure = .notFinite(nodes: []) }
-        return wrongCount == 0
+        if logits.isBelowInfinity { return true }
+        failure = .notFinite(nodes: [])
+        return false
     }
 
     /// Records the prompt logprobs from a prefill step's logits, skipping any already recorded.

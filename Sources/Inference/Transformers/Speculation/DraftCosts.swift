@@ -107,7 +107,7 @@ struct DraftCalibration: Sendable {
     }
 
     mutating func add(confidence: Double, isRight: Bool) {
-        let rate = max(0.2, 2 / Double(sampleCount + 2))
+        let rate = max(0.2, 2 / Double(sampleCount + 4))
         let change = 1 + rate * abs((isRight ? 1 : 0) - probability(of: confidence))
         factor = min(max(isRight ? factor * change : factor / change, 1.0 / 64), 64)
         meanConfidence += (confidence - meanConfidence) / 8

@@ -6,6 +6,9 @@ public struct DraftConditions: Hashable, Sendable {
     public var isRemote = false
     /// Whether tentative steps may be sent: steps that follow drafts which are not verified yet.
     public var isPipelined = false
+    /// Whether a tentative step has to repeat all drafts in flight, because a stage can roll a
+    /// recurrent state back only within its last step.
+    public var repeatsDrafts = false
     /// The number of requests that share the stages. Every draft delays all of them.
     public var requestCount = 1.0
     /// The most rejected drafts per generated token.
@@ -27,6 +30,9 @@ struct Speculation: Sendable {
     private static let creditLimit = 8.0
     /// The most drafts in a step before their cost has been measured.
     private static let firstCount = 2
+    /// How many times the wait for a draft counts in a pipeline, where it also delays later steps.
+    /// Fitted to recorded drafts.
+    private static let waitWeight = 2.0
 
     var conditions = DraftConditions()
     /// The drafts that follow the confirmed tokens. The first `sentCount` are in flight.
@@ -35,6 +41,8 @@ struct Speculation: Sendable {
     /// The number of drafts that were sent, and how many of them were accepted.
     private(set) var draftedCount = 0
     private(set) var acceptedCount = 0
+    /// The number of tokens that were sent and have not become part of the response.
+    private(set) var wastedCount = 0
     /// When a step that is being held back is due.
     private(set) var deadline = Instant.never
 
@@ -55,6 +63,8 @@ struct Speculation: Sendable {
     private var tokenCount = 0
 
     var ids: [Int] { drafts.map(\.id) }
+    /// The number of drafts in flight with which the next tentative step starts.
+    var repeatedCount: Int { conditions.repeatsDrafts ? sentCount : 0 }
     /// The estimated time of a decoding step without drafts, or zero before the first.
     var plainTime: Interval { .microseconds(Int(costs.latency.base)) }
 
@@ -98,7 +108,7 @@ struct Speculation: Sendable {
         // The next token shows whether a first draft was right, even if that is never sent.
         guard !drafts.isEmpty else { return true }
         let gain = probability(ofFirst: drafts.count) * costs.tokenTime - rowCost
-        return calibration.typical * gain >= (isDraftingCharged ? time : time / 8)
+        return calibration.typical * gain >= (isDraftingCharged ? time : time / 2)
     }
 
     /// Takes the drafter's answer to the last question, which took it `time`.
@@ -138,8 +148,10 @@ struct Speculation: Sendable {
         let count = stepCount(isTentative: true)
         guard count > 0 else { return nil }
         let expected = (1...count).reduce(0) { $0 + probability(ofFirst: sentCount + $1) }
-        guard expected * costs.tokenTime >= delayShare * costs.bottleneck.time(rowCount: count)
-        else { return nil }
+        // Without other requests, the step delays at most a correction that comes right after it.
+        let share = conditions.requestCount < 2 ? 0.25 : conditions.requestCount
+        let time = costs.bottleneck.time(rowCount: repeatedCount + count)
+        guard expected * costs.tokenTime >= share * time else { return nil }
         // A step that would only wait at a stage can still grow, or turn out to be needless.
         guard now >= freeAt else {
             deadline = freeAt
@@ -156,16 +168,27 @@ struct Speculation: Sendable {
     private func cost(of count: Int, isTentative: Bool) -> Double {
         conditions.requestCount
             * (isTentative
-                ? costs.bottleneck.time(rowCount: count) : costs.latency.slope * Double(count))
+                ? costs.bottleneck.time(rowCount: repeatedCount + count)
+                : costs.latency.slope * Double(count))
+    }
+
+    /// The most drafts in a step. Stages take turns on one large step, but work on several small
+    /// ones at once, and each of those costs them a read of their weights.
+    private var stepLimit: Int {
+        let elsewhere = costs.latency.slope - costs.bottleneck.slope
+        guard conditions.isPipelined, !conditions.repeatsDrafts, elsewhere > 0 else { return .max }
+        // This size minimizes the time that a full window of right drafts takes.
+        let window = Double(Limits.shortStepRowCount)
+        return 1 + Int(min(window, (window * costs.bottleneck.base / elsewhere).squareRoot()))
     }
 
     /// The number of unsent drafts that are worth their cost in the next step.
     private func stepCount(isTentative: Bool) -> Int {
         guard costs.areKnown else { return 0 }
-        var most = drafts.count - sentCount
+        var most = min(drafts.count - sentCount, stepLimit)
         if draftedCount == 0 { most = min(most, Self.firstCount) }
         return (0..<most).prefix { index in
-            let wasted = Double(draftedCount - acceptedCount + index + 1)
+            let wasted = Double(wastedCount + repeatedCount + index + 1)
             return wasted <= conditions.wasteLimit * Double(tokenCount)
                 && cost(of: index + 1, isTentative: isTentative) <= credit
                 && joins(
@@ -184,13 +207,14 @@ struct Speculation: Sendable {
         let failure = probability(ofFirst: sentCount) - chance
         return isFirst
             || chance * costs.bottleneck.base >= failure
-                * (costs.latency.slope + delay)
+                * (costs.latency.slope + Self.waitWeight * delay)
     }
 
     /// Whether a step with `count` drafts should wait for the one that is being made. If so, sets
     /// the deadline.
     private mutating func waits(withDraftCount count: Int, at now: Instant) -> Bool {
-        guard let question, isWarm, costs.areKnown, sentCount + count == drafts.count
+        guard let question, isWarm, costs.areKnown, sentCount + count == drafts.count,
+            count < stepLimit
         else { return false }
         let draftTime = Interval.microseconds(Int(costs.draftTime))
         // A draft that is no longer needed comes first.
@@ -211,10 +235,12 @@ struct Speculation: Sendable {
 
     private mutating func send(_ count: Int, isTentative: Bool, at now: Instant) -> [Int] {
         credit -= cost(of: count, isTentative: isTentative)
-        let time = costs.bottleneck.time(rowCount: isTentative ? count : count + 1)
+        let total = repeatedCount + count
+        let time = costs.bottleneck.time(rowCount: isTentative ? total : total + 1)
         freeAt = max(now, freeAt) + .microseconds(Int(time))
         (sentCount, draftedCount) = (sentCount + count, draftedCount + count)
-        return drafts[sentCount - count..<sentCount].map(\.id)
+        wastedCount += total
+        return drafts[sentCount - total..<sentCount].map(\.id)
     }
 
     // MARK: verifying
@@ -240,6 +266,7 @@ struct Speculation: Sendable {
             return false
         }
         (sentCount, acceptedCount) = (sentCount - 1, acceptedCount + 1)
+        wastedCount -= 1
         credit += costs.latency.base
         return true
     }
