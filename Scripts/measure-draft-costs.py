@@ -5,8 +5,9 @@ usage: Scripts/measure-draft-costs.py TARGET.gguf DRAFTER.gguf [--bored PATH] [-
        [--only alone|chain|crowd]
 
 The cases are one computer, a chain of three nodes on loopback, and 16 requests on that chain. A
-useless drafter is made by shifting the draft model's embeddings. Each setting has a `bored serve` of
-its own. They take turns with the same prompts, and must give the same texts. Needs numpy and gguf.
+useless drafter is made by shifting the draft model's embeddings. Each setting has its own
+`bored serve`. They take turns with the same prompts, and must give the same texts. Needs numpy and
+gguf.
 """
 import argparse
 import concurrent.futures
@@ -21,12 +22,11 @@ import time
 import urllib.request
 from collections.abc import Iterator
 
-import gguf
-import numpy
+import gguf  # type: ignore[import-not-found]
+import numpy  # type: ignore[import-not-found]
 
-SUBJECTS = (
-    "tides bread glaciers chess volcanoes inflation bees railways vaccines jazz comets concrete "
-    "maps sleep radio rivers").split()
+SUBJECTS = ["tides", "bread", "glaciers", "chess", "volcanoes", "inflation", "bees", "railways",
+            "vaccines", "jazz", "comets", "concrete", "maps", "sleep", "radio", "rivers"]
 QUESTIONS = ["Explain {} to a child.", "Write a story about {}.", "What is the history of {}?",
              "List some facts about {}.", "Write a poem about {}."]
 

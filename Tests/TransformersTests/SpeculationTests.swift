@@ -51,6 +51,15 @@ import Transformers
         #expect(try chain.run(record).speedup > 1.25 * single.run(record).speedup)
     }
 
+    @Test(arguments: [300.0, 3_000, 100_000])
+    func `prompt lookup stands in for a drafter that is slower than the chain`(draftTime: Double)
+        throws
+    {
+        var chain = TimedChain.internet
+        (chain.draftTime, chain.isCopied) = (draftTime, true)
+        #expect(try chain.run([Array(repeating: 90, count: 200)]).speedup > 4)
+    }
+
     @Test func `one computer gains too`() throws {
         #expect(try TimedChain.alone.run(records.greedy).speedup > 1.3)
     }

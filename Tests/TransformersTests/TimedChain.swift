@@ -14,6 +14,8 @@ struct TimedChain {
     var sendTime = 0.0
     var draftTime: Double
     var conditions = DraftConditions()
+    /// Whether prompt lookup knows every token.
+    var isCopied = false
 
     /// The stages of an 8B model in Q4_K_M at 40 GB/s, with q8 activations on 20 Mbit/s uplinks.
     static let internet = TimedChain(
@@ -29,6 +31,14 @@ struct TimedChain {
         var chain = self
         (chain.conditions.isRemote, chain.conditions.isPipelined) = (true, true)
         return chain
+    }
+
+    private final class Parity: Drafter {
+        let name = "parity"
+
+        func draft(_ request: DraftRequest) -> DraftOutcome {
+            .token(request.ids.count % 2, confidence: 0.9)
+        }
     }
 
     struct Outcome {
@@ -62,6 +72,7 @@ struct TimedChain {
         var steps: [(rows: Generation.Rows, isRight: [Bool], backAt: Instant)] = []
         var draft: (outcome: DraftOutcome, doneAt: Instant)?
         while generation.finishReason == nil {
+            if isDrafted, isCopied { generation.draft(standingIn: Parity(), at: now) }
             if isDrafted, let request = generation.nextDraftRequest(at: now) {
                 let (position, noted) = (request.ids.count, record[request.ids.count - 1])
                 let id = noted > 0 ? position % 2 : 2

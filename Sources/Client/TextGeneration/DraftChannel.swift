@@ -27,11 +27,12 @@ public final class DraftChannel {
     private let owner: Owner
     private let thread: WorkerThread?
     private let results: Mailbox<Result>
+    private let lookup = PromptLookup()
     /// The hidden states of recent steps that the drafter has not been given yet.
     private var states: [HiddenStates] = []
 
-    /// The drafter's name, once it has answered.
-    private(set) var name: String?
+    /// The drafter's name. Until it has answered, any drafts come from prompt lookup.
+    private(set) lazy var name = lookup.name
 
     /// - Parameters:
     ///   - thread: where the drafter is made and run, or nil for the event loop.
@@ -62,6 +63,7 @@ public final class DraftChannel {
             name = owner.drafter.name
             return generation.draft(with: Drafting(owner.drafter, now: SystemClock.now))
         }
+        generation.draft(standingIn: lookup, at: SystemClock.now())
         guard let request = generation.nextDraftRequest(at: SystemClock.now()) else { return }
         let isQueued = thread.submit { [owner, results, states] in
             results.require(owner.answer(request, after: states))

@@ -8,7 +8,7 @@ import Wire
 /// The stored model that drafts for a larger one unless the user chooses otherwise. It is loaded by
 /// the first response that needs it.
 final class StoredDrafter: Sendable {
-    /// How often the store is searched while there is no draft model.
+    /// How often the store is searched at most.
     private static let searchInterval = Interval.seconds(5)
 
     private struct State {
@@ -27,16 +27,18 @@ final class StoredDrafter: Sendable {
         (self.target, self.store) = (target, store)
     }
 
-    /// Whether the store has a model that may suit, including one that was pulled just now.
+    /// Whether the store has a model that may suit. Notices models that were pulled or removed.
     func mayExist(at now: Instant) -> Bool {
         let (exists, isDue) = state.withLock {
             ($0.model != nil || !$0.candidates.isEmpty, now >= $0.searchAt)
         }
-        guard !exists, isDue else { return exists }
+        guard isDue else { return exists }
         let found = store.drafters(for: target).map(\.manifest)
         return state.withLock { state in
             state.candidates = found.filter { !state.unsuitable.contains($0.digest) }
             state.searchAt = now + Self.searchInterval
+            let loaded = state.model?.text.manifest.digest
+            if !found.contains(where: { $0.digest == loaded }) { state.model = nil }
             return !state.candidates.isEmpty
         }
     }
@@ -51,7 +53,7 @@ final class StoredDrafter: Sendable {
             }
             state.withLock { state in
                 state.model = model
-                state.candidates.removeFirst()
+                state.candidates.removeAll { $0.digest == manifest.digest }
                 if model == nil { state.unsuitable.insert(manifest.digest) }
             }
         }

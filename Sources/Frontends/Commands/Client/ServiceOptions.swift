@@ -136,7 +136,7 @@ enum ServiceOptions {
             guard let stored = try store.model(named: name), stored.hasAllPieces else {
                 throw CommandError(
                     "Draft model '\(name)' is missing from the store or incomplete. See bored "
-                        + "model list.")
+                        + "model list, and get it with bored pull.")
             }
             // The clients of a server and the lines of a batch choose their own models, which one
             // draft model need not all suit.

@@ -83,10 +83,25 @@ enum ImportCommand: ModelManagingCommand {
                     "vision encoder included\(file), \(size(manifest.pieces[index].byteCount))")
             }
             Console.line(summary(of: manifest, since: start))
+            nameDrafter(of: manifest, settings)
             if (try? ModelShape(decoding: manifest.shape))?.isReranker == true {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
             }
         }
+    }
+
+    private static func nameDrafter(of manifest: ModelManifest, _ settings: Settings) {
+        guard let store = try? settings.askedStore(),
+            let stored = store.models().first(where: { $0.manifest.digest == manifest.digest }),
+            let model = try? PlannedModel(stored, in: store),
+            let drafter = SuitableDrafter(for: model, in: store), drafter.origin != .mtpLayer
+        else { return }
+        let name = TerminalText.shown(drafter.name)
+        let gain = "When other computers run this model, it generates up to twice as fast with"
+        Console.note(
+            drafter.origin == .stored
+                ? "(\(gain) drafts from \(name).)"
+                : "(\(gain) a draft model. To get one, run: bored pull \(name))")
     }
 
     /// The last line of an import's summary: the model's name, digest and size, and the time taken.

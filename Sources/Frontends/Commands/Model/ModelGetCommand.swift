@@ -40,24 +40,8 @@ enum GetCommand: ModelManagingCommand {
             return 0
         }
         try ImportCommand.requireUsableName(settings)
-        let model = try download(name, into: target, settings)
-        try ImportCommand.report(model, in: target, settings)
-        if !settings.wantsJSON { nameDrafter(of: model.manifest, settings) }
+        try ImportCommand.report(try download(name, into: target, settings), in: target, settings)
         return 0
-    }
-
-    private static func nameDrafter(of manifest: ModelManifest, _ settings: Settings) {
-        guard let store = try? settings.askedStore(),
-            let stored = store.models().first(where: { $0.manifest.digest == manifest.digest }),
-            let model = try? PlannedModel(stored, in: store),
-            let drafter = SuitableDrafter(for: model, in: store), drafter.origin != .mtpLayer
-        else { return }
-        let name = TerminalText.shown(drafter.name)
-        let gain = "makes it up to twice as fast on other computers"
-        Console.note(
-            drafter.origin == .stored
-                ? "(\(name) drafts for this model, which \(gain).)"
-                : "(A draft model \(gain). To get one, run: bored pull \(name))")
     }
 
     static func download(_ source: String, into target: TargetDirectory, _ settings: Settings)

@@ -356,29 +356,43 @@ extension Generation {
     /// The estimated time of a decoding step without drafts, or zero before the first.
     public var plainStepTime: Interval { speculation.plainTime }
 
+    /// The most drafts that may follow the confirmed tokens. The response's last token needs no
+    /// forward pass, but the last token that fits a smaller cache does.
+    private var draftRoom: Int {
+        let room = min(positionCountMaximum - 1, cachePositionCount) - ids.count
+        return hasEnded ? 0 : min(room, settings.draftCountMaximum)
+    }
+    private var draftRequest: DraftRequest {
+        DraftRequest(ids: ids + speculation.ids, confirmedCount: ids.count)
+    }
+
     /// Returns what to ask the drafter, or nil if it is busy or no draft is worthwhile now.
     public mutating func nextDraftRequest(at now: Instant) -> DraftRequest? {
-        // The response's last token needs no forward pass, but the last token that fits a smaller
-        // cache does.
-        let room = min(positionCountMaximum - 1, cachePositionCount) - ids.count
-        guard !hasEnded,
-            speculation.ask(
-                room: min(room, settings.draftCountMaximum), hasStepsInFlight: !issueTimes.isEmpty,
-                at: now)
-        else { return nil }
-        return DraftRequest(ids: ids + speculation.ids, confirmedCount: ids.count)
+        speculation.ask(room: draftRoom, hasStepsInFlight: !issueTimes.isEmpty, at: now)
+            ? draftRequest : nil
     }
 
     /// Takes the outcome of the last draft request, on which the drafter spent `time`.
     public mutating func take(_ outcome: DraftOutcome, in time: Interval) {
-        var matcher = self.matcher.take()
-        speculation.take(outcome, in: time) { [settings, vocabularySize] drafts in
-            guard let id = drafts.last, id < vocabularySize, !settings.stopIDs.contains(id) else {
-                return false
-            }
-            return (matcher?.allowedCount(of: drafts) ?? drafts.count) == drafts.count
+        var isAllowed = true
+        if case .token(let id, _) = outcome, speculation.awaitsDraft { isAllowed = mayDraft(id) }
+        speculation.take(isAllowed ? outcome : .nothing, in: time)
+    }
+
+    /// Takes drafts from prompt lookup for as long as the drafter is too slow to provide them.
+    public mutating func draft(standingIn lookup: some Drafter, at now: Instant) {
+        while speculation.wantsStandIn(room: draftRoom, at: now),
+            case .token(let id, let confidence) = lookup.draft(draftRequest), mayDraft(id)
+        {
+            speculation.addStandIn(id, confidence: confidence)
         }
-        self.matcher = matcher
+    }
+
+    /// Whether a token may follow the drafts so far, without ending the response.
+    private mutating func mayDraft(_ id: Int) -> Bool {
+        guard id < vocabularySize, !settings.stopIDs.contains(id) else { return false }
+        let drafts = speculation.ids + [id]
+        return (matcher?.allowedCount(of: drafts) ?? drafts.count) == drafts.count
     }
 
     /// Runs a drafter on the calling thread for as long as that is worthwhile.

@@ -45,6 +45,8 @@ struct DraftCosts: Sendable {
         latency.add(time, rowCount: rowCount, expectedSlope: all * part)
         bottleneck.add(slowest, rowCount: rowCount, expectedSlope: slowest * part)
         stepCount += 1
+        // A drafter that seems slower than the model is not asked, but deserves another try.
+        if draftTime > latency.base { draftTime *= 0.98 }
     }
 
     /// Records that `tokenCount` tokens were generated in `time`.

@@ -61,12 +61,16 @@ struct Speculation: Sendable {
     private var heldSince: Instant?
     private var sampledAt: Instant?
     private var tokenCount = 0
+    private var shortestTime = Double.infinity
 
     var ids: [Int] { drafts.map(\.id) }
+    /// Whether the drafter's pending answer is for the position after the drafts.
+    var awaitsDraft: Bool { question?.isCurrent == true }
     /// The number of drafts in flight with which the next tentative step starts.
     var repeatedCount: Int { conditions.repeatsDrafts ? sentCount : 0 }
-    /// The estimated time of a decoding step without drafts, or zero before the first.
-    var plainTime: Interval { .microseconds(Int(costs.latency.base)) }
+    /// The estimated time of a decoding step without drafts, or zero before the first. Steps that
+    /// wait for each other inflate the fitted time, so the fastest step bounds it.
+    var plainTime: Interval { .microseconds(Int(min(costs.latency.base, shortestTime))) }
 
     /// How much of a stage's time counts as a delay. Each request waits for all of it, but a
     /// pipeline with only one has idle stages that absorb about half.
@@ -100,11 +104,31 @@ struct Speculation: Sendable {
         return true
     }
 
+    private var isDrafterAffordable: Bool {
+        !isDraftingCharged
+            || credit >= conditions.requestCount * costs.draftTime
+                && costs.draftTime <= costs.latency.base
+    }
+
+    /// Whether a draft that costs nothing is wanted, because the drafter is too slow to ask or is
+    /// still reading the prompt.
+    func wantsStandIn(room: Int, at now: Instant) -> Bool {
+        guard tokenCount > 0, costs.areKnown, drafts.count < room else { return false }
+        let waited = Double(now.since(question?.askedAt ?? now).microseconds)
+        return !isWarm || !isDrafterAffordable || waited >= costs.latency.base
+    }
+
+    /// Takes a draft from another source than the drafter.
+    mutating func addStandIn(_ id: Int, confidence: Double) {
+        drafts.append((id, confidence))
+        question?.isCurrent = false
+    }
+
     private func wantsDraft(_ hasStepsInFlight: Bool) -> Bool {
         guard costs.areKnown else { return conditions.isRemote && drafts.count < 4 }
         guard conditions.isRemote || !hasStepsInFlight else { return false }
+        guard isDrafterAffordable else { return false }
         let time = conditions.requestCount * costs.draftTime
-        guard !isDraftingCharged || credit >= time else { return false }
         // The next token shows whether a first draft was right, even if that is never sent.
         guard !drafts.isEmpty else { return true }
         let gain = probability(ofFirst: drafts.count) * costs.tokenTime - rowCost
@@ -112,7 +136,7 @@ struct Speculation: Sendable {
     }
 
     /// Takes the drafter's answer to the last question, which took it `time`.
-    mutating func take(_ outcome: DraftOutcome, in time: Interval, isAllowed: ([Int]) -> Bool) {
+    mutating func take(_ outcome: DraftOutcome, in time: Interval) {
         guard let (_, isCurrent) = question.take() else { return }
         let time = Double(time.microseconds)
         if isWarm, isDraftingCharged { credit -= conditions.requestCount * time }
@@ -120,8 +144,7 @@ struct Speculation: Sendable {
         isWarm = isWarm || outcome != .behind
         guard isCurrent else { return }
         lastOutcome = outcome
-        guard case .token(let id, let confidence) = outcome else { return }
-        if isAllowed(ids + [id]) { drafts.append((id, confidence)) } else { lastOutcome = .nothing }
+        if case .token(let id, let confidence) = outcome { drafts.append((id, confidence)) }
     }
 
     // MARK: sending
@@ -293,9 +316,10 @@ struct Speculation: Sendable {
     ) {
         let elapsed = Double(now.since(sampledAt ?? sentAt).microseconds)
         let guessedTime = costs.latency.base
-        sampledAt = now
+        let latency = Double(now.since(sentAt).microseconds)
+        (sampledAt, shortestTime) = (now, min(shortestTime, latency))
         costs.addStep(
-            rowCount: rowCount, latency: Double(now.since(sentAt).microseconds),
+            rowCount: rowCount, latency: latency,
             stages: stages.map { Double($0) }, requestCount: conditions.requestCount)
         costs.addTokens(tokenCount, in: elapsed)
         credit +=
