@@ -9,6 +9,7 @@ useless drafter is made by shifting the draft model's embeddings. Each setting h
 `bored serve`. They take turns with the same prompts, and must give the same texts. Needs numpy and
 gguf.
 """
+# mypy: disable-error-code="import-not-found"
 import argparse
 import concurrent.futures
 import contextlib
@@ -22,8 +23,8 @@ import time
 import urllib.request
 from collections.abc import Iterator
 
-import gguf  # type: ignore[import-not-found]
-import numpy  # type: ignore[import-not-found]
+import gguf
+import numpy
 
 SUBJECTS = ["tides", "bread", "glaciers", "chess", "volcanoes", "inflation", "bees", "railways",
             "vaccines", "jazz", "comets", "concrete", "maps", "sleep", "radio", "rivers"]
