@@ -135,7 +135,9 @@ import Transformers
                 draftedBy: CarelessDrafter(prompt + expected))
             #expect(answer == expected && chain.losses.isEmpty)
             // A stage without recurrent layers can also reuse rows that it ran as drafts.
-            #expect(Int(chain.sharedRowCount - before) >= 3 * knownCount, "turn \(turn)")
+            let mayReuseDrafts = model.shape.recurrence == nil || name == "qwen4-moe"
+            let extraCount = Int(chain.sharedRowCount - before) - 3 * knownCount
+            #expect(mayReuseDrafts ? extraCount >= 0 : extraCount == 0, "turn \(turn)")
             // The last token was never run through the layers.
             knownCount = cutCount > 0 ? prompt.count - cutCount : prompt.count + answer.count - 1
             prompt = Array(prompt.dropLast(cutCount)) + answer + (0..<30).map { 7 + turn + $0 }
