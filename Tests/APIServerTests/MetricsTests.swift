@@ -30,7 +30,8 @@ struct MetricsTests {
             answer: answer,
             AnswerEnd(
                 reason: reason, tokenCount: tokens, firstTokenMicroseconds: 0,
-                decodeMicroseconds: 0))
+                decodeMicroseconds: 0,
+                drafts: DraftReport(draftedCount: 2, acceptedCount: 1, wastedCount: 1, speedup: 1)))
     }
 
     private func lines(_ metrics: ServiceMetrics) -> Set<Substring> {
@@ -55,6 +56,8 @@ struct MetricsTests {
         let expected: Set<Substring> = [
             "bored_num_requests_waiting 0", "bored_num_requests_running{model_name=\"tiny\"} 0",
             "bored_prompt_tokens_total{model_name=\"tiny\"} 7",
+            "bored_spec_decode_num_draft_tokens_total{model_name=\"tiny\"} 2",
+            "bored_spec_decode_num_accepted_tokens_total{model_name=\"tiny\"} 1",
             "bored_generation_tokens_total{model_name=\"tiny\"} 3", "bored_mends_total 1",
             "bored_request_success_total{model_name=\"tiny\",finished_reason=\"length\"} 1",
             "bored_request_success_total{model_name=\"tiny\",finished_reason=\"abort\"} 0",

@@ -1,9 +1,12 @@
 import Glibc
+import JSON
 import Platform
 import Primitives
+import Store
 import TestModels
 import TestProcesses
 import Testing
+import Wire
 
 /// Tests speculative decoding on real processes, with a draft model that only the client has or
 /// with the model's own MTP layer.
@@ -68,6 +71,38 @@ import Testing
         #expect(alone.field("ids") != nil && drafted.field("ids") == alone.field("ids"))
         let plan = try mesh.run(["model", "plan", "large", "--alone", "--json", "--data", client])
         #expect(plan.output.contains(#""drafter":{"name":"small","origin":"stored","#))
+    }
+
+    @Test func `a server finds a new draft model, and reports that it is damaged`() throws {
+        let mesh = try ProcessMesh(named: "draft-damaged")
+        func add(_ file: TinyModelFile, as name: String, to data: String) throws {
+            let words = ["model", "import", try file.write(in: mesh), "--name", name]
+            try #require(try mesh.run(words + ["--data", data]).code == 0)
+        }
+        try add(TinyModelFile(layerCount: 24), as: "large", to: mesh.data(0))
+        try mesh.start(0, ["--model", "large"])
+        let (server, address) = try mesh.serve([
+            "--model", "large", "--peer", try mesh.address(0).description, "--swarm", mesh.swarm,
+            "--data", mesh.clientData,
+        ])
+        defer { server.kill() }
+        let request = #"{"model":"large","prompt":"A car","max_tokens":8,"temperature":0}"#
+        func ask() throws -> JSONValue? {
+            let answer = try HTTPExchange("POST", "/v1/completions", at: address, body: request)
+            return try JSONValue(parsing: Array(answer.body.utf8))["choices"]
+        }
+        let first = try #require(try ask())
+
+        try add(TinyModelFile(layerCount: 1, innerSize: 64), as: "small", to: mesh.clientData)
+        let store = ModelStore(in: try DataDirectory(mesh.clientData))
+        let piece = try #require(store.models(matching: "small").first).manifest.piece(ofLayer: 0)
+        try Files.write(
+            Array(repeating: 0, count: Int(piece.byteCount)),
+            to: "\(mesh.clientData)/models/pieces/\(piece.root)")
+        try eventually {
+            #expect(try ask() == first)
+            return server.output.contains("small cannot draft for large")
+        }
     }
 
     @Test(.reference)

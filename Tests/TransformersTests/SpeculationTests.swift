@@ -97,6 +97,13 @@ import Transformers
     @Test func `stages that serve sixteen requests get no drafts`() throws {
         var chain = TimedChain.wifi
         chain.conditions.requestCount = 16
-        #expect(try chain.run(records.greedy).waste == 0)
+        let outcome = try chain.run(records.greedy)
+        #expect(outcome.waste == 0 && outcome.questionCount == 0)
+    }
+
+    @Test func `two requests on a slow chain still gain`() throws {
+        var chain = TimedChain.internet
+        chain.conditions.requestCount = 2
+        #expect(try chain.run(records.greedy).speedup > 1.5)
     }
 }

@@ -46,6 +46,8 @@ struct TimedChain {
         /// The rejected drafts per token.
         var waste: Double
         var stepsInFlight: Int
+        /// How often the drafter was asked.
+        var questionCount = 0
     }
 
     /// Generates one response for each record, which has the signed confidences of drafts.json.
@@ -75,6 +77,7 @@ struct TimedChain {
             if isDrafted, isCopied { generation.draft(standingIn: Parity(), at: now) }
             if isDrafted, let request = generation.nextDraftRequest(at: now) {
                 let (position, noted) = (request.ids.count, record[request.ids.count - 1])
+                outcome.questionCount += 1
                 let id = noted > 0 ? position % 2 : 2
                 draft = (.token(id, confidence: Double(abs(noted)) / 100), now + time(draftTime))
             }

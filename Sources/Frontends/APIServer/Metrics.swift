@@ -29,6 +29,8 @@ public struct ServiceMetrics: Sendable {
         var promptTokenCount: UInt64 = 0
         var cachedTokenCount: UInt64 = 0
         var tokenCount: UInt64 = 0
+        var draftedCount: UInt64 = 0
+        var acceptedCount: UInt64 = 0
         /// The number of a model's finished responses for each finish reason: stop, length, abort
         /// and error.
         var endCounts = Array(repeating: UInt64(0), count: ServiceMetrics.reasons.count)
@@ -72,7 +74,11 @@ public struct ServiceMetrics: Sendable {
         case .ended(let answer, let end):
             let reason = if case .length = end.reason { 1 } else { 0 }
             ended(&request, answer, reason, tokenCount: end.tokenCount, at: now)
-            models.update(request.model) { $0.cachedTokenCount += UInt64(end.cachedTokenCount) }
+            models.update(request.model) {
+                $0.cachedTokenCount += UInt64(end.cachedTokenCount)
+                $0.draftedCount += UInt64(end.drafts?.draftedCount ?? 0)
+                $0.acceptedCount += UInt64(end.drafts?.acceptedCount ?? 0)
+            }
         case .failed: endAll(&request, 3, at: now)
         case .prompt, .notice, .encoding: break
         }
@@ -179,6 +185,12 @@ public struct ServiceMetrics: Sendable {
             "prompt_tokens_cached_total", .counter, "Prompt tokens served from the prefix cache.",
             of { $0.cachedTokenCount })
         text.add("generation_tokens_total", .counter, "Tokens generated.", of { $0.tokenCount })
+        text.add(
+            "spec_decode_num_draft_tokens_total", .counter, "Draft tokens that were verified.",
+            of { $0.draftedCount })
+        text.add(
+            "spec_decode_num_accepted_tokens_total", .counter, "Draft tokens that were accepted.",
+            of { $0.acceptedCount })
         text.add(
             "request_success_total", .counter, "Finished responses, by finish reason.",
             models(by: { model in

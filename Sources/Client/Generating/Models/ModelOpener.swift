@@ -24,7 +24,8 @@ struct ModelOpener: Sendable {
             name, keys: settings.session.storeKeys, templates: settings.chatTemplates)
         model.draft = try draft(for: model.text)
         if case .automatic = model.draft, !settings.session.isAlone {
-            model.storedDrafter = StoredDrafter(for: model.text.shape, in: settings.session.store)
+            model.storedDrafter = StoredDrafter(
+                for: model.text.shape, in: settings.session.store, warn: settings.session.loop.warn)
         }
         model.localLayers = try localLayers(of: model)
         model.residence = Residence(of: model.text.manifest, settings.session)

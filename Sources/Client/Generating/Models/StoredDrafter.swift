@@ -21,10 +21,11 @@ final class StoredDrafter: Sendable {
 
     private let target: ModelShape
     private let store: ModelStore
+    private let warn: @Sendable (String) -> Void
     private let state = Mutex(State())
 
-    init(for target: ModelShape, in store: ModelStore) {
-        (self.target, self.store) = (target, store)
+    init(for target: ModelShape, in store: ModelStore, warn: @escaping @Sendable (String) -> Void) {
+        (self.target, self.store, self.warn) = (target, store, warn)
     }
 
     /// Whether the store has a model that may suit. Notices models that were pulled or removed.
@@ -48,8 +49,13 @@ final class StoredDrafter: Sendable {
     func model(for target: TextModel) -> DraftModel? {
         while let manifest = state.withLock({ $0.model == nil ? $0.candidates.first : nil }) {
             var model: DraftModel?
-            if let text = try? TextModel(manifest, store: store), text.hasVocabulary(of: target) {
-                model = try? DraftModel(text, store: store, isRequired: false)
+            do {
+                let text = try TextModel(manifest, store: store)
+                if text.hasVocabulary(of: target) {
+                    model = try DraftModel(text, store: store, isRequired: false)
+                }
+            } catch {
+                warn("\(manifest.name) cannot draft for \(target.manifest.name): \(error)")
             }
             state.withLock { state in
                 state.model = model

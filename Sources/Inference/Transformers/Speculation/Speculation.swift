@@ -97,11 +97,19 @@ struct Speculation: Sendable {
     /// - Parameter room: the most drafts that may follow the confirmed tokens.
     mutating func ask(room: Int, hasStepsInFlight: Bool, at now: Instant) -> Bool {
         guard question == nil, drafts.count < room, lastOutcome != .nothing else { return false }
-        guard !isWarm || lastOutcome == .behind || wantsDraft(hasStepsInFlight) else {
+        guard mayGain, !isWarm || lastOutcome == .behind || wantsDraft(hasStepsInFlight) else {
             return false
         }
         question = (now, true)
         return true
+    }
+
+    /// Whether even a right draft would pay. On shared stages, the drafter does not read the prompt
+    /// until that is known.
+    private var mayGain: Bool {
+        conditions.requestCount < 2
+            || costs.areKnown
+                && rowCost + conditions.requestCount * costs.draftTime < 0.75 * costs.latency.base
     }
 
     private var isDrafterAffordable: Bool {
