@@ -61,7 +61,7 @@ func support(_ name: String, _ imports: [Target.Dependency]) -> Target {
 /// than it saves.
 let optimizedTests: Set = [
     "Sessions", "Kademlia", "Gossip", "Placement", "Pipelines", "MeshNode", "Tensors",
-    "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine",
+    "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine", "Groups",
 ]
 
 /// The tests of one module.
@@ -104,6 +104,7 @@ let package = Package(
         module("Protocols/Policies", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Trust", ["Primitives", "Wire"]),
         module("Protocols/Circle", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Groups", ["Primitives", "Identity", "Wire"]),
 
         // MARK: Node: the protocols wired together, and the simulator that runs them
         module(
@@ -111,7 +112,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
                 "Placement", "Pieces", "Pipelines", "Accounting", "Trust", "Circle", "Policies",
-                "Tasks",
+                "Tasks", "Groups",
             ]),
         module(
             "Node/Simulation",
@@ -178,6 +179,9 @@ let package = Package(
                 "CLinux", "Identity", "Pipelines", "Primitives", "Tensors", "Transformers", "Wire",
                 "Platform", "Store",
             ]),
+        module(
+            "Host/Exchanges",
+            ["Primitives", "Groups", "Tensors", "Mailboxes", "Platform", "Networking"]),
         module("Host/Sandbox", ["Primitives", "Platform"]),
         module(
             "Host/Workloads",
@@ -191,7 +195,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Accounting", "Sessions", "Policies",
-                "Tasks", "Workloads", "CLinux",
+                "Tasks", "Workloads", "CLinux", "Groups", "Exchanges",
             ]),
         module(
             "Host/Devices",
@@ -246,7 +250,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "Circle", "MeshNode",
                 "Tensors", "Checkpoints", "Transformers", "Adapters", "Platform", "Store",
-                "Runtime", "Downloads", "MeshSession", "ModelMeasurement",
+                "Runtime", "Downloads", "MeshSession", "ModelMeasurement", "Groups",
             ]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
@@ -275,7 +279,7 @@ let package = Package(
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
-                "ModelMeasurement", "ModelManagement",
+                "ModelMeasurement", "ModelManagement", "Groups",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -375,6 +379,7 @@ let package = Package(
         tests("Tasks", ["Primitives", "Identity", "Wire", "Tasks", "TestVectors"]),
         tests("Trust", ["Primitives", "Wire", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
+        tests("Groups", ["Primitives", "Identity", "Wire", "Groups", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
         tests(
             "MeshNode",
@@ -493,6 +498,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Pipelines", "MeshNode", "Tensors",
                 "Transformers", "Platform", "Engine", "TestModels", "Checkpoints", "TestVectors",
+                "Groups", "Exchanges", "Networking", "CAllocations",
             ]),
         tests(
             "Runtime",

@@ -15,7 +15,7 @@ WRITERS = {"identity": ["identity", "wire"], "kademlia_pieces": ["kademlia", "pi
     name: [name]
     for name in (
         "pipelines", "customers", "image-tokens", "records", "parity", "fleet", "invitations",
-        "circle", "policies", "accounting", "collection", "tasks", "sparse-models",
+        "circle", "policies", "accounting", "collection", "tasks", "sparse-models", "groups",
     )
 }  # fmt: skip
 # These print their file instead.

@@ -1,6 +1,7 @@
 import Accounting
 import Identity
 import Primitives
+import TestVectors
 import Testing
 import Wire
 
@@ -17,6 +18,8 @@ private struct Pair {
     var clientJournal: Journal
     var stageJournal: Journal
     var now = Instant.origin
+    /// The stage's helpers in the steps to come.
+    var group: GroupStatus?
     /// The messages that have been sent and not yet delivered.
     var mail: [[UInt8]] = []
 
@@ -63,7 +66,8 @@ private struct Pair {
         var goesOn = false
         send { [request = StageAccounts.Request(client: clientKeys.id, number: number), now] in
             goesOn = $0.stage.add(
-                positions, as: .step, stepIndex: index, of: request, &$0.stageJournal, at: now,
+                positions, as: .step, stepIndex: index, group: $0.group, of: request,
+                &$0.stageJournal, at: now,
                 into: &$1)
         }
         return goesOn
@@ -87,6 +91,9 @@ private struct Pair {
     }
 
     mutating func deliver(_ bytes: [UInt8]) {
+        if bytes.first == MessageKind.groupClaim.rawValue {
+            return client.receive(groupClaim: bytes, from: stageKeys.id, &clientJournal)
+        }
         guard bytes.first == MessageKind.claim.rawValue else {
             return stage.receive(
                 bytes, from: clientKeys.id, payer: clientKeys.id, &stageJournal, at: now)
@@ -126,6 +133,59 @@ private struct Pair {
         pair.comeBack(0, 0..<40, of: 1)
         pair.deliverAll()
         #expect(pair.signed == 4_400 && pair.confirmed == 4_400)
+    }
+
+    /// The signed totals by payee.
+    private mutating func totals() -> [NodeID: UInt64] {
+        pair.clientJournal.take().vouchers.reduce(into: [:]) { $0[$1.tab.payee] = $1.milliunits }
+    }
+
+    private static func group(_ shares: [Int: Int]) -> GroupStatus {
+        var status = GroupStatus()
+        for (number, share) in shares {
+            let id = NodeKeys.seeded(UInt64(number), suite: .simulated).id
+            var helper = GroupStatus.Helper(node: id, payee: id, state: .helping)
+            helper.share = share
+            status.helpers.append(helper)
+        }
+        return status
+    }
+
+    @Test mutating func `helpers are paid their shares, also after they have left`() {
+        pair.open(1)
+        for index in 0..<40 {
+            pair.group = Self.group(index < 10 ? [3: 200, 4: 400] : [4: 500])
+            pair.compute(index, index..<index + 1, of: 1)
+            pair.comeBack(index, index..<index + 1, of: 1)
+            pair.deliverAll()
+        }
+        pair.close(1)
+        pair.deliverAll()
+        let totals = totals()
+        let paid = (2...4).map { totals[NodeKeys.seeded($0, suite: .simulated).id] }
+        #expect(paid == [9_500, 1_000, 9_500] && pair.signed == 40 * 500)
+        #expect(pair.confirmed == 9_500 && !pair.stage.awaitsVouchers && !pair.client.awaitsClaims)
+    }
+
+    @Test mutating func `helpers can't make a request cost more`() {
+        pair.open(1)
+        pair.comeBack(0, 0..<1, of: 1)
+        let claim = GroupClaim(
+            number: 1, seat: 1, status: Self.group([3: 900, 4: 900]), milliunits: [.max, .max])
+        pair.deliver(claim.encoded)
+        pair.claimEverything(seat: 1, of: 1)
+        #expect(pair.signed == 500)
+    }
+
+    @Test func `a claim for helpers is that of the specification`() throws {
+        let bytes = try ByteVectors("groups.json")["groupClaim"]
+        let claim = try GroupClaim(decoding: bytes)
+        #expect(
+            claim.encoded == bytes
+                && (claim.number, claim.seat, claim.milliunits) == (5, 2, [9_000]))
+        #expect(
+            claim.status.sentence { _ in "den" }
+                == "tensor parallel, 1.7 times as fast: den computes 45%")
     }
 
     @Test mutating func `slow work is claimed after ten seconds`() {

@@ -89,7 +89,7 @@ import Wire
         let request = #"{"model":"large","prompt":"A car","max_tokens":8,"temperature":0}"#
         func ask() throws -> JSONValue? {
             let answer = try HTTPExchange("POST", "/v1/completions", at: address, body: request)
-            return try JSONValue(parsing: Array(answer.body.utf8))["choices"]
+            return try answer.json()["choices"]
         }
         let first = try #require(try ask())
 
@@ -100,7 +100,8 @@ import Wire
             Array(repeating: 0, count: Int(piece.byteCount)),
             to: "\(mesh.clientData)/models/pieces/\(piece.root)")
         try eventually {
-            #expect(try ask() == first)
+            let again = try ask()
+            #expect(again == first)
             return server.output.contains("small cannot draft for large")
         }
     }

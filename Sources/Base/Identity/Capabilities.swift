@@ -12,6 +12,11 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let readsExperts = Capabilities(rawValue: 1 << 1)
     /// The node's stages can fail over and migrate while tentative steps are in flight.
     public static let tentativeSteps = Capabilities(rawValue: 1 << 2)
+    /// The node knows the messages of tensor parallelism, and as a client pays a stage's helpers.
+    public static let tensorParallel = Capabilities(rawValue: 1 << 3)
+    /// The client has private layers on nodes that it trusts, so stages show its activations to no
+    /// helper.
+    public static let privateLayers = Capabilities(rawValue: 1 << 4)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

@@ -86,6 +86,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     // Accounting
     case claim = 0x80
     case voucher = 0x81
+    case groupClaim = 0x82
 
     // Collection
     case askVouchers = 0x88
@@ -113,10 +114,15 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case shareBlob = 0xAB
     case blobProgress = 0xAC
 
+    // Tensor parallelism
+    case askHelp = 0xB0
+    case helpGranted = 0xB1
+    case helpDeclined = 0xB2
+
     /// The protocol modules to which a node dispatches incoming messages.
     public enum Module: Sendable {
         case kademlia, gossip, pieces, pipelines, reachability, circle
-        case accounting, collection, policies, tasks
+        case accounting, collection, policies, tasks, groups
     }
 
     /// The protocol that handles this kind of message.
@@ -141,12 +147,13 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
         case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept,
             .askInventory, .inventories, .deleteModel, .setPause:
             .circle
-        case .claim, .voucher: .accounting
+        case .claim, .voucher, .groupClaim: .accounting
         case .askVouchers, .vouchers: .collection
         case .policyVersion, .askPolicy, .policy, .askStatus, .status: .policies
         case .askWorker, .workerStatus, .offerTask, .askTask, .taskStatus, .taskDone, .closeTask,
             .askBlob, .blobPart, .sharesBlobs, .blobSource, .shareBlob, .blobProgress:
             .tasks
+        case .askHelp, .helpGranted, .helpDeclined: .groups
         }
     }
 }

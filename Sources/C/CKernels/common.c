@@ -1,4 +1,6 @@
 // Simple IEEE 754 operations, which all SIMD targets share.
+#include <string.h>
+
 #include "kernels.h"
 
 void bored_add(const float *x, size_t count, float *y) {
@@ -18,6 +20,51 @@ float bored_dot(const float *x, const float *y, size_t count) {
     for (size_t i = 0; i < count; i++)
         lanes[i % BORED_LANES] = lanes[i % BORED_LANES] + x[i] * y[i];
     return bored_sum_lanes(lanes);
+}
+
+void bored_pack_groups(const struct bored_input_group *groups, size_t count, void *bytes) {
+    for (size_t g = 0; g < count / BORED_GROUP; g++)
+        memcpy((uint8_t *)bytes + g * BORED_PACKED_GROUP, groups + g, BORED_PACKED_GROUP);
+}
+
+void bored_unpack_groups(const void *bytes, size_t count, struct bored_input_group *groups) {
+    for (size_t g = 0; g < count / BORED_GROUP; g++) {
+        struct bored_input_group *to = groups + g;
+        memcpy(to, (const uint8_t *)bytes + g * BORED_PACKED_GROUP, BORED_PACKED_GROUP);
+        int32_t first = 0, second = 0;
+        for (size_t i = 0; i < BORED_GROUP / 2; i++) {
+            first += to->quants[i];
+            second += to->quants[BORED_GROUP / 2 + i];
+        }
+        to->minus_first = -first;
+        to->minus_all = -first - second;
+        to->weighted = (float)(first + second) * to->scale;
+    }
+}
+
+void bored_pack_rounded(int level, const float *x, void *bytes) {
+    struct bored_input_group group;
+    bored_quantize(level, x, BORED_GROUP, &group);
+    uint32_t largest = 0;
+    for (size_t i = 0; i < BORED_GROUP; i++) {
+        uint32_t magnitude = bored_bits_of_float(x[i]) & 0x7FFFFFFFu;
+        if (magnitude > largest) largest = magnitude;
+    }
+    if (largest < BORED_SMALLEST_BITS) largest = 0;
+    if (largest >= BORED_INFINITY_BITS) largest = BORED_NAN_BITS;
+    memcpy(bytes, group.quants, BORED_GROUP);
+    memcpy((uint8_t *)bytes + BORED_GROUP, &largest, sizeof largest);
+}
+
+void bored_unpack_rounded(const void *bytes, float *x) {
+    const int8_t *quants = bytes;
+    float highest;
+    memcpy(&highest, quants + BORED_GROUP, sizeof highest);
+    // 127 times the scale need not be the largest magnitude again.
+    for (size_t i = 0; i < BORED_GROUP; i++)
+        x[i] = quants[i] == 127    ? highest
+               : quants[i] == -127 ? -highest
+                                   : (float)quants[i] * (highest / 127.0f);
 }
 
 void bored_quantize_rest(

@@ -32,6 +32,8 @@ struct ClosingAnswer {
                 if !answer.stats.hops.contains(where: { $0.from == hop.from }) {
                     answer.stats.hops.append(hop)
                 }
+            case .groupReported(let id, let stage, let status) where id == request:
+                answer.stats.groups[stage] = status
             default: break
             }
         }

@@ -78,6 +78,8 @@ public struct AnswerStats: Hashable, Sendable {
     /// The measured rate, loss and round-trip time of the links along a response's chain, in chain
     /// order. Stages that run older versions report none.
     public var hops: [HopReport] = []
+    /// The helpers of the stages that considered any.
+    public var groups: [NodeID: GroupStatus] = [:]
     /// The estimated time that the chain's slowest uplink took to send the prompt.
     public var uploadTime = Interval.zero
     public var check = CheckOutcome.trusted

@@ -163,7 +163,7 @@ public final class Device: ComputeDevice {
         return true
     }
 
-    public func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool {
+    public func multiply(_ product: PreparedProduct, pool: any ParallelFor) -> Bool {
         work(pool) { state, work throws(DeviceError) in
             guard try prove([product.matrix.format], work, &state.memory),
                 try work.run(product, &state.memory)

@@ -48,7 +48,7 @@ struct DeviceWork {
 
     /// Runs one matmul on the GPU: uploads its inputs from the CPU and downloads the results.
     /// Returns false if the GPU has no room for it.
-    func run(_ product: DeviceProduct, _ memory: inout DeviceMemory) throws(DeviceError) -> Bool {
+    func run(_ product: PreparedProduct, _ memory: inout DeviceMemory) throws(DeviceError) -> Bool {
         let (matrix, size) = (product.matrix, product.rowByteCount)
         let resultSize = 4 * matrix.outputCount
         let step = min(

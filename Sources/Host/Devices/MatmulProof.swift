@@ -76,7 +76,7 @@ private final class UnprovenDevice: ComputeDevice {
 
     func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool { true }
 
-    func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool {
+    func multiply(_ product: PreparedProduct, pool: any ParallelFor) -> Bool {
         state.withLock { state in
             do throws(DeviceError) {
                 guard try work.run(product, &state.memory) else {

@@ -579,7 +579,9 @@ extension StageEngine {
         let isWhole = (forward ?? lead.forward).run(
             lead.weights, hidden: &workspace.hidden, batch: batch, scratch: &workspace.scratch,
             pool: pool)
-        if lead.files.contains(where: \.isLost) { return state.lose(lead.model) }
+        if kernels.group?.takeDoubt() == true || lead.files.contains(where: \.isLost) {
+            return state.lose(lead.model)
+        }
         guard isWhole else { return giveUp(&state) }
         var outputs: [[UInt8]] = []
         offset = 0

@@ -66,19 +66,19 @@ public struct DatagramSocket: ~Copyable {
 
     /// Opens a UDP socket bound to an address. Port 0 picks a free port. `[::]` is dual-stack, and
     /// falls back to IPv4 only if the machine has no IPv6.
-    public init(binding address: PeerAddress) throws(SystemError) {
+    public init(binding address: PeerAddress, usesNAT64: Bool = true) throws(SystemError) {
         let everyIPv4 = PeerAddress(0, 0, 0, 0, port: address.port)
         do throws(SystemError) {
-            try self.init(bindingOnly: address)
+            try self.init(bindingOnly: address, usesNAT64: usesNAT64)
         } catch
             where [EAFNOSUPPORT, EADDRNOTAVAIL].contains(error.code) && address.isWildcard
             && address != everyIPv4
         {
-            try self.init(bindingOnly: everyIPv4)
+            try self.init(bindingOnly: everyIPv4, usesNAT64: false)
         }
     }
 
-    private init(bindingOnly address: PeerAddress) throws(SystemError) {
+    private init(bindingOnly address: PeerAddress, usesNAT64: Bool) throws(SystemError) {
         let call = "bind \(address)"
         var name = address.system
         // The structure is valid for the duration of both calls.
@@ -89,7 +89,7 @@ public struct DatagramSocket: ~Copyable {
         self.address = PeerAddress(name)
         received = Arrivals()
         sending = DatagramBatch()
-        nat64 = address.isIPv4 || address.isLoopback ? nil : NAT64Discovery()
+        nat64 = usesNAT64 && !address.isIPv4 && !address.isLoopback ? NAT64Discovery() : nil
         nat64?.refresh()
     }
 

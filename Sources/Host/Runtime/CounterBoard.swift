@@ -15,6 +15,7 @@ public final class CounterBoard: Sendable {
         var node: NodeMetrics?
         var reach: Reach?
         var isCutOff = false
+        var group: String?
         var socket = DatagramSocket.Counters()
         var engine = EngineCounters()
         var next = Instant.origin
@@ -36,7 +37,7 @@ public final class CounterBoard: Sendable {
             guard latest.next <= now else { return }
             latest = Latest(
                 node: node.metrics, reach: node.record.reach, isCutOff: node.isCutOffFromInternet,
-                socket: socket, engine: engine.counters,
+                group: node.groupSentence, socket: socket, engine: engine.counters,
                 next: now + RuntimeSettings.metricsInterval)
         }
     }
@@ -46,6 +47,9 @@ public final class CounterBoard: Sendable {
 
     /// Whether no peer on the internet responds to the node.
     var isCutOff: Bool { latest.withLock { $0.isCutOff } }
+
+    /// Whose matmuls the node shares, and why.
+    var group: String? { latest.withLock { $0.group } }
 
     /// The energy of the node's work, which the idle detection thread measures for the ledger.
     var energyUse: EnergyUse {

@@ -1,12 +1,14 @@
 import Circle
 public import Engine
+import Exchanges
 import Glibc
+import Groups
 public import Identity
 public import Mailboxes
 public import MeshNode
 import Networking
 import Pieces
-public import Pipelines
+package import Pipelines
 public import Platform
 import Policies
 import Presence
@@ -66,12 +68,31 @@ public struct NodeLoopSettings: Sendable {
         isBackground = false
     }
 
+    /// Creates what computes on a node's threads: its stages, and its parts in tensor-parallel
+    /// groups.
+    fileprivate func computing(on pool: ThreadPool, answers: Mailbox<NodeLoop.LoopAnswer>)
+        -> (StageEngine, GroupLeader, GroupHelper)
+    {
+        let leader = GroupLeader(beside: listen, mode: node.tensorParallelism, kernels: kernels) {
+            answers.post(.exchanges($0))
+        }
+        var shared = kernels
+        shared.group = leader
+        let engine = StageEngine(
+            kernels: shared, pool: pool, cacheByteLimit: cacheByteLimit, keepTime: cacheKeepTime,
+            positionCountMaximum: positionCountMaximum)
+        let helper = GroupHelper(
+            beside: listen, kernels: kernels, pool: pool, isBackground: isBackground)
+        return (engine, leader, helper)
+    }
+
     /// A node's settings together with those that only its driver can supply.
     fileprivate func completedNode(hasStore: Bool) -> NodeSettings {
         var settings = node
         settings.taskSlotCount = hasStore ? threadCount : 0
         settings.ownerRules = ownerRules
         settings.cacheByteCount = cacheByteLimit
+        settings.hasGPU = kernels.device != nil
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         settings.residentByteCounts = { manifest, percent in
@@ -109,6 +130,8 @@ public struct NodeLoop: ~Copyable {
     package let compute: WorkerThread
     let disk: WorkerThread
     public let engine: StageEngine
+    let leader: GroupLeader
+    let helper: GroupHelper
     /// Runs the node's tasks. Nil for a node without a store, which runs none.
     let tasks: TaskEngine?
     let store: ModelStore?
@@ -141,6 +164,8 @@ public struct NodeLoop: ~Copyable {
         /// A model's layers on this node produced NaN or infinity.
         case notFinite(model: Digest)
         case weightsChecked
+        case helpPrepared(link: UInt32, port: UInt16?)
+        case exchanges(ExchangeReport)
         case stage(StageResult)
         case disk(DiskAnswer)
         case presence(PresenceChange)
@@ -162,12 +187,10 @@ public struct NodeLoop: ~Copyable {
         let pool = try ThreadPool(threadCount: settings.threadCount, isBackground: isBackground)
         let answers = Mailbox<LoopAnswer>(
             capacity: Limits.loopAnswerCount, doorbell: events.doorbell)
-        let engine = StageEngine(
-            kernels: settings.kernels, pool: pool, cacheByteLimit: settings.cacheByteLimit,
-            keepTime: settings.cacheKeepTime, positionCountMaximum: settings.positionCountMaximum)
+        let (engine, leader, helper) = settings.computing(on: pool, answers: answers)
         // Everything that can throw comes before the first property is set.
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
-            Self.runRound(of: engine, answers: answers)
+            helper.yielding { Self.runRound(of: engine, answers: answers) }
         }
         let board = CounterBoard()
         let ledger = LedgerFeed(settings, board: board)
@@ -198,8 +221,7 @@ public struct NodeLoop: ~Copyable {
         self.board = board
         (self.compute, self.disk) = (compute, disk)
         self.ledger = ledger
-        self.answers = answers
-        self.engine = engine
+        (self.answers, self.engine, self.leader, self.helper) = (answers, engine, leader, helper)
         address = socket.address
         self.store = store
         storeWatch = settings.node.circle.hasInventory ? store.map(StoreWatch.init) : nil
@@ -416,6 +438,7 @@ public struct NodeLoop: ~Copyable {
         flushLedger()
         compute.finish()
         disk.finish()
+        helper.finish()
     }
 }
 
@@ -443,6 +466,7 @@ extension NodeLoop {
             compute.require { [engine] in engine.unload(model) }
         case .stage(let work): start(work)
         case .task(let work): start(work)
+        case .group(let work): start(work)
         case .readChunk(let token, let piece, let index):
             submit(disk, otherwise: .disk(.chunk(token, nil))) { [store] answers in
                 let bytes = (try? store?.readChunk(index, of: piece)) ?? nil
@@ -687,6 +711,9 @@ extension NodeLoop {
             node.layersLost(model: model, at: now, into: &outbox)
         case .notFinite(let model): weightChecks.doubt(model, because: .notFinite)
         case .weightsChecked: weightChecks.finish(at: now)
+        case .helpPrepared(let link, let port):
+            node.helpPrepared(link: link, port: port, at: now, into: &outbox)
+        case .exchanges(let report): node.exchangesMeasured(report, at: now, into: &outbox)
         case .stage(let result): give(result, at: now)
         case .disk(let answer): give(answer, at: now)
         case .presence(.verdict(let verdict)):
@@ -733,39 +760,6 @@ extension NodeLoop {
                 model: model, pieceIndex: index, isWhole: isWhole, at: now, into: &outbox)
         }
     }
-}
-
-/// Tracks the requests for which the engine has, or is about to have, a KV cache to free.
-public struct OpenedCaches {
-    private var ids: Set<RequestID> = []
-    /// For each request, how many calls to open its KV cache the engine has yet to answer. A
-    /// request may be reopened before the first open completes.
-    private var pending: [RequestID: Int] = [:]
-
-    public init() {}
-
-    /// Records that the inference engine was asked to open a request's KV cache.
-    public mutating func ask(_ id: RequestID) {
-        ids.insert(id)
-        pending[id, default: 0] += 1
-    }
-
-    /// Records whether the engine could open a request's KV cache. Returns false if a later open is
-    /// still pending: this cache is then about to be closed, and any steps submitted to it would be
-    /// lost.
-    @discardableResult
-    public mutating func answer(_ id: RequestID, isOpen: Bool) -> Bool {
-        let count = (pending[id] ?? 1) - 1
-        pending[id] = count == 0 ? nil : count
-        if count == 0, !isOpen { ids.remove(id) }
-        return count == 0
-    }
-
-    /// Stops tracking a request, and returns whether the engine has a KV cache of it to free.
-    public mutating func close(_ id: RequestID) -> Bool { ids.remove(id) != nil }
-
-    /// The number of requests whose KV cache is open or being opened.
-    public var count: Int { max(ids.count, pending.count) }
 }
 
 extension NodeLoop {

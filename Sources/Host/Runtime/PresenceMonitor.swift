@@ -67,6 +67,11 @@ struct PresenceMonitor: ~Copyable {
                 report.add(board.reach)
                 report.add(ledgerProblem: board.ledgerProblem)
                 if board.isCutOff { report.signals.append(PresenceReport.cutOffSignal) }
+                if let group = board.group {
+                    report.signals.append(
+                        SignalReading(
+                            name: PresenceReport.groupSignal, value: group, source: "peers"))
+                }
                 return report.json
             case .counters:
                 let modules = board.modules

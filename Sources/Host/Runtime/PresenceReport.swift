@@ -41,6 +41,8 @@ public struct PresenceReport: Hashable, Sendable {
     /// The label under which `bored presence` shows whether the node is reachable from the
     /// internet.
     public static let reachSignal = "calls from outside"
+    /// The label of the sentence on the node's tensor-parallel groups.
+    public static let groupSignal = "tensor parallelism"
 
     /// The line that `bored presence` shows while none of the node's bootstrap peers on the
     /// internet responds.

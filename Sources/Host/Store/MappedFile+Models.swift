@@ -1,6 +1,7 @@
 public import Checkpoints
 import Glibc
 public import Platform
+import Primitives
 import Tensors
 
 extension MappedFile {
@@ -14,13 +15,14 @@ extension MappedFile {
     /// Maps and prefetches the weights of a piece, whose file may be replaced or removed but is
     /// never modified.
     static func weights(
-        _ file: borrowing File, isGuarded: Bool, isCopied: Bool = false
+        _ file: borrowing File, root: Digest? = nil, isGuarded: Bool, isCopied: Bool = false
     ) throws(SystemError) -> WeightBytes {
         guard let mapping = try MappedFile(file, isGuarded: isGuarded, isCopied: isCopied),
             let base = unsafe mapping.bytes.baseAddress
         else { return WeightBytes(copying: []) }
         if !isCopied { mapping.prefetch() }
         // The mapping covers whole pages, which the owner retains until the last view is gone.
-        return unsafe WeightBytes(owner: mapping, base: base, byteCount: mapping.bytes.count)
+        return unsafe WeightBytes(
+            owner: mapping, base: base, byteCount: mapping.bytes.count, root: root)
     }
 }

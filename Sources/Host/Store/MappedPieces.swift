@@ -64,7 +64,8 @@ extension ModelStore {
         var badChunk: Int?
         let weights = try attempt { () throws(SystemError) in
             let file = try File(files.complete(entry.root), O_RDONLY)
-            let weights = try MappedFile.weights(file, isGuarded: isGuarded, isCopied: isCopied)
+            let weights = try MappedFile.weights(
+                file, root: entry.root, isGuarded: isGuarded, isCopied: isCopied)
             if try !files.isChecked(entry.root, file) {
                 badChunk = try place.firstBadChunk(of: entry, weights)
                 if badChunk == nil { files.noteChecked(entry.root, file) }

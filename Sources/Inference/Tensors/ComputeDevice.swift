@@ -1,4 +1,3 @@
-import CKernels
 public import Primitives
 
 /// An accelerator, such as a GPU, whose results are bit-identical to the CPU's. It runs whole
@@ -9,7 +8,7 @@ public protocol ComputeDevice: AnyObject, Sendable {
     func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool
 
     /// Runs a matmul on the GPU. Returns false if the CPU has to compute it instead.
-    func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool
+    func multiply(_ product: PreparedProduct, pool: any ParallelFor) -> Bool
 
     /// Runs attention and feed-forward blocks on a step's activations on the GPU, until `next`
     /// returns nil or the GPU declines a block. Only the residual stream persists between blocks.
@@ -40,36 +39,5 @@ extension Kernels {
         precondition(rowCount * width <= hidden.count)
         let step = unsafe DeviceStep(rowCount: rowCount, width: width, rows: hidden.base)
         return device.run(step, pool: pool, next: next)
-    }
-}
-
-/// A matmul offloaded to a GPU. Its pointers are valid only during the call that runs it.
-@safe public struct DeviceProduct: Sendable {
-    public let matrix: PanelMatrix
-    public let rowCount: Int
-    /// The size in bytes of one token's input to an offloaded matmul: Float32 values, or 8-bit
-    /// blocks if the weights are quantized.
-    public let rowByteCount: Int
-    nonisolated(unsafe) private let product: bored_product
-
-    init(_ matrix: PanelMatrix, _ product: bored_product) {
-        unsafe self.product = product
-        self.matrix = matrix
-        rowCount = unsafe product.row_count
-        let groupByteCount = MemoryLayout<bored_input_group>.stride
-        rowByteCount =
-            matrix.format.isQuantized
-            ? matrix.inputCount / Int(BORED_GROUP) * groupByteCount : 4 * matrix.inputCount
-    }
-
-    public func row(_ index: Int) -> UnsafeRawPointer {
-        if !matrix.format.isQuantized {
-            return unsafe UnsafeRawPointer(product.x + index * product.x_stride)
-        }
-        return unsafe UnsafeRawPointer(product.groups + index * product.group_stride)
-    }
-
-    public func results(ofRow index: Int) -> UnsafeMutablePointer<Float> {
-        unsafe product.y + index * product.y_stride
     }
 }

@@ -62,6 +62,8 @@ public struct Kernels: Sendable {
     /// An optional accelerator, such as a GPU, which decides which operations it takes over from
     /// the CPU.
     public let device: (any ComputeDevice)?
+    /// Other computers that may compute parts of large matmuls (tensor parallelism).
+    public var group: (any TensorGroup)?
 
     /// Selects the compute kernels for a SIMD target. Traps if this CPU does not support a target.
     ///

@@ -31,6 +31,42 @@ extension Kernels {
         unsafe multiply(product, of: matrix, pool: pool)
     }
 
+    /// Computes y = activation(gate x) * (up x) together with other computers. The result is only
+    /// fit to be quantized, for a matmul with quantized weights. Returns false if the caller has to
+    /// compute it instead.
+    ///
+    /// - Parameters:
+    ///   - matrices: the gate and up projections, or one matrix with the rows of both.
+    ///   - spare: a buffer as large as `y`, which is overwritten.
+    public func shareGated(
+        _ matrices: [PanelMatrix], _ activation: Activation, by x: borrowing FloatBuffer,
+        rowCount: Int, into y: inout FloatBuffer, spare: inout FloatBuffer,
+        scratch: inout ProductScratch, pool: some ParallelFor
+    ) -> Bool {
+        guard let group, group.hasHelpers, device == nil, !scratch.isTwoTerm,
+            (1...Limits.shortStepRowCount).contains(rowCount), var gate = matrices.first,
+            var up = matrices.last, gate.format.isQuantized
+        else { return false }
+        if matrices.count == 1 {
+            let half = gate.panelCount / 2
+            guard gate.outputCount == 2 * half * PanelMatrix.panelWidth else { return false }
+            (gate, up) = (gate.slice(panels: 0..<half), gate.slice(panels: half..<2 * half))
+        }
+        guard up.canBeGated(by: gate), rowCount * up.outputCount <= spare.count else {
+            return false
+        }
+        var product = unsafe product(
+            gate, by: x, RowLayout(stride: gate.inputCount), rowCount: rowCount, into: &y,
+            RowLayout(stride: gate.outputCount))
+        let groups = unsafe scratch.groups(rowCount: rowCount, inputCount: gate.inputCount)
+        unsafe product.groups = UnsafePointer(groups)
+        unsafe quantize(product, into: groups, pool: pool)
+        var prepared = unsafe PreparedProduct(gate, product)
+        unsafe prepared.gating = .init(
+            up: up, activation: activation, level: code, spare: spare.base)
+        return group.multiply(count: 1, pool: pool) { _ in prepared }
+    }
+
     /// Builds the C kernel's argument struct for a whole matmul, leaving the quantized input unset.
     /// Traps if a row is out of bounds.
     private func product(
@@ -65,19 +101,28 @@ extension Kernels {
         }
     }
 
-    /// Runs a matmul. Threads divide the work by input rows if there are many, and otherwise by
-    /// panels, which are groups of 32 weight rows.
+    /// Runs a matmul on a GPU, with other computers or on this one's threads.
     func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
         if let device, !matrix.bytes.isReused,
             unsafe device.wants(matrix, rowCount: product.row_count),
-            unsafe device.multiply(DeviceProduct(matrix, product), pool: pool)
+            unsafe device.multiply(PreparedProduct(matrix, product), pool: pool)
         {
             return
         }
+        if let group, group.hasHelpers {
+            let prepared = unsafe PreparedProduct(matrix, product)
+            if group.multiply(count: 1, pool: pool, product: { _ in prepared }) { return }
+        }
+        unsafe multiplyHere(product, pool: pool)
+    }
+
+    /// Threads divide the work by input rows if there are many, and otherwise by panels, which are
+    /// groups of 32 weight rows.
+    private func multiplyHere(_ product: bored_product, pool: some ParallelFor) {
         nonisolated(unsafe) let product = unsafe product
         let code = unsafe level(of: product).code
         let parts = unsafe ProductParts(
-            product, panelCount: matrix.panelCount, threadCount: pool.threadCount,
+            product, panelCount: product.panel_end, threadCount: pool.threadCount,
             least: panelsTogether(in: product),
             streamCount: streamCount(of: product))
         let work = unsafe product.row_count * product.input_count * product.output_count
@@ -202,14 +247,22 @@ extension Kernels {
 
     fileprivate var entries: [Entry] = []
     fileprivate var cuts: [Cut] = []
+    fileprivate var prepared: [PreparedProduct] = []
 
     /// Creates an empty batch with room for `capacity` matmuls.
     public init(capacity: Int) {
         entries.reserveCapacity(capacity)
         cuts.reserveCapacity(capacity)
+        prepared.reserveCapacity(capacity)
     }
 
-    public mutating func removeAll() { entries.removeAll(keepingCapacity: true) }
+    public mutating func removeAll() {
+        entries.removeAll(keepingCapacity: true)
+        prepared.removeAll(keepingCapacity: true)
+    }
+
+    /// Adds a matmul whose input is ready, for `Kernels.multiplyHere`.
+    public mutating func append(_ product: PreparedProduct) { prepared.append(product) }
 
     /// Adds a matmul to the batch. Its row layouts refer to the input and output buffers that are
     /// passed to `Kernels.multiply` when the batch runs.
@@ -247,24 +300,70 @@ extension Kernels {
             return
         }
         cut(&list, x, &y, &scratch)
+        roundRows(of: list, pool: pool)
+        if let group, group.hasHelpers, !pool.isAbandoned {
+            let isDone = group.multiply(count: list.cuts.count, pool: pool) {
+                unsafe PreparedProduct(list.entries[$0].matrix, list.cuts[$0].product)
+            }
+            if isDone { return }
+        }
+        multiplyCuts(of: list, pool: pool)
+    }
+
+    /// Runs the prepared matmuls of a list on this computer's CPU.
+    public func multiplyHere(_ list: inout ProductList, pool: some ParallelFor) {
+        guard list.prepared.count > 1, list.prepared.allSatisfy({ $0.gating == nil }) else {
+            for prepared in list.prepared { multiplyHere(prepared, pool: pool) }
+            return
+        }
+        list.cuts.removeAll(keepingCapacity: true)
+        for index in list.prepared.indices {
+            unsafe addCut(list.prepared[index].product, roundsRows: false, to: &list)
+        }
+        multiplyCuts(of: list, pool: pool)
+    }
+
+    private func multiplyHere(_ prepared: PreparedProduct, pool: some ParallelFor) {
+        unsafe multiplyHere(prepared.product, pool: pool)
+        guard let gating = prepared.gating else { return }
+        var up = unsafe prepared.product
+        unsafe (up.panels, up.y) = (gating.up.base, gating.spare)
+        unsafe multiplyHere(up, pool: pool)
+        for row in 0..<prepared.rowCount {
+            let y = unsafe prepared.results(ofRow: row)
+            unsafe bored_activate(
+                code, gating.activation.code, y, gating.spare + row * up.y_stride, up.output_count,
+                y)
+        }
+    }
+
+    private func roundRows(of list: ProductList, pool: some ParallelFor) {
+        var count = 0
+        for cut in list.cuts where cut.roundsRows {
+            count += unsafe cut.product.row_count * cut.product.input_count
+        }
+        guard count > 0 else { return }
         unsafe list.cuts.withUnsafeBufferPointer { cuts in
-            // The pointers outlive the loops, which return after every part. Parts write to
+            // The pointers outlive the loop, which returns after every part. Parts write to
+            // disjoint memory.
+            nonisolated(unsafe) let cuts = unsafe cuts
+            unsafe pool.share(rowCount: cuts.count, rowWork: count / cuts.count) { indices in
+                for index in indices { unsafe roundRows(of: cuts[index]) }
+            }
+        }
+    }
+
+    private func multiplyCuts(of list: ProductList, pool: some ParallelFor) {
+        var work = 0
+        for cut in list.cuts {
+            work +=
+                unsafe cut.product.row_count * cut.product.input_count * cut.product.output_count
+        }
+        unsafe list.cuts.withUnsafeBufferPointer { cuts in
+            // The pointers outlive the loop, which returns after every part. Parts write to
             // disjoint memory.
             nonisolated(unsafe) let cuts = unsafe cuts
             guard let last = unsafe cuts.last else { return }
-            var (roundedCount, work) = (0, 0)
-            for index in unsafe 0..<cuts.count {
-                let cut = unsafe cuts[index]
-                let inputCount = unsafe cut.product.row_count * cut.product.input_count
-                roundedCount += cut.roundsRows ? inputCount : 0
-                work += unsafe inputCount * cut.product.output_count
-            }
-            if roundedCount > 0 {
-                let perCut = unsafe roundedCount / cuts.count
-                unsafe pool.share(rowCount: cuts.count, rowWork: perCut) { indices in
-                    for index in indices { unsafe roundRows(of: cuts[index]) }
-                }
-            }
             pool.run(partCount: last.parts.upperBound, work: work, isLocal: true) { part in
                 var (first, end) = unsafe (0, cuts.count)
                 while end - first > 1 {
@@ -287,7 +386,7 @@ extension Kernels {
         _ scratch: inout ProductScratch
     ) {
         list.cuts.removeAll(keepingCapacity: true)
-        var (partCount, groupCount) = (0, 0)
+        var groupCount = 0
         for (index, entry) in list.entries.enumerated() {
             let (matrix, rowCount) = (entry.matrix, entry.rowCount)
             var product = unsafe product(
@@ -303,17 +402,20 @@ extension Kernels {
                 groupCount += unsafe rowCount * product.group_stride
                 unsafe product.groups = UnsafePointer(scratch.groups(count: groupCount) + first)
             }
-            let together = unsafe panelsTogether(in: product)
-            let panelWork = rowCount * matrix.inputCount * PanelMatrix.panelWidth
-            let partSize = max(1, Self.listedWork / panelWork / together) * together
-            let end = partCount + (matrix.panelCount + partSize - 1) / partSize
-            unsafe list.cuts.append(
-                ProductList.Cut(
-                    product: product, partSize: partSize,
-                    streamCount: streamCount(of: product),
-                    parts: partCount..<end, roundsRows: isRounded && !isAgain))
-            partCount = end
+            unsafe addCut(product, roundsRows: isRounded && !isAgain, to: &list)
         }
+    }
+
+    private func addCut(_ product: bored_product, roundsRows: Bool, to list: inout ProductList) {
+        let together = unsafe panelsTogether(in: product)
+        let panelWork = unsafe product.row_count * product.input_count * PanelMatrix.panelWidth
+        let partSize = max(1, Self.listedWork / panelWork / together) * together
+        let first = list.cuts.last?.parts.upperBound ?? 0
+        let end = unsafe first + (product.panel_end + partSize - 1) / partSize
+        unsafe list.cuts.append(
+            ProductList.Cut(
+                product: product, partSize: partSize, streamCount: streamCount(of: product),
+                parts: first..<end, roundsRows: roundsRows))
     }
 
     private func roundRows(of cut: ProductList.Cut) {

@@ -1,4 +1,5 @@
 import CKernels
+public import Primitives
 
 /// Immutable, 64-byte aligned memory for weights, shared by views. It is either a mapped file or an
 /// owned allocation that requests huge pages.
@@ -12,6 +13,8 @@ import CKernels
     /// Whether other weights take the place of these from time to time, so that no copy may be
     /// kept.
     let isReused: Bool
+    /// The hash of the model's piece that these bytes are, if they come from the store.
+    public let root: Digest?
 
     /// Allocates memory that its user refills between matmuls, through `reusedBase`.
     public convenience init(reusedByteCount: Int) {
@@ -33,7 +36,7 @@ import CKernels
         }
         unsafe base = UnsafeRawPointer(memory)
         self.byteCount = byteCount
-        owner = nil
+        (owner, root) = (nil, nil)
         self.isReused = isReused
         var span = unsafe MutableRawSpan(_unsafeStart: memory, byteCount: byteCount)
         try fill(&span)
@@ -47,11 +50,13 @@ import CKernels
     /// neither move nor change, and must be readable up to the next multiple of 64 bytes. Traps
     /// unless `base` is 64-byte aligned.
     @unsafe
-    public init(owner: any AnyObject & Sendable, base: UnsafeRawPointer, byteCount: Int) {
+    public init(
+        owner: any AnyObject & Sendable, base: UnsafeRawPointer, byteCount: Int, root: Digest? = nil
+    ) {
         precondition(byteCount >= 0 && Int(bitPattern: base) % 64 == 0)
         unsafe self.base = base
         self.byteCount = byteCount
-        self.owner = owner
+        (self.owner, self.root) = (owner, root)
         isReused = false
     }
 
@@ -120,6 +125,16 @@ extension MutableRawSpan {
         PanelMatrix(
             bytes: bytes, byteOffset: byteOffset + distance, outputCount: outputCount,
             inputCount: inputCount, format: format)
+    }
+
+    /// Returns the matrix of some consecutive panels. Traps if there are none or they are missing.
+    public func slice(panels: Range<Int>) -> PanelMatrix {
+        precondition(panels.lowerBound >= 0 && panels.upperBound <= panelCount)
+        let end = min(outputCount, panels.upperBound * Self.panelWidth)
+        return PanelMatrix(
+            bytes: bytes, byteOffset: byteOffset + panels.lowerBound * panelByteCount,
+            outputCount: end - panels.lowerBound * Self.panelWidth, inputCount: inputCount,
+            format: format)
     }
 
     public var panelCount: Int { (outputCount + Self.panelWidth - 1) / Self.panelWidth }

@@ -1,5 +1,6 @@
 internal import Circle
 internal import Gossip
+internal import Groups
 internal import Identity
 internal import Kademlia
 internal import Pieces
@@ -62,6 +63,7 @@ struct CoreWiring: Sendable {
         visit(pieces)
         visit(pipelines)
         visit(circle)
+        visit(groups)
         visit(workerSearch)
         visit(tasks)
         visit(accounting)
@@ -231,6 +233,17 @@ extension CoreWiring {
                 node.handle(event, at: now)
                 return true
             })
+    }
+
+    @inline(__always) private static var groups: CoreWiring {
+        CoreWiring(
+            messages: Messages(accepts: { $0.module == .groups }) { node, message, now, _ in
+                node.receiveGroupMessage(message.bytes, from: message.peer, at: now)
+            },
+            timers: Timers(nextDeadline: { $0.groups.nextDeadline }) { node, now, _ in
+                node.groups.fire(at: now)
+            },
+            events: Events { node, _, _ in node.emitGroupWork() })
     }
 
     @inline(__always) private static var workerSearch: CoreWiring {

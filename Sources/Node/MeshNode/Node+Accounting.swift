@@ -1,4 +1,6 @@
 internal import Accounting
+internal import Circle
+internal import Groups
 internal import Identity
 internal import Pieces
 internal import Pipelines
@@ -29,7 +31,7 @@ extension Node {
     // MARK: both sides
 
     /// The ID under which a connected peer pays and is paid: its fleet member, or else its own.
-    private func member(of peer: NodeID) -> NodeID { certificate(of: peer)?.member ?? peer }
+    func member(of peer: NodeID) -> NodeID { certificate(of: peer)?.member ?? peer }
 
     private func keepsAccounts(_ peer: NodeID) -> Bool {
         sessions.record(of: peer)?.flags.contains(.keepsAccounts) == true
@@ -46,14 +48,18 @@ extension Node {
     mutating func receiveAccounting(
         _ kind: MessageKind, _ bytes: [UInt8], from peer: NodeID, at now: Instant
     ) {
-        guard kind == .claim else {
+        guard kind != .voucher else {
             let payer = member(of: peer)
             return accounting.stage.receive(
                 bytes, from: peer, payer: payer, &accounting.journal, at: now)
         }
         // A stage may claim before any step has come back through it.
-        if let number = try? Claim(decoding: bytes).number {
+        var reader = ByteReader(bytes.dropFirst())
+        if let number = try? reader.readUInt64() {
             noteChain(of: RequestID(entry: id, number: number))
+        }
+        guard kind == .claim else {
+            return accounting.client.receive(groupClaim: bytes, from: peer, &accounting.journal)
         }
         accounting.client.receive(bytes, from: peer, &accounting.journal, at: now, into: &outgoing)
     }
@@ -80,9 +86,12 @@ extension Node {
             guard offer.layers.upper <= layers.count else { return }
             let entry = offer.request.entry
             let payer = keepsAccounts(entry) ? member(of: entry) : nil
+            let knowsGroups =
+                circle.contains(entry) && offer.entryRecord.capabilities.contains(.tensorParallel)
             accounting.stage.open(
                 .init(offer.request), seat: offer.seat, payer: payer,
-                meter: WorkMeter(layers[offer.layers.range]))
+                meter: WorkMeter(layers[offer.layers.range]),
+                groupModel: knowsGroups ? sharing.aliases.resolve(offer.model) : nil)
         case .closeCache(let request):
             accounting.stage.close(
                 .init(request), isConnected: sessions.isEstablished(request.entry),
@@ -93,8 +102,11 @@ extension Node {
 
     mutating func account(forComputed step: Step, at now: Instant) {
         let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isHashed ? .cacheHit : .step
+        let model = accounting.stage.groupModel(of: .init(step.request))
+        let isShared = pass == .step && step.rowCount <= Limits.shortStepRowCount
         let goesOn = accounting.stage.add(
             step.position..<step.position + step.rowCount, as: pass, stepIndex: step.index,
+            group: isShared ? model.flatMap(groups.status(for:)) : nil,
             of: .init(step.request), &accounting.journal, at: now, into: &outgoing)
         if !goesOn { pipelines.server.abort(step.request, reason: .busy, into: &outgoing) }
     }

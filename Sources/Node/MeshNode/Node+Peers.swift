@@ -1,6 +1,7 @@
 internal import Accounting
 internal import Circle
 internal import Gossip
+internal import Groups
 public import Identity
 internal import Kademlia
 internal import Pieces
@@ -50,6 +51,7 @@ extension Node {
         directory.stopBootstrapping()
         pipelines.server.refuseAll(into: &outgoing)
         dismissTasks()
+        dismissLeaders()
         gossip.leave(at: now, into: &outgoing)
         settle(at: now, into: &outbox)
         sessions.closeAll(at: now, into: &outbox)
@@ -252,6 +254,7 @@ extension Node {
         directory.sessionEstablished(with: record)
         circle.peerEstablished(record.id, into: &outgoing)
         greetPolicyPeer(record)
+        groups.peerLost(record.id)
         accounting.client.peerEstablished(record.id, accounting.journal, into: &outgoing)
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
@@ -271,6 +274,7 @@ extension Node {
         kademlia.peerClosed(peer, at: now, into: &outgoing)
         gossip.peerClosed(peer, at: now, into: &outgoing)
         circle.peerClosed(peer)
+        groups.peerLost(peer)
         if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
         tasks.peerLost(peer, at: now)
         guard reason != .idle, reason != .evicted else { return }

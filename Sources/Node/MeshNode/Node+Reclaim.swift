@@ -20,6 +20,7 @@ extension Node {
             sensedPresence = presence
             note(.presence(presence))
             dismissTasks()
+            dismissLeaders()
             if self.presence == .idle { dismissStages(at: now) }
             if wasIdle, self.presence != .idle { reclaim(at: now) }
             if !wasIdle, self.presence == .idle { resume(at: now) }
@@ -39,6 +40,7 @@ extension Node {
         }
         sensedPresence = .leaving
         dismissTasks()
+        dismissLeaders()
         stateChanged = true
         settle(at: now, into: &outbox)
     }

@@ -1,6 +1,7 @@
 internal import Accounting
 internal import Circle
 internal import Gossip
+internal import Groups
 internal import Identity
 internal import Kademlia
 internal import Pieces
@@ -213,13 +214,21 @@ extension Node {
         case .stepDone(let step):
             guard router.contains(step.request) else { return }
             router.stepDone(in: step.request)
+            leadAsClient(for: step.request, at: now)
             report(.stepDone(step), of: step.request)
         case .stepDelivered(let id, let index, let positions):
             account(forDelivered: positions, stepIndex: index, of: id, at: now)
         case .ended(let id):
             accounting.client.close(id.number, &accounting.journal, at: now, into: &outgoing)
         case .stepComputed(let step): account(forComputed: step, at: now)
-        case .receipt(let receipt): emit(event: .receiptArrived(receipt))
+        case .receipt(let receipt):
+            for (stage, status) in accounting.client.groups(of: receipt.request.number) {
+                emit(event: .groupReported(receipt.request, stage: stage, status))
+            }
+            if isTransient, let own = groups.weights.flatMap({ groups.status(for: $0.model) }) {
+                emit(event: .groupReported(receipt.request, stage: id, own))
+            }
+            emit(event: .receiptArrived(receipt))
         case .hopReport(let report): emit(event: .hopMeasured(report))
         case .testimony(let attestation, let peer):
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
@@ -248,12 +257,16 @@ extension Node {
                 circle.request(offer.model, isServed: true)
             }
             updateStageCounts(at: now)
+            leadLayers(of: offer.model, at: now)
+            respectPrivacy()
+        case .compute(let offer, _): leadLayers(of: offer.model, at: now)
         case .closeCache:
+            respectPrivacy()
             updateStageCounts(at: now)
             note(ofPeer: .stageClosed, at: now)
             // With the last stage gone, a pending release of layers can happen now.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }
-        case .compute, .exportCache, .importCache: break
+        case .exportCache, .importCache: break
         }
     }
 
@@ -262,6 +275,7 @@ extension Node {
         switch event {
         case .opened:
             report(.opened(pipelines.client.chain(of: id)), of: id)
+            leadAsClient(for: id, at: now)
             considerCheck(of: id, at: now)
         case .overdue: askSpares(of: id, at: now)
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)

@@ -1,6 +1,7 @@
 internal import Accounting
 internal import Circle
 internal import Gossip
+internal import Groups
 public import Identity
 internal import Kademlia
 internal import Pieces
@@ -36,6 +37,7 @@ public struct Node: ~Copyable, Core {
     var workerSearch = WorkerSearch()
     var accounting: NodeAccounts
     var circle: CircleCore
+    var groups: GroupCore
     var membership = MembershipCore()
     var policies: PolicyCore
     var duties: FleetDuties
@@ -112,6 +114,7 @@ public struct Node: ~Copyable, Core {
             keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
         let isClient = settings.flags.contains(.transient)
         circle = CircleCore(own: keys.id, isClient: isClient, settings: settings.circle)
+        groups = GroupCore(entropy: entropy)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
         duties = FleetDuties(own: keys.id, settings: settings)
         sharing = ModelSharing(takesModels: settings.circle.takesModels && !isClient)

@@ -1,4 +1,5 @@
 public import Circle
+public import Groups
 public import Identity
 public import Pieces
 public import Pipelines
@@ -62,6 +63,9 @@ public enum NodeEffect: Sendable {
 
     /// Do this node's work on tasks, then call `Node.answerInquiry` or `Node.taskEnded`.
     case task(TaskWork)
+
+    /// Share matmuls with other computers, then call `Node.groupOpened` or `Node.helpPrepared`.
+    case group(GroupWork)
 
     // Results.
 

@@ -37,6 +37,8 @@ public enum NodeEvent: Sendable {
     /// A stage's measurements of the network link on which it sent a request's activations. They
     /// arrive before that stage's receipt.
     case hopMeasured(HopReport)
+    /// The helpers of a request's stage or of this client, reported before a receipt.
+    case groupReported(RequestID, stage: NodeID, GroupStatus)
 
     // Peers.
 

@@ -35,6 +35,8 @@ public enum NodeLogEntry: Hashable, Sendable {
     /// it never identifies a client.
     case stageOpened(LayerRange)
     case stageClosed
+    /// A computer that helped with this node's matmuls disagreed with it about a result.
+    case helperFaulty(NodeID)
     case addressLearned(PeerAddress)
     case chunkRefused(root: Digest)
     case evicted(model: String, pieceCount: Int)

@@ -1,5 +1,6 @@
 public import Accounting
 internal import Gossip
+internal import Groups
 internal import Kademlia
 internal import Pieces
 internal import Pipelines
@@ -18,6 +19,7 @@ public struct NodeMetrics: Sendable {
     let policies: PolicyCounters
     let pieces: PieceCounters
     let pipelines: PipelineCounters
+    let groups: GroupCounters
     public let accounting: AccountingCounters
     public let tasks: TaskCounters
 
@@ -29,6 +31,7 @@ public struct NodeMetrics: Sendable {
             ModuleCounters("pipelines", pipelines), ModuleCounters("node", node),
             ModuleCounters("accounting", accounting), ModuleCounters("sent", node.sent),
             ModuleCounters("policies", policies), ModuleCounters("tasks", tasks),
+            ModuleCounters("groups", groups),
         ]
     }
 }
@@ -39,7 +42,7 @@ extension Node {
         NodeMetrics(
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
             gossip: gossip.counters, policies: policies.counters,
-            pieces: pieceCore.counters, pipelines: pipelines.counters,
+            pieces: pieceCore.counters, pipelines: pipelines.counters, groups: groups.counters,
             accounting: accounting.journal.counters, tasks: tasks.output.counters)
     }
 }
@@ -101,7 +104,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         case .pieces: pieces += count
         case .pipelines: pipelines += count
         case .reachability: reachability += count
-        case .circle: circle += count
+        case .circle, .groups: circle += count
         case .accounting, .collection: accounting += count
         case .policies: policies += count
         case .tasks: tasks += count

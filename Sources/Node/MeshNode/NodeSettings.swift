@@ -1,6 +1,7 @@
 public import Accounting
 public import Circle
 public import Gossip
+public import Groups
 public import Identity
 public import Kademlia
 public import Placement
@@ -64,6 +65,10 @@ public struct NodeSettings: Sendable {
     public typealias ResidentByteCounts = @Sendable (ModelManifest, _ percent: Int) -> [UInt64]?
     /// The driver's memory for KV caches, which the node announces.
     public var cacheByteCount: Int?
+    /// Whether the node shares matmuls with other computers, which its driver has to support.
+    public var tensorParallelism = TensorParallelism.off
+    /// Whether a GPU runs the node's layers, which helpers would not make faster.
+    public var hasGPU = false
     public var trust = TrustSettings()
     public var circle = CircleSettings()
     /// The hours, threads and daily traffic to which the owner limits the node. The driver enforces
@@ -81,7 +86,11 @@ public struct NodeSettings: Sendable {
     }
 
     var capabilities: Capabilities {
-        [.quantizedCache, .tentativeSteps, expertMemoryPercent < 100 ? .readsExperts : []]
+        [
+            .quantizedCache, .tentativeSteps, .tensorParallel,
+            expertMemoryPercent < 100 ? .readsExperts : [],
+            trust.privateLayerCount > 0 ? .privateLayers : [],
+        ]
     }
 
     /// The memory that each of a model's layers takes on this node.

@@ -42,7 +42,8 @@ extension World {
         case .keepCertificate: break
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
             .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .checkDeposit,
-            .discardDeposit, .policy, .keepTaskEvidence, .keepInventories, .deleteModel, .setPause:
+            .discardDeposit, .policy, .keepTaskEvidence, .keepInventories, .deleteModel, .setPause,
+            .group:
             break
         }
     }
@@ -63,7 +64,7 @@ extension World {
         case .keepSeeds(let records): simulated.keptPeers = records
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed, .pieceHandedOff, .inventoriesChanged, .receiptArrived, .hopMeasured,
-            .statesArrived, .note:
+            .groupReported, .statesArrived, .note:
             break
         }
     }

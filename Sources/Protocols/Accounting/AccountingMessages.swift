@@ -50,6 +50,40 @@ public struct Claim: Hashable, Sendable {
     }
 }
 
+/// The message in which a stage names its helpers, and the part of its work that each has done.
+public struct GroupClaim: Hashable, Sendable {
+    public var number: UInt64
+    public var seat: Int
+    public var status: GroupStatus
+    /// The work on the request so far of each helper in `status`.
+    public var milliunits: [UInt64]
+
+    public init(number: UInt64, seat: Int, status: GroupStatus, milliunits: [UInt64]) {
+        precondition(milliunits.count == status.helpers.count)
+        (self.number, self.seat, self.status, self.milliunits) = (number, seat, status, milliunits)
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes.dropFirst())
+        number = try reader.readUInt64()
+        seat = try reader.readCount(limit: Int(UInt32.max))
+        status = try GroupStatus(from: &reader)
+        milliunits = []
+        for _ in status.helpers { milliunits.append(try reader.readVarint()) }
+        try reader.finish()
+    }
+
+    public var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(MessageKind.groupClaim.rawValue)
+        writer.write(number)
+        writer.writeVarint(seat)
+        status.write(into: &writer)
+        for count in milliunits { writer.writeVarint(count) }
+        return writer.bytes
+    }
+}
+
 /// The message in which a client sends a voucher to a stage, and says which work it is for.
 public struct Payment: Hashable, Sendable {
     public var voucher: Voucher

@@ -1,6 +1,6 @@
 public import Identity
 public import Primitives
-internal import Wire
+public import Wire
 
 /// A client's side of accounting: counts the steps that came back from each stage of its requests,
 /// and signs vouchers for the stages' claims, but never for more than its own count.
@@ -40,6 +40,12 @@ public struct ClientAccounts: Sendable {
         var claims: [Claim] = []
         var paid: UInt64 = 0
         var hasFinalClaim = false
+        /// What a stage has last said about its helpers, and what each of those has been paid.
+        var group: GroupClaim?
+        var paidHelpers = OrderedTable<NodeID, UInt64>()
+
+        /// The work that the client has seen and not signed for.
+        var unpaid: UInt64 { meter.milliunits - paidHelpers.values.reduce(paid, +) }
     }
 
     private struct Account: Sendable {
@@ -80,7 +86,7 @@ public struct ClientAccounts: Sendable {
             account.deadline != .never
                 && account.seats.values.contains {
                     $0.uncounted.upperBound == .max && !$0.hasFinalClaim
-                        && $0.paid < $0.meter.milliunits
+                        && $0.unpaid > 0
                 }
         }
     }
@@ -200,6 +206,26 @@ public struct ClientAccounts: Sendable {
         pay(claim.number, &journal, at: now, into: &outgoing)
     }
 
+    /// Handles a stage's statement about its helpers, who are paid together with its next claim.
+    public mutating func receive(
+        groupClaim bytes: [UInt8], from peer: NodeID, _ journal: inout Journal
+    ) {
+        guard let claim = try? GroupClaim(decoding: bytes),
+            accounts[claim.number]?.seats[claim.seat]?.stage.record.id == peer
+        else {
+            journal.counters.rejected += 1
+            return
+        }
+        accounts.update(claim.number) { $0.seats.update(claim.seat) { $0.group = claim } }
+    }
+
+    /// What the stages of a request have last said about their helpers.
+    public func groups(of number: UInt64) -> [(stage: NodeID, status: GroupStatus)] {
+        (accounts[number]?.seats.values ?? []).compactMap { seat in
+            seat.group.map { (seat.stage.record.id, $0.status) }
+        }
+    }
+
     /// Signs for those of a request's claims whose steps have all come back or never will.
     private mutating func pay(
         _ number: UInt64, _ journal: inout Journal, at now: Instant,
@@ -212,8 +238,8 @@ public struct ClientAccounts: Sendable {
             let due = seat.claims.filter { $0.nextStepIndex <= limit }.map(\.milliunits)
             guard let claimed = due.max(), let payee = seat.stage.payee else { continue }
             seat.claims.removeAll { $0.nextStepIndex <= limit }
-            if claimed > seat.meter.milliunits { journal.counters.claimsReduced += 1 }
-            let total = min(claimed, seat.meter.milliunits)
+            let total = min(claimed, seat.paid + seat.unpaid)
+            if total < claimed { journal.counters.claimsReduced += 1 }
             let peer = seat.stage.record.id
             if total > seat.paid {
                 let key = TabKey(stage: peer, customer: account.customer)
@@ -223,7 +249,26 @@ public struct ClientAccounts: Sendable {
                     voucher, number: number, seat: seat.stage.seat, milliunits: total)
                 outgoing.send(payment.encoded, to: peer)
             }
+            payHelpers(of: &seat, for: account.customer, &journal, at: now, into: &outgoing)
             accounts.update(number) { $0.seats[seat.stage.seat] = seat }
+        }
+    }
+
+    /// Signs for the helpers' parts of a stage's work, as far as the stage has left any unclaimed.
+    private mutating func payHelpers(
+        of seat: inout Seat, for customer: CustomerID, _ journal: inout Journal, at now: Instant,
+        into outgoing: inout MessageQueue
+    ) {
+        guard let group = seat.group else { return }
+        for (helper, claimed) in zip(group.status.helpers, group.milliunits) {
+            let paid = seat.paidHelpers[helper.node] ?? 0
+            let due = min(claimed - min(claimed, paid), seat.unpaid)
+            guard due > 0, paid > 0 || seat.paidHelpers.count < GroupStatus.helperCountMaximum
+            else { continue }
+            seat.paidHelpers[helper.node] = paid + due
+            let key = TabKey(stage: helper.node, customer: customer)
+            let voucher = sign(due, on: key, to: helper.payee, &journal, at: now)
+            outgoing.send(Payment(voucher).encoded, to: helper.node)
         }
     }
 

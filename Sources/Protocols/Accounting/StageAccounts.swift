@@ -1,6 +1,6 @@
 internal import Identity
 public import Primitives
-internal import Wire
+public import Wire
 
 /// A stage's side of accounting: counts its work for each request, claims it from the client,
 /// checks the client's vouchers, and limits the work that a paying client leaves unsigned.
@@ -27,6 +27,10 @@ public struct StageAccounts: Sendable {
         /// which signs nothing.
         let payer: NodeID?
         var meter: WorkMeter
+        /// The request's model, if its client pays helpers.
+        let groupModel: Digest?
+        /// The stage's helpers, including those that have left, and their part of its work.
+        var group: GroupClaim?
         var nextStepIndex = 0
         var tokenCount = 0
         var replayedCount = 0
@@ -38,9 +42,42 @@ public struct StageAccounts: Sendable {
         /// When a running request's next claim is due, or when an ended request's account closes.
         var deadline = Instant.never
 
+        /// The work that the stage claims for itself.
+        var milliunits: UInt64 { meter.milliunits - (group?.milliunits.reduce(0, +) ?? 0) }
+
         var unsignedTokenCount: Int {
-            let all = meter.milliunits
+            let all = milliunits
             return all == 0 ? 0 : Int(UInt128(tokenCount) * UInt128(all - paid) / UInt128(all))
+        }
+
+        /// Credits helpers with their shares of some work. Returns whether the state of any has
+        /// changed.
+        mutating func share(_ work: UInt64, among status: GroupStatus) -> Bool {
+            var claim =
+                group
+                ?? GroupClaim(
+                    number: request.number, seat: seat, status: GroupStatus(), milliunits: [])
+            let states = claim.status.helpers.map(\.state)
+            for (index, helper) in claim.status.helpers.enumerated()
+            where !status.helpers.contains(where: { $0.node == helper.node }) {
+                claim.status.helpers[index].state = .silent
+            }
+            var left = work
+            for helper in status.helpers {
+                var index = claim.status.helpers.firstIndex { $0.node == helper.node }
+                if index == nil, claim.milliunits.count < GroupStatus.helperCountMaximum {
+                    index = claim.milliunits.count
+                    claim.status.helpers.append(helper)
+                    claim.milliunits.append(0)
+                }
+                guard let index else { continue }
+                let part = min(left, work * UInt64(helper.share) / 1_000)
+                (claim.status.helpers[index], left) = (helper, left - part)
+                claim.milliunits[index] += part
+            }
+            claim.status.speedPercent = status.speedPercent
+            group = claim
+            return claim.status.helpers.map(\.state) != states
         }
     }
 
@@ -108,25 +145,39 @@ public struct StageAccounts: Sendable {
     // MARK: work
 
     /// Starts to count a stage's work on a request.
-    public mutating func open(_ request: Request, seat: Int, payer: NodeID?, meter: WorkMeter) {
-        running[request] = Account(request: request, seat: seat, payer: payer, meter: meter)
+    ///
+    /// - Parameter groupModel: The request's model, if its client can pay the stage's helpers.
+    public mutating func open(
+        _ request: Request, seat: Int, payer: NodeID?, meter: WorkMeter, groupModel: Digest? = nil
+    ) {
+        running[request] = Account(
+            request: request, seat: seat, payer: payer, meter: meter, groupModel: groupModel)
     }
+
+    public func groupModel(of request: Request) -> Digest? { running[request]?.groupModel }
 
     /// Counts tokens that a stage has processed, and claims its work if enough has accumulated.
     ///
+    /// - Parameter group: The helpers that took part, and their shares.
     /// - Returns: False if the stage should end the request, because its client has stopped
     /// signing.
     public mutating func add(
-        _ positions: Range<Int>, as pass: WorkMeter.Pass, stepIndex: Int, of request: Request,
+        _ positions: Range<Int>, as pass: WorkMeter.Pass, stepIndex: Int, group: GroupStatus? = nil,
+        of request: Request,
         _ journal: inout Journal, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
         guard var account = running[request] else { return true }
         var tally = WorkTally()
-        let before = account.meter.milliunits
+        let (before, whole) = (account.milliunits, account.meter.milliunits)
         account.meter.add(positions, as: pass)
+        if let group, account.share(account.meter.milliunits - whole, among: group),
+            let changed = account.group
+        {
+            outgoing.send(changed.encoded, to: request.client)
+        }
         tally.requestCount = account.tokenCount == 0 ? 1 : 0
         (tally.tokenCount, tally.milliunits) = (
-            UInt64(positions.count), account.meter.milliunits - before
+            UInt64(positions.count), account.milliunits - before
         )
         journal.add(tally)
         account.tokenCount += positions.count
@@ -163,9 +214,10 @@ public struct StageAccounts: Sendable {
         guard account.payer != nil else { return }
         let claim = Claim(
             number: account.request.number, seat: account.seat,
-            nextStepIndex: account.nextStepIndex, milliunits: account.meter.milliunits,
+            nextStepIndex: account.nextStepIndex, milliunits: account.milliunits,
             isFinal: isFinal)
         let client = account.request.client
+        if let group = account.group { outgoing.send(group.encoded, to: client) }
         outgoing.send(claim.encode(for: client, keys: journal.keys), to: client)
         journal.counters.claimsSent += 1
     }
@@ -178,7 +230,7 @@ public struct StageAccounts: Sendable {
         into outgoing: inout MessageQueue
     ) {
         guard var account = running.remove(request), account.payer != nil,
-            account.paid < account.meter.milliunits
+            account.paid < account.milliunits
         else { return }
         if isConnected { claim(&account, isFinal: true, &journal, into: &outgoing) }
         account.deadline = now + AccountingSettings.settlementTime
@@ -234,7 +286,7 @@ public struct StageAccounts: Sendable {
             var account = ended[index]
             confirmed = apply(payment, to: &account, at: now)
             ended[index] = account
-            if account.paid == account.meter.milliunits { ended.remove(at: index) }
+            if account.paid == account.milliunits { ended.remove(at: index) }
         }
         var tally = WorkTally()
         tally.confirmedMilliunits = confirmed
@@ -264,7 +316,7 @@ public struct StageAccounts: Sendable {
     {
         let (id, total) = (payment.voucher.tabID, payment.voucher.milliunits)
         let due =
-            max(account.paid, min(payment.milliunits, account.meter.milliunits)) - account.paid
+            max(account.paid, min(payment.milliunits, account.milliunits)) - account.paid
         if !tabs.contains(id), tabs.count == Limits.tabCount {
             let oldest = tabs.values.indices.min { tabs.values[$0].usedAt < tabs.values[$1].usedAt }
             _ = oldest.map { tabs.remove(tabs.keys[$0]) }

@@ -1,4 +1,4 @@
-internal import Identity
+public import Identity
 public import Primitives
 public import Wire
 
@@ -56,6 +56,10 @@ public struct StageServer: ~Copyable {
 
     /// The entry of each request for which this node is running a stage.
     public var entries: [NodeID] { requests.keys.map(\.entry) }
+
+    public func hasEntry(with capability: Capabilities) -> Bool {
+        requests.values.contains { $0.offer.entryRecord.capabilities.contains(capability) }
+    }
 
     /// The number of inference requests for one model for which this node is running a stage.
     public func stageCount(of model: Digest) -> Int {

@@ -68,7 +68,7 @@ extension MessageKind {
             .channelOpened, .certificates:
             30 + byteCount / 2
         case .revocations, .policy: 100 + byteCount / 100
-        case .claim, .voucher: 100
+        case .claim, .voucher, .groupClaim, .askHelp: 100
         case .askVouchers: 1_000
         case .policyVersion, .askPolicy, .askStatus: 30
         case .askWorker, .askInventory: 300
@@ -86,7 +86,8 @@ extension MessageKind {
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
-            .askBlob, .blobPart, .sharesBlobs, .blobProgress, .rowsCached:
+            .askBlob, .blobPart, .sharesBlobs, .blobProgress, .rowsCached, .helpGranted,
+            .helpDeclined:
             nil
         }
     }

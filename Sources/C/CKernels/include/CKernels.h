@@ -65,6 +65,15 @@ struct bored_input_group {
 size_t bored_group_stride(size_t input_count);
 /// Quantizes `count` activations of one row to 8 bits. `count` must be a multiple of 32.
 void bored_quantize(int level, const float *x, size_t count, struct bored_input_group *groups);
+/// The size of a group on the wire: its quants, then its scale.
+#define BORED_PACKED_GROUP 36
+/// Converts `count` quantized activations to and from their form on the wire.
+void bored_pack_groups(const struct bored_input_group *groups, size_t count, void *bytes);
+void bored_unpack_groups(const void *bytes, size_t count, struct bored_input_group *groups);
+/// Writes the quants of 32 activations and their largest magnitude, in `BORED_PACKED_GROUP` bytes.
+void bored_pack_rounded(int level, const float *x, void *bytes);
+/// Reads those as 32 values, which quantize to exactly the same group as the original ones.
+void bored_unpack_rounded(const void *bytes, float *x);
 /// Computes the quantization error y = x - quants * scale for `count` activations of one row.
 void bored_quantize_rest(
     const float *x, const struct bored_input_group *groups, size_t count, float *y);

@@ -9,6 +9,9 @@ public struct ModelPlan: Sendable {
     public let placement: MeshPlan
     /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
     public let speed: SpeedForecast?
+    /// The expected tokens per second with tensor parallelism, and the computers that take part.
+    /// Nil if that would gain nothing.
+    public private(set) var group: (generation: Double, memberCount: Int)?
     /// A slower way to run a model that does not fit, if there is one.
     public let diskOffer: DiskOffer?
     private let nodes: [PlanNode]
@@ -43,6 +46,10 @@ public struct ModelPlan: Sendable {
             : try DiskOffer(workload, shape: model.outline.shape, nodes: nodes) {
                 try measure?(model.outline)
             }
+        guard let here, let speed else { return }
+        let forecast = GroupForecast(workload, stages: placement.stages, nodes: nodes, here: here)
+        let generation = 1 / (1 / speed.generation - forecast.savedSeconds)
+        if generation >= 1.05 * speed.generation { group = (generation, forecast.memberCount) }
     }
 
     public var option: QuantizationOption {

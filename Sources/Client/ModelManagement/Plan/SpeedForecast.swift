@@ -24,7 +24,7 @@ public struct SpeedForecast: Hashable, Sendable {
     /// A node's figure is no more precise, and the slowest stage would pass its error on in full.
     private static let similarSpeeds = (2.0 / 3)...1.5
     /// The longest round trip that counts as a local network.
-    private static let localRoundTripSeconds = 0.01
+    static let localRoundTripSeconds = 0.01
     /// The assumed rates of an unmeasured link: 1 Gbit/s on a local network, 20 Mbit/s beyond it.
     private static let localBytesPerSecond = 125e6
     private static let uplinkBytesPerSecond = 2.5e6

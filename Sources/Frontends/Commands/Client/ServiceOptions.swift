@@ -36,7 +36,7 @@ enum ServiceOptions {
             .init(
                 "cache", .value("SIZE"),
                 "memory for local KV caches (default: a quarter of RAM)"),
-            .threads, .kernel, .config,
+            .threads, .kernel, .tensorParallel, .config,
         ])
 
     /// Builds the settings of a client for prompts that keeps looking for peers.
@@ -110,6 +110,7 @@ enum ServiceOptions {
                 runsOwnLayers: settings.list("peer").isEmpty)
         session.loop.threadCount = try settings.threadCount()
         session.loop.kernels = try settings.kernels()
+        session.loop.node.tensorParallelism = try settings.tensorParallelism()
         if let limit = try settings.byteCount("cache") { session.loop.cacheByteLimit = limit }
         session.loop.warn = { Console.note("(\($0))") }
         if !isAlone {

@@ -30,6 +30,10 @@ extension OptionSpecification {
         "kernel", .value("LEVEL"),
         "SIMD target: scalar, avx2, avx512bw, avx512, neon, dotprod or i8mm (default: the best "
             + "that the CPU supports)")
+    static let tensorParallel = OptionSpecification(
+        "tensor-parallel", .value("MODE"),
+        "share matmuls with the fleet's computers on the local network: auto (where that is "
+            + "faster), on or off", standard: "auto")
 
     static let activations = OptionSpecification(
         "activations", .value("FORMAT"),

@@ -60,8 +60,7 @@ enum OptionGroups {
         "when to serve others": OptionSpecification.policy.map(\.name),
         "speed": [
             "threads", "kernel", "device", "device-memory", "cache", "keep", "draft", "activations",
-            "kv-cache", "expert-memory", "draft-limit",
-            "as",
+            "kv-cache", "expert-memory", "draft-limit", "tensor-parallel", "as",
         ],
         "network": [
             "peer", "join", "fleet", "swarm", "region", "advertise", "no-local-discovery",

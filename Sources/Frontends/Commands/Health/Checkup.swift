@@ -10,6 +10,7 @@ import Platform
 import Presence
 import Primitives
 import Runtime
+import Sensors
 import Store
 import Wire
 import Workloads
@@ -56,6 +57,7 @@ struct Checkup {
         if let running {
             mesh.isHeld = running.presence != Presence.idle.word && !servesFleet
             mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)
+            findings += groupFindings(running)
         }
         if let fleet { findings.append(fleet.finding) }
         if fleet?.isShutOut != true { findings += Diagnosis.mesh(mesh) }
@@ -90,6 +92,11 @@ struct Checkup {
         return Checkup(
             findings: findings, isUnanswered: isUnanswered, isInFleet: fleet != nil, fleet: snapshot
         )
+    }
+
+    private static func groupFindings(_ report: PresenceReport) -> [Finding] {
+        report.signals.filter { $0.name == PresenceReport.groupSignal }
+            .map { Finding("this node", .good, $0.value) }
     }
 
     private static func storeFaults(_ here: Surroundings, _ own: FleetSnapshot.Member?) -> [Finding]

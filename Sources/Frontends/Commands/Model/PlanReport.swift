@@ -79,6 +79,12 @@ extension ModelPlan {
             rows.append(["prompt", "about \(Self.text(speed.prompt)) tokens/s \(prompt)"])
             rows.append(["generation", "about \(Self.text(speed.generation)) tokens/s"])
         }
+        if let (generation, count) = group {
+            rows.append([
+                "tensor parallel",
+                "about \(Self.text(generation)) tokens/s if \(count) computers share a cable",
+            ])
+        }
         if let (drafter, speedup) = drafter(in: store), speedup >= 1.1 {
             rows.append([
                 "with drafts", "about \(decimal(speedup, 1)) times as fast, " + text(drafter),
@@ -192,6 +198,12 @@ extension ModelPlan {
         if let speed {
             line.add("promptTokensPerSecond", speed.prompt)
             line.add("tokensPerSecond", speed.generation)
+        }
+        if let (generation, count) = group {
+            var object = JSONLine()
+            object.add("tokensPerSecond", generation)
+            object.add("computers", count)
+            line.add("tensorParallel", raw: object.text)
         }
         if let (drafter, speedup) = drafter(in: store) {
             var object = JSONLine()

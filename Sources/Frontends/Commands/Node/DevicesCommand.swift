@@ -1,6 +1,7 @@
 import Devices
 import Engine
 import Glibc
+import Groups
 import JSON
 import Platform
 import Primitives
@@ -128,6 +129,14 @@ extension Settings {
         }
         guard string("kernel") != nil else { return .best(device: device) }
         return Kernels(level: try kernelLevel(), device: device)
+    }
+
+    func tensorParallelism() throws -> TensorParallelism {
+        let word = string("tensor-parallel")?.trimmingSpaces.lowercased() ?? "auto"
+        guard let mode = TensorParallelism(rawValue: word) else {
+            throw UsageError("--tensor-parallel takes auto, on or off.")
+        }
+        return mode
     }
 
     /// Among the GPUs that match `--device`, picks the best that passes the self-test for

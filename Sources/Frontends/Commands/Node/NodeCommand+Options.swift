@@ -58,7 +58,7 @@ extension NodeCommand {
                 "how long to keep a request's KV cache for the same client's next request",
                 standard: "600"),
             .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
-            .jobs, .threads, .kernel,
+            .jobs, .threads, .kernel, .tensorParallel,
         ] + OptionSpecification.policy + OptionSpecification.watching + [.config, .json],
         notes: [
             "example: bored node --peer 192.0.2.7:7777 --model boredling",
@@ -90,6 +90,7 @@ extension NodeCommand {
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
+        loop.node.tensorParallelism = try settings.tensorParallelism()
         loop.node.expertMemoryPercent = try settings.percentage("expert-memory", in: 1...100) ?? 100
         loop.jobs = try settings.jobPermission()
         let cache = try settings.byteCount("cache")

@@ -78,6 +78,11 @@ struct NodeLog {
         case .released(let model): write("released", model)
         case .stageOpened(let layers): write("stage", "layers \(layers.inclusiveText)")
         case .stageClosed: write("closed", "a stage")
+        case .helperFaulty(let id):
+            write(
+                "failed",
+                "\(names().label(of: id)) and this computer disagree about a matmul, so they share "
+                    + "none for a day. Check the memory and disk of both")
         case .addressLearned(let address): write("address", "peers see this node at \(address)")
         case .evicted(let model, let count):
             write("evicted", "\(count) pieces of \(model) to free space; peers still hold them")

@@ -41,9 +41,10 @@ enum PresenceCommand: Command {
             isRunning
             ? ["the node is \(state) (for \(durationText(seconds: report.seconds)))"]
             : ["no local node is running; it would be \(state)"]
-        // Unavailable signals appear only with `--explain`. Reachability is a full sentence, so it
-        // goes below the table.
-        let reach = report.signals.filter { $0.name == PresenceReport.reachSignal }
+        // Unavailable signals appear only with `--explain`. Full sentences go below the table.
+        let reach = report.signals.filter {
+            [PresenceReport.reachSignal, PresenceReport.groupSignal].contains($0.name)
+        }
         let signals = report.signals.filter {
             (explains || ($0.value != "-" && $0.isTelling)) && !reach.contains($0)
         }

@@ -122,8 +122,35 @@ final class AnswerPrinter {
         if let drafter = stats.drafter, stats.draftedCount > 0 {
             Console.note("(drafter: \(drafter))")
         }
+        for (stage, group) in groups(of: answer) {
+            let leader = stage == own ? "this process" : names.label(of: stage)
+            Console.note("(\(leader): \(group.sentence(naming: names.label)))")
+        }
         for hop in stats.hops { Console.note("(\(text(of: hop)))") }
         Console.note("(\(words.joined(separator: ", ")), seed \(answer.seed))")
+    }
+
+    private func groups(of answer: Answer) -> [(stage: NodeID, status: GroupStatus)] {
+        let others = answer.chain.map(\.node).filter { $0 != own }
+        return ([own].compactMap { $0 } + others).compactMap { node in
+            answer.stats.groups[node].map { (node, $0) }
+        }
+    }
+
+    private func object(_ stage: NodeID, _ group: GroupStatus) -> JSONLine {
+        var object = JSONLine()
+        object.add("stage", stage.description)
+        object.add("isActive", group.isActive)
+        if group.speedPercent > 0 { object.add("speedup", Double(group.speedPercent) / 100) }
+        let helpers = group.helpers.map { helper in
+            var object = JSONLine()
+            object.add("node", helper.node.description)
+            object.add("state", "\(helper.state)")
+            object.add("share", Double(helper.share) / 1_000)
+            return object
+        }
+        object.add("helpers", helpers)
+        return object
     }
 
     private func text(of hop: HopReport) -> String {
@@ -187,6 +214,7 @@ final class AnswerPrinter {
         object.add("topK", answer.sampling.topK)
         object.add("minP", raw: JSONText.number(answer.sampling.minP))
         object.add("hops", stats.hops.map(self.object))
+        object.add("groups", groups(of: answer).map { self.object($0, $1) })
         line.add("stats", object)
         return line
     }

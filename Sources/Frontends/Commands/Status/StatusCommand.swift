@@ -29,7 +29,7 @@ enum StatusCommand: Command {
         let replaced =
             ["models in the mesh"] + (served != nil || needsServer ? ["fleet"] : [])
             + (listing.computers.count > 1 ? ["other nodes"] : [])
-        let warnings = ["limits", "local network", "web UI", "service", "jobs"]
+        let warnings = ["limits", "local network", "web UI", "service", "jobs", "this node"]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)
             return (finding.outcome == .fault || isWarning) && !replaced.contains(finding.subject)

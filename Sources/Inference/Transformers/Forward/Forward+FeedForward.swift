@@ -104,9 +104,18 @@ extension Forward {
     ) {
         let isGated = shape.feedForward.isGated
         let stride = isGated ? 2 * weights.width : weights.width
-        multiply(weights.input, rowCount, stride: stride, &scratch, pool)
-        addBiases(weights.inputBiases, rowCount, stride: stride, to: &scratch.wide, pool)
-        activate(rowCount, width: weights.width, isGated: isGated, &scratch, pool)
+        // Helpers that also apply the activation send back a seventh of the bytes.
+        let isShared =
+            isGated && weights.down.format.isQuantized && weights.inputBiases.isEmpty
+            && shape.feedForward.limit == nil
+            && kernels.shareGated(
+                weights.input, shape.feedForward.activation, by: scratch.normed, rowCount: rowCount,
+                into: &scratch.inner, spare: &scratch.wide, scratch: &scratch.product, pool: pool)
+        if !isShared {
+            multiply(weights.input, rowCount, stride: stride, &scratch, pool)
+            addBiases(weights.inputBiases, rowCount, stride: stride, to: &scratch.wide, pool)
+            activate(rowCount, width: weights.width, isGated: isGated, &scratch, pool)
+        }
         projectOut(weights.down, bias: weights.downBias, rowCount, &scratch, pool)
     }
 

@@ -65,9 +65,16 @@ package struct ModelCatalog: Sendable {
 
     /// Whether a piece without a manifest fits in the disk quota. One that is at least partly on
     /// disk as part of a model is counted already.
-    func hasRoom(forDeposit piece: PieceEntry) -> Bool {
-        places(of: piece.root).contains { models[$0.model]?.takesSpace(piece: $0.index) == true }
-            || downloadedByteCount + piece.byteCount <= diskByteLimit ?? .max
+    func hasRoom(forDeposit piece: PieceEntry) -> Bool { hasRoom(for: [piece]) }
+
+    func hasRoom(for pieces: [PieceEntry]) -> Bool {
+        let new = pieces.filter { piece in
+            !places(of: piece.root).contains {
+                models[$0.model]?.takesSpace(piece: $0.index) == true
+            }
+        }
+        return new.isEmpty
+            || new.reduce(downloadedByteCount) { $0 + $1.byteCount } <= diskByteLimit ?? .max
     }
 
     func piece(withRoot root: Digest) -> PieceEntry? {
