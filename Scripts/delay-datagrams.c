@@ -12,6 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 
+// The kernel stamps datagrams only once some socket has asked for a stamp.
+__attribute__((constructor)) static void enable_stamps(void) {
+    struct timespec unused;
+    ioctl(socket(AF_INET, SOCK_DGRAM, 0), SIOCGSTAMPNS, &unused);
+}
+
 static long thread_delay(void) {
     char name[16] = "";
     prctl(PR_GET_NAME, name);

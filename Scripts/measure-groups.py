@@ -141,10 +141,10 @@ class Fleet:
             sys.exit(done.stderr)
         return json.loads(done.stdout.splitlines()[-1])
 
-    def prompt(self, token_count: int) -> Any:
+    def prompt(self, text: str) -> Any:
         return self.ask(
-            "prompt", "A car. " * 14, "--raw", "--model", "wide", "--seed", "1", "--max-tokens",
-            str(token_count), "--draft", "none", "--check", "none", "--threads", "1", "--peer",
+            "prompt", text, "--raw", "--model", "wide", "--seed", "1", "--max-tokens",
+            "32", "--draft", "none", "--check", "none", "--threads", "1", "--peer",
             self.peer, "--wait", "60")
 
 
@@ -159,7 +159,12 @@ def measure(options: argparse.Namespace, work: Path, case: str) -> None:
         fleets = [
             Fleet(stack, options.bored, hosts, work, first_port + index, *setting)
             for index, setting in enumerate(SETTINGS[case])]
-        rounds = [[fleet.prompt(48) for fleet in fleets] for _ in range(options.rounds)]
+        # Each byte is a token.
+        text = "A" if case == "delays" else "A car," * 8
+        rounds = []
+        for number in range(options.rounds):
+            order = -1 if number % 2 else 1
+            rounds.append([fleet.prompt(text) for fleet in fleets[::order]][::order])
     if len({answer["text"] for answers in rounds for answer in answers}) > 1:
         sys.exit(f"{case}: the texts differ")
     for index, (mode, delay) in enumerate(SETTINGS[case]):
