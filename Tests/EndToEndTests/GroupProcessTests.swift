@@ -75,6 +75,20 @@ import Testing
         try awaitStates(["helping", "helping", "refuses"], ids: ids)
     }
 
+    @Test func `a helper lets go of a model that is deleted`() throws {
+        let ids = try #require(try ask(["--alone"])["ids"])
+        try mesh.start(0, swarm: swarm, ["--model", "tiny", "--tensor-parallel", "on"])
+        try join(1, "den")
+        try awaitStates(["helping"], ids: ids)
+        let maps = "/proc/\(try #require(mesh.processID(1)))/maps"
+        func hasPieces() throws -> Bool {
+            try TestProcess.shell("grep models/pieces \(maps)").output.contains("models/pieces")
+        }
+        #expect(try hasPieces())
+        #expect(try mesh.run(["rm", "tiny", "--data", mesh.data(0)]).code == 0)
+        try eventually(within: .seconds(30), showing: mesh.logs) { try !hasPieces() }
+    }
+
     @Test func `private layers on a trusted node are shown to no helper`() throws {
         let ids = try #require(try ask(["--alone"])["ids"])
         try mesh.start(0, swarm: swarm, ["--model", "tiny", "--tensor-parallel", "on"])

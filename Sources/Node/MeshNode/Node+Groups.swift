@@ -16,9 +16,10 @@ public import Wire
 extension Node {
     // MARK: driver interface
 
-    /// The computers that help this node or could, and the leaders that it helps.
+    /// The computers that help this node or could, and those that it helps.
     public var group: (status: GroupStatus, leaders: [NodeID]) {
-        (groups.status, groups.helped.map(\.leader))
+        // A client's ID means nothing to users, but its computer's does.
+        (groups.status, Set(groups.helped.map { member(of: $0.leader) }).sorted())
     }
 
     /// Completes a `lead` effect with the port of the leader's socket.
@@ -127,6 +128,20 @@ extension Node {
         while emitGroupWork() {}
     }
 
+    mutating func stopLeading(_ model: Digest) {
+        if groups.weights?.model == model { groups.disband() }
+    }
+
+    /// Leaves the groups of a model that is being deleted, whose disk space is not freed while a
+    /// helper has it mapped.
+    mutating func endGroups(of model: Digest) {
+        stopLeading(model)
+        for (leader, weights, _) in groups.helped
+        where weights.model == model || sharing.aliases.resolve(weights.model) == model {
+            groups.decline(leader, .lacksWeights, into: &outgoing)
+        }
+    }
+
     /// Passes the group's next work on to the driver. Returns false if there was none.
     mutating func emitGroupWork() -> Bool {
         guard let work = groups.nextWork() else { return false }
@@ -179,9 +194,11 @@ extension Node {
             adopt(model, from: leader, at: now)
         }
         askToOffer(model, at: now)
-        for index in missing where !catalog.awaits(pieceIndex: index, of: model) {
-            apply(catalog.requestPiece(index, of: model), at: now)
+        let new = missing.filter { !catalog.awaits(pieceIndex: $0, of: model) }
+        if catalog[model] != nil, !new.isEmpty {
+            note(ofPeer: .fetching(model: manifest.name, pieceCount: new.count), at: now)
         }
+        for index in new { apply(catalog.requestPiece(index, of: model), at: now) }
         return .withheld(.fetching)
     }
 

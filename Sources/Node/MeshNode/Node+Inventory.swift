@@ -181,6 +181,7 @@ extension Node {
     mutating func forget(deleted model: Digest, at now: Instant) {
         if !isTransient { circle.forgetModel(model) }
         stopServing(model, at: now)
+        endGroups(of: model)
         apply(catalog.delete(model), at: now)
         pieceCore.withdraw(manifest: model)
     }

@@ -257,7 +257,9 @@ extension Node {
         case .rescan(let manifest): emit(.storeManifest(manifest))
         case .removePiece(let piece): emit(.removePiece(piece))
         case .load(let model, let layers): emit(.load(model: model, layers: layers))
-        case .unload(let model): emit(.unload(model: model))
+        case .unload(let model):
+            stopLeading(model)
+            emit(.unload(model: model))
         case .pieceReady(let model, let index):
             emit(event: .pieceReady(model: model, pieceIndex: index))
         case .pieceFailed(let model, let index):

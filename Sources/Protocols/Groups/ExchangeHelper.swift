@@ -25,7 +25,8 @@ public struct ExchangeHelper: Sendable {
     /// The leader whose request is arriving or being computed, and where that came from.
     private var current: (leader: Leader, address: PeerAddress)?
     private var hasFragment: [Bool]
-    private var receivedByteCount = 0
+    /// The bytes of the request that have arrived, and where the last of them end.
+    private var (receivedByteCount, receivedEnd) = (0, 0)
     private var cursor = ShareCursor()
     private var isNew = false
     private var datagram = ExchangeDatagram()
@@ -77,14 +78,19 @@ public struct ExchangeHelper: Sendable {
         if isLater {
             abandon()
             leaders[index].exchange = header.exchange
-            (current, receivedByteCount) = ((leaders[index], address), 0)
+            (current, receivedByteCount, receivedEnd) = ((leaders[index], address), 0, 0)
             for index in hasFragment.indices { hasFragment[index] = false }
         }
         let body = datagram.body
         request.bytes.overwrite(from: start, with: body.span.extracting(0..<count))
         hasFragment[header.index] = true
-        receivedByteCount += count
-        guard hasFragment[0], receivedByteCount == request.statedByteCount else { return }
+        (receivedByteCount, receivedEnd) = (
+            receivedByteCount + count, max(receivedEnd, start + count)
+        )
+        // A gap would leave part of an earlier request in this one.
+        guard receivedByteCount == receivedEnd, receivedEnd == request.statedByteCount else {
+            return
+        }
         // Further fragments would change inputs whose results have been sealed.
         for index in hasFragment.indices { hasFragment[index] = true }
         guard let share = request.decode() else { return abandon() }

@@ -123,7 +123,9 @@ final class AnswerPrinter {
             Console.note("(drafter: \(drafter))")
         }
         for (stage, group) in groups(of: answer) {
-            let leader = stage == own ? "this process" : names.label(of: stage)
+            let isStage = answer.chain.contains { $0.node == stage }
+            let leader =
+                stage != own ? names.label(of: stage) : isStage ? "this process" : "output head"
             Console.note("(\(leader): \(group.sentence(naming: names.label)))")
         }
         for hop in stats.hops { Console.note("(\(text(of: hop)))") }
