@@ -110,7 +110,7 @@ public struct GroupCore: Sendable {
         return nil
     }
 
-    /// Ends the links with a peer whose session has ended, or has begun anew.
+    /// Ends the links with a peer whose session has closed or been reestablished.
     public mutating func peerLost(_ peer: NodeID) {
         if candidates[peer]?.isShunned == false { candidates.remove(peer) }
         if let grant = grants.remove(peer) { work.append(.stopHelping(link: grant.link.number)) }
