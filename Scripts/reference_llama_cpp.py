@@ -49,7 +49,7 @@ def convert(
         if not merges_tensors:
             changes["_SHARED_INPUT_MERGES"] = ()
     if name.startswith("Qwen4"):
-        changes["no_mtp"] = True
+        changes["no_mtp"] = "mtp_num_hidden_layers" not in fields
     file_type = gguf.LlamaFileType["ALL_F32" if kind == "F32" else f"MOSTLY_{kind}"]
     # The converter recognizes the pre-tokenizers of published vocabularies only. It also writes an
     # architecture's own tensor names into a table that later conversions would use.

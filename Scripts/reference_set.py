@@ -9,6 +9,7 @@ usage: reference_set.py DIRECTORY
     architectures  the models of reference_models.py, each with its results
     rerankers      the models of reference_rerankers.py, each with its results
     vision         the models of reference_vision.py, each with its results
+    drafters       the models of reference_drafters.py, each with its results
     gradients      PEFT's gradients for some of the models above
 """
 
@@ -22,6 +23,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import reference_drafters as drafters
 import reference_families as families
 import reference_gradients as gradients
 import reference_llama_cpp as llama_cpp
@@ -271,6 +273,7 @@ def main() -> None:
     rerankers.write(root / "rerankers", corpus)
     vision.write(root / "vision", corpus)
     write_architectures(root / "architectures")
+    drafters.write(root)
     gradients.write(root)
 
 

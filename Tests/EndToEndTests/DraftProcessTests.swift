@@ -140,6 +140,41 @@ import Wire
         #expect(with.field("ids") != nil && with.field("ids") == without.field("ids"))
     }
 
+    @Test(.referenceDrafters)
+    func `a stored draft head drafts wherever the client runs the last layers`() throws {
+        let mesh = try ProcessMesh(named: "draft-head")
+        let (client, node) = (mesh.clientData, mesh.data(0))
+        for (path, name, data) in [
+            ("gemma4", "large", node), ("gemma4", "large", client), ("gemma4/head", "head", client),
+            ("gemma4-e/head.gguf", "other", client),
+        ] {
+            let source = ReferenceModels.folder + "/drafters/" + path
+            let imported = try mesh.run(["model", "import", source, "--name", name, "--data", data])
+            try #require(imported.code == 0, "\(imported.output)")
+        }
+        try mesh.start(0, ["--model", "large"])
+        try mesh.wait(for: " ready ", in: 0)
+        let peer = try mesh.address(0)
+        let wishes = ["--model", "large", "--raw", "--seed", "3", "--temperature", "1"]
+        let plain = try mesh.prompt("A car", wishes + ["--draft", "none"])
+        try #require(plain.field("ids") != nil, "\(plain.output)")
+        for drafted in [
+            try mesh.prompt("A car", wishes),
+            try mesh.prompt("A car", wishes + ["--draft", "head"]),
+            try mesh.prompt("A car", through: peer, wishes + ["--private-layers", "2"]),
+        ] {
+            #expect(drafted.output.contains(#""drafter":"head""#), "\(drafted.output)")
+            #expect(drafted.field("ids") == plain.field("ids"))
+        }
+        let remote = try mesh.prompt("A car", through: peer, wishes + ["--draft", "head"])
+        #expect(remote.output.contains("not drafting with head"), "\(remote.output)")
+        #expect(remote.field("ids") == plain.field("ids"))
+        let foreign = try mesh.prompt("A car", wishes + ["--draft", "other"])
+        #expect(foreign.code == 1 && foreign.output.contains("the draft head of another model"))
+        let misused = try mesh.prompt("A car", ["--model", "head"])
+        #expect(misused.code == 1 && misused.output.contains("head is a draft head"))
+    }
+
     @Test func `a model that is unknown or of another vocabulary can't draft, and that is said`()
         throws
     {

@@ -35,11 +35,13 @@ public enum ReferenceModels {
     }
 
     /// The sorted, relative paths of the reference models' GGUF files. Those of `architectures`,
-    /// `rerankers` and `vision` are separate sets, and are left out.
+    /// `drafters`, `rerankers` and `vision` are separate sets, and are left out.
     public static func ggufFiles() throws -> [String] {
         try FileManager.default.subpathsOfDirectory(atPath: folder + "/")
-            .filter { $0.hasSuffix(".gguf") && !$0.hasPrefix("architectures/") }
-            .filter { !$0.hasPrefix("rerankers/") && !$0.hasPrefix("vision/") }.sorted()
+            .filter { path in
+                let others = ["architectures/", "drafters/", "rerankers/", "vision/"]
+                return path.hasSuffix(".gguf") && !others.contains(where: path.hasPrefix)
+            }.sorted()
     }
 
     /// Reads a file of the reference models.
@@ -90,5 +92,12 @@ extension Trait where Self == ConditionTrait {
         .enabled(
             if: ReferenceModels.contains("reference"),
             "needs models in \(ReferenceModels.folder): make reference-models")
+    }
+
+    /// Skips a test if the reference models have no drafters, as the fixed set has none.
+    public static var referenceDrafters: Self {
+        .enabled(
+            if: ReferenceModels.contains("drafters"),
+            "needs \(ReferenceModels.folder)/drafters: make reference-models")
     }
 }

@@ -8,49 +8,38 @@ import TestVectors
 import Testing
 import Transformers
 
-/// The tokens that transformers drafts with a random model's MTP layer (mtp.py).
-private struct MTPVectors: Decodable {
-    /// One input length and the tokens drafted for it.
-    struct Case: Decodable {
-        /// The number of leading `ids` given as input.
-        var count: Int
-        var drafted: [Int]
-        /// The smallest margin between a drafted token and its runner-up.
-        var margin: Float
-    }
-
-    var ids: [Int]
-    var cases: [Case]
-}
-
 @Suite struct `the MTP layer of a model` {
     @Test(.reference, arguments: ["hf", "rand-qwen35moe-F16.gguf"])
     func `drafts what the reference drafts`(file: String) throws {
         // Generated models bring their own drafts. Tests/Vectors has those for the fixed set.
         let vectors =
             try ReferenceModels.contains("reference/mtp.json")
-            ? ReferenceModels.decode(MTPVectors.self, "reference/mtp.json")
-            : VectorFiles.load(MTPVectors.self, "mtp.json")
-        let builder = try PieceBuilder(
-            try ReferenceModels.checkpoint("random/rand-qwen35moe/" + file))
+            ? ReferenceModels.decode(DraftVectors.self, "reference/mtp.json")
+            : VectorFiles.load(DraftVectors.self, "mtp.json")
+        try check(vectors, "random/rand-qwen35moe/" + file)
+    }
+
+    @Test(
+        .referenceDrafters,
+        arguments: [("deepseek4", "")]
+            + ["qwen4exp", "glm53-published", "nemotron-published"].flatMap {
+                [($0, ""), ($0, "/model.gguf")]
+            })
+    func `drafts what the reference drafts in other families`(name: String, file: String) throws {
+        let vectors = try ReferenceModels.decode(
+            DraftVectors.self, "drafters/\(name)/reference.json")
+        try check(vectors, "drafters/" + name + file)
+    }
+
+    private func check(_ vectors: DraftVectors, _ path: String) throws {
+        let builder = try PieceBuilder(try ReferenceModels.checkpoint(path), tokenizerBytes: [])
         let model = try LocalModel(builder)
         try #require(builder.pieceCount == model.shape.layerCount + 2)
         let piece = WeightBytes(copying: try builder.build(builder.pieceCount - 1))
         let drafter = MTPDrafter(
             try MTPLayer(piece, ends: model.ends), sampling: .greedy,
             promptCount: vectors.ids.count, kernels: fastestKernels, pool: SerialFor())
-        var run = LocalRun(
-            model, kernels: fastestKernels, positionCount: vectors.ids.count, rowCountMaximum: 1)
-        for reference in vectors.cases {
-            while run.positionCount < reference.count - 1 {
-                let position = run.positionCount
-                run.append(vectors.ids[position...position])
-                drafter.read(run.hiddenRows(1), start: position)
-            }
-            let drafted = drafter.draft(
-                after: Array(vectors.ids.prefix(reference.count)), count: reference.drafted.count)
-            if reference.margin > 0.01 { #expect(drafted == reference.drafted) }
-        }
+        vectors.check(drafter, for: model)
     }
 
     @Test(.reference) func `is imported for DeepSeek V3, unless an older import is repeated`()
@@ -88,7 +77,12 @@ private struct MTPVectors: Decodable {
         #expect(try PieceBuilder(checkpoint, tokenizerBytes: []).pieceCount == 5)
     }
 
-    @Test(arguments: [SmallShape.deltaNet, .latentTwoTerms, .sinks, .sparse], [0, 1] as [Float])
+    @Test(
+        arguments: [
+            SmallShape.deltaNet, .latentTwoTerms, .sinks, .sparse, .streams, .streamsTwoTerms,
+            .mamba,
+            .kimiDelta, .compressed, .compressedTwoTerms,
+        ], [0, 1] as [Float])
     func `never changes the text`(small: SmallShape, temperature: Float) throws {
         let model = try small.model()
         let piece = RandomModel.piece(2, shape: try model.shape.mtpShape(), seed: 5)

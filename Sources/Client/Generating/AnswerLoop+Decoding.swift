@@ -156,7 +156,7 @@ extension AnswerLoop {
         case .requestOpened(_, let chain):
             note(chain, of: place, request)
             request.reportBeginning(of: place.answer, chain, model)
-            beginDrafting(request.answers[place.answer], model)
+            beginDrafting(request.answers[place.answer], of: request, model)
             sendNext(place)
         case .requestRepaired(_, let chain):
             note(chain, of: place, request)

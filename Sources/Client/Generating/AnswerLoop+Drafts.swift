@@ -9,16 +9,18 @@ import Transformers
 /// Speculative decoding: gives each response its drafter, and sends steps as drafts arrive.
 extension AnswerLoop {
     /// Chooses a response's drafter once its chain is known.
-    mutating func beginDrafting(_ answer: RunningAnswer, _ model: OpenedModel) {
+    mutating func beginDrafting(
+        _ answer: RunningAnswer, of request: RunningRequest, _ model: OpenedModel
+    ) {
         guard answer.generation.drafts == nil else { return }
         if case .none = model.draft { return }
         answer.generation.wasteLimit = settings.draftWasteLimit
         // Drafting is not batched, so under load a model costs more than it saves.
         let isBusy = scheduler.count > Limits.draftModelAnswerCount
         let make = model.modelDrafter(
-            for: answer.generation.settings, promptCount: answer.generation.answer.promptIDs.count,
-            isRemote: answer.generation.isRemote, kernels: session.loop.engine.kernels,
+            for: answer.generation, kernels: session.loop.engine.kernels,
             pool: session.loop.engine.pool)
+        if let notice = model.draftNotice(for: answer.generation) { request.reportNotice(notice) }
         if let make, !isBusy, let thread = draftThread ?? (try? WorkerThread(name: "bored-drafts"))
         {
             draftThread = thread

@@ -1,3 +1,4 @@
+import Engine
 public import Grammars
 import Mailboxes
 public import MeshNode
@@ -146,6 +147,8 @@ public final class DistributedGeneration {
     public var hasPrivateLayers: Bool { privateLayers != nil }
     /// Whether every layer of the response runs in this process.
     public var isLocal: Bool { if case .all = localLayers { true } else { false } }
+    /// The model's last layers, as far as they run in this process; nil if another runs the last.
+    public private(set) var ownLastLayers: LayerRange?
     /// Whether a response must be polled in every iteration of the event loop, because it has
     /// private layers or a minimum time between tokens.
     public var needsPolling: Bool { privateLayers != nil || pace > .zero }
@@ -250,6 +253,9 @@ public final class DistributedGeneration {
         case .requestOpened(request, let stages):
             if firstAt == nil { try requireRoom(on: stages, loop.node) }
             take(stages)
+            ownLastLayers =
+                privateLayers.map { LayerRange($0.between.upper, model.shape.layerCount) }
+                ?? stages.last.flatMap { $0.node == loop.node.id ? $0.layers : nil }
             packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
             sendNext(on: &loop, &buffers)
         case .requestRepaired(request, let stages):
@@ -374,7 +380,10 @@ public final class DistributedGeneration {
         }
         if let drafts {
             generation.draftConditions = draftConditions(loop.node.conditions(of: request))
-            drafts.serve(&generation)
+            let own: SharedCacheAccess = { [engine = loop.engine] in
+                engine.lendCache(of: request, to: $0)
+            }
+            drafts.serve(&generation, cache: privateSequence?.cacheAccess ?? own)
         }
         while let (rows, step) = waiting ?? nextStep(of: request, &buffers) {
             waiting = (rows, step)

@@ -4,6 +4,9 @@ import Primitives
 public import Runtime
 public import Transformers
 
+/// A `CacheAccess` that any thread may call.
+typealias SharedCacheAccess = @Sendable ((RequestKVCache) -> Bool) -> Bool
+
 /// Connects a response to its drafter. A drafter that runs a model does so on another thread, so
 /// that the event loop keeps sending and sampling steps in the meantime.
 public final class DraftChannel {
@@ -17,8 +20,12 @@ public final class DraftChannel {
 
         init(_ make: @escaping @Sendable () -> any Drafter) { self.make = make }
 
-        func answer(_ request: DraftRequest, after states: [HiddenStates]) -> Result {
+        func answer(
+            _ request: DraftRequest, after states: [HiddenStates],
+            _ cache: @escaping SharedCacheAccess
+        ) -> Result {
             let start = SystemClock.now()
+            drafter.readCache(with: cache)
             for (rows, start) in states { drafter.read(rows, start: start) }
             return (drafter.draft(request), SystemClock.now().since(start), drafter.name)
         }
@@ -54,7 +61,7 @@ public final class DraftChannel {
     }
 
     /// Gives a generation the drafter's latest result, and passes on its requests.
-    func serve(_ generation: inout Generation) {
+    func serve(_ generation: inout Generation, cache: @escaping SharedCacheAccess) {
         if let result = results.next() {
             generation.take(result.outcome, in: result.time)
             name = result.name
@@ -66,7 +73,7 @@ public final class DraftChannel {
         generation.draft(standingIn: lookup, at: SystemClock.now())
         guard let request = generation.nextDraftRequest(at: SystemClock.now()) else { return }
         let isQueued = thread.submit { [owner, results, states] in
-            results.require(owner.answer(request, after: states))
+            results.require(owner.answer(request, after: states, cache))
         }
         if isQueued { states = [] } else { generation.take(.nothing, in: .zero) }
     }

@@ -91,6 +91,11 @@ final class PrivateSequence {
         outputs = Mailbox(capacity: 1, doorbell: loop.doorbell)
     }
 
+    /// Access to the response's KV cache in the last private layers.
+    var cacheAccess: SharedCacheAccess {
+        { [layers, number] in layers.last.lendCache(of: number, to: $0) }
+    }
+
     /// Queues a step of embedded tokens for the first private layers.
     func send(_ step: Step) {
         resultCounts.append(step.resultCount)

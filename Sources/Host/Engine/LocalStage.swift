@@ -3,7 +3,7 @@ public import Platform
 public import Primitives
 public import Store
 public import Tensors
-import Transformers
+public import Transformers
 public import Wire
 
 /// A range of a model's layers that runs in this process for one sequence, exactly as a stage of a
@@ -50,6 +50,11 @@ public struct LocalStage: Sendable {
         var step = step
         step.request = request(sequence)
         return engine.run(step)?.output
+    }
+
+    /// Calls `body` with a token sequence's KV cache between steps; false if it has none.
+    public func lendCache(of sequence: UInt64, to body: (RequestKVCache) -> Bool) -> Bool {
+        engine.lendCache(of: request(sequence), to: body)
     }
 
     /// Frees the KV cache of a token sequence.

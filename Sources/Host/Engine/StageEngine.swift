@@ -304,6 +304,15 @@ public final class StageEngine: Sendable {
     /// The memory usage of the KV caches.
     public var cacheFigures: KeyValuePool.Figures { state.withLock { $0.pool.figures } }
 
+    /// Calls `body` with a request's KV cache between batches; false if the request is not open.
+    public func lendCache(of id: RequestID, to body: (RequestKVCache) -> Bool) -> Bool {
+        withoutActuallyEscaping(body) { body in
+            // It runs on this thread, before this call returns.
+            nonisolated(unsafe) let body = body
+            return withCache(of: id) { unsafe body($0) } ?? false
+        }
+    }
+
     func withCache<Result: Sendable>(
         of id: RequestID, _ body: @Sendable (RequestKVCache) -> Result
     ) -> Result? {

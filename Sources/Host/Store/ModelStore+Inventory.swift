@@ -47,6 +47,7 @@ extension ModelCopy {
             hasPiece: Array(isComplete[...manifest.layerCount]))
         if let shape = try? ModelShape(decoding: manifest.shape) {
             kind = shape.isReranker ? .reranker : shape.generatesText ? .chat : .embedding
+            if shape.isDraftHead { kind = .drafter }
             contextLength = UInt64(min(shape.contextLength, Limits.longCachePositionCount))
         }
         acceptsImages = manifest.visionIndex != nil

@@ -1,7 +1,11 @@
 /// Joins the blocks of a checkpoint in which each is either a token mixer or a feed-forward network
 /// (Nemotron-H). A mixer and any feed-forward block after it become one ordinary layer.
 enum SingleBlocks {
-    /// Renumbers the tensors and the per-block metadata by layer, and drops the MTP blocks.
+    /// The number that the MTP block has until the number of blocks before it is known.
+    static let mtpBlock = 1 << 30
+
+    /// Renumbers the tensors and the per-block metadata by layer. The MTP block, which has both
+    /// parts, follows the last layer.
     static func join(
         _ tensors: inout [TensorEntry], _ metadata: inout Metadata, architecture: String
     ) throws(CheckpointError) {
@@ -17,6 +21,9 @@ enum SingleBlocks {
                 found: "\(all)")
         }
         var isFeedForward = [Bool](repeating: false, count: all - mtpCount)
+        let mtp = tensors.filter {
+            [isFeedForward.count, mtpBlock].contains($0.nameInLayer?.layer)
+        }
         tensors.removeAll { $0.isBehind(isFeedForward.count) }
         for (block, name) in tensors.compactMap(\.nameInLayer) where name.hasPrefix("ffn_") {
             isFeedForward[block] = true
@@ -36,6 +43,10 @@ enum SingleBlocks {
             tensors[index].name = "blk.\(layers[block]).\(isNorm ? "ffn_norm.weight" : name)"
         }
         let layerCount = isFeedForward.count { !$0 }
+        for var tensor in mtp {
+            tensor.name = "blk.\(layerCount).\(tensor.nameInLayer?.name ?? "")"
+            tensors.append(tensor)
+        }
         metadata.replace(.integer(Int64(layerCount)), for: blockKey)
         metadata.replace(.integer(0), for: mtpKey)
         // Blocks of another kind have 0 in these lists.

@@ -67,6 +67,7 @@ enum TensorNames {
         "mlp.shared_experts.down_proj": "ffn_down_shexp",
         // MTP layers.
         "eh_proj": "nextn.eh_proj", "enorm": "nextn.enorm", "hnorm": "nextn.hnorm",
+        "e_proj": "nextn.e_proj", "h_proj": "nextn.h_proj",
         "embed_tokens": "nextn.embed_tokens", "shared_head.head": "nextn.shared_head_head",
         "shared_head.norm": "nextn.shared_head_norm",
     ]

@@ -36,9 +36,9 @@ public struct RotaryTable: Sendable {
     }
 
     /// Creates a table for scaled RoPE, given each pair's frequency in radians per position and a
-    /// factor for the cosines and sines.
+    /// factor for the cosines and sines. Its first entry is for position `first`.
     public init(
-        frequencies: [Double], positions: Int, style: RotaryStyle, scale: Double = 1
+        frequencies: [Double], first: Int = 0, positions: Int, style: RotaryStyle, scale: Double = 1
     ) {
         precondition(!frequencies.isEmpty && positions >= 0)
         self.style = style
@@ -46,7 +46,7 @@ public struct RotaryTable: Sendable {
         positionCount = positions
         var entries: [Float] = []
         entries.reserveCapacity(2 * frequencies.count * positions)
-        for position in 0..<positions {
+        for position in first..<first + positions {
             for frequency in frequencies {
                 var sine = 0.0
                 var cosine = 0.0

@@ -44,7 +44,7 @@ public struct Inventory: Hashable, Sendable {
 /// A model of which a node stores the manifest, and any number of pieces.
 public struct ModelCopy: Hashable, Sendable {
     /// What a model is used for.
-    public enum Kind: UInt8, Sendable, CaseIterable { case chat, embedding, reranker }
+    public enum Kind: UInt8, Sendable, CaseIterable { case chat, embedding, reranker, drafter }
 
     public var model: Digest
     public var name: String

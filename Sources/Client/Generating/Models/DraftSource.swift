@@ -13,61 +13,112 @@ public enum DraftSource: Sendable {
     /// (prompt lookup).
     case text
     /// Speculative decoding drafts tokens with the model's multi-token prediction (MTP) layer if it
-    /// is on disk, or else with a much smaller stored model if other computers run the layers.
+    /// is on disk, or else with a stored draft head if this process runs the last layers, or else
+    /// with a much smaller stored model if other computers run layers.
     case automatic
     case model(DraftModel)
 }
 
-/// A small model, loaded in this process, that drafts tokens for larger models with the same
-/// vocabulary.
+/// A small model or a draft head, loaded in this process, that drafts tokens for larger models.
 public struct DraftModel: Sendable {
-    let text: TextModel
-    let layers: LocalModel
-    /// Whether a target model is refused if its vocabulary differs from the draft model's. If not,
-    /// it falls back to `--draft auto`.
+    private enum Weights {
+        case model(TextModel, LocalModel)
+        case head(DraftHead)
+    }
+
+    let manifest: ModelManifest
+    private let weights: Weights
+    /// Whether a target model that it does not suit is refused. If not, that falls back to
+    /// `--draft auto`.
     let isRequired: Bool
 
     /// Loads a stored model as the draft model for speculative decoding. Throws if a piece is
     /// missing or damaged.
     public init(_ manifest: ModelManifest, store: ModelStore, isRequired: Bool) throws {
-        try self.init(try TextModel(manifest, store: store), store: store, isRequired: isRequired)
+        (self.manifest, self.isRequired) = (manifest, isRequired)
+        if let shape = try? ModelShape(decoding: manifest.shape), shape.isDraftHead {
+            let pieces = try manifest.pieces.map { try store.readPiece($0) }
+            weights = .head(try DraftHead(shape: shape, pieces: pieces))
+        } else {
+            let text = try TextModel(manifest, store: store)
+            weights = .model(text, try LocalGeneration.load(text, store: store))
+        }
     }
 
-    init(_ text: TextModel, store: ModelStore, isRequired: Bool) throws {
-        self.text = text
-        layers = try LocalGeneration.load(text, store: store)
-        self.isRequired = isRequired
+    /// Why it cannot draft for a model, or nil if it can.
+    func mismatch(with target: TextModel) -> String? {
+        switch weights {
+        case .model(let text, _): text.hasVocabulary(of: target) ? nil : "their vocabularies differ"
+        case .head(let head):
+            head.shape.isDraftHead(of: target.shape) ? nil : "it is the draft head of another model"
+        }
+    }
+
+    /// Whether it can draft for a response whose last `layers` run in this process.
+    fileprivate func works(with layers: LayerRange?, of target: ModelShape) -> Bool {
+        guard case .head(let head) = weights else { return true }
+        return layers.map { head.shape.findsKeys(in: $0, of: target) } ?? false
+    }
+
+    fileprivate func drafter(
+        for target: TextModel, _ sampling: SamplingSettings, promptCount: Int, _ kernels: Kernels,
+        _ pool: ThreadPool
+    ) -> any Drafter {
+        switch weights {
+        case .model(_, let layers):
+            ModelDrafter(
+                layers, name: manifest.name, sampling: sampling, promptCount: promptCount,
+                kernels: kernels, pool: pool)
+        case .head(let head):
+            HeadDrafter(
+                head, name: manifest.name, for: target.ends, sampling: sampling,
+                promptCount: promptCount, kernels: kernels, pool: pool)
+        }
     }
 }
 
 extension OpenedModel {
-    /// Returns a function that creates the drafter of one response, which runs a model or an MTP
-    /// layer. Nil if drafts can come from prompt lookup at most.
-    ///
-    /// - Parameter isRemote: whether other computers run layers. If not, a draft model would read
-    ///   the prompt at the expense of the first token, so it is used only on request.
+    /// Returns a function that creates the drafter of one response, which runs a model, a draft
+    /// head or an MTP layer. Nil if drafts can come from prompt lookup at most.
     func modelDrafter(
-        for settings: GenerationSettings, promptCount: Int, isRemote: Bool, kernels: Kernels,
-        pool: ThreadPool
+        for response: DistributedGeneration, kernels: Kernels, pool: ThreadPool
     ) -> (@Sendable () -> any Drafter)? {
-        @Sendable func drafter(_ small: DraftModel) -> any Drafter {
-            ModelDrafter(
-                small.layers, name: small.text.manifest.name, sampling: settings.sampling,
-                promptCount: promptCount,
-                kernels: kernels, pool: pool)
+        let (settings, promptCount) = (response.settings, response.answer.promptIDs.count)
+        let (layers, now) = (response.ownLastLayers, SystemClock.now())
+        @Sendable func drafter(_ small: DraftModel?) -> any Drafter {
+            small?.drafter(for: text, settings.sampling, promptCount: promptCount, kernels, pool)
+                ?? PromptLookup()
         }
         switch draft {
         case .none, .text: return nil
-        case .model(let small): return { drafter(small) }
+        case .model(let small):
+            guard small.works(with: layers, of: text.shape) else { return nil }
+            return { drafter(small) }
         case .automatic where text.mtpLayer != nil:
             return {
                 text.drafter(for: settings, promptCount: promptCount, kernels: kernels, pool: pool)
             }
         case .automatic:
-            guard isRemote, let storedDrafter, storedDrafter.mayExist(at: SystemClock.now()) else {
+            if let layers, let storedHead, let head = storedHead.shape(at: now),
+                head.findsKeys(in: layers, of: text.shape)
+            {
+                return { drafter(storedHead.model(for: text)) }
+            }
+            // On one computer, a draft model would read the prompt at the expense of the first
+            // token, so it is used only on request.
+            guard response.isRemote, let storedDrafter, storedDrafter.shape(at: now) != nil else {
                 return nil
             }
-            return { storedDrafter.model(for: text).map(drafter) ?? PromptLookup() }
+            return { drafter(storedDrafter.model(for: text)) }
         }
+    }
+
+    /// Tells the user why the draft head that they named is of no use to a response, if so.
+    func draftNotice(for response: DistributedGeneration) -> String? {
+        guard case .model(let small) = draft,
+            !small.works(with: response.ownLastLayers, of: text.shape)
+        else { return nil }
+        return "not drafting with \(small.manifest.name), which needs the model's last layers in "
+            + "this process; use --alone"
     }
 }

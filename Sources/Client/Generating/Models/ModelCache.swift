@@ -406,7 +406,9 @@ struct ModelCache {
                 fleet, localNode: session.findNode()?.id, own: store.copies(),
                 ownMemoryByteCount: computesText ? MachineMemory.byteCount : 0)
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
-                guard computesText || stored.sequencePurpose != nil else { continue }
+                guard computesText && stored.generatesText || stored.sequencePurpose != nil else {
+                    continue
+                }
                 let traits = ModelTraits(stored.manifest, format: format) {
                     CacheRoom($0, byteCount: session.loop.cacheByteLimit)
                 }
@@ -421,7 +423,7 @@ struct ModelCache {
                 if computesText, stored.generatesText { view.ownModels.append(traits.name) }
             }
             let others = view.fleet.models.filter { model in
-                model.obstacle == nil
+                model.obstacle == nil && model.about.kind != .drafter
                     && !view.models.contains { $0.digest == model.about.model.description }
             }
             view.models += others.map { ModelTraits(unloaded: $0.about) }

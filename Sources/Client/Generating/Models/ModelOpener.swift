@@ -23,9 +23,11 @@ struct ModelOpener: Sendable {
         var model = try settings.session.store.open(
             name, keys: settings.session.storeKeys, templates: settings.chatTemplates)
         model.draft = try draft(for: model.text)
-        if case .automatic = model.draft, !settings.session.isAlone {
-            model.storedDrafter = StoredDrafter(
-                for: model.text.shape, in: settings.session.store, warn: settings.session.loop.warn)
+        let (shape, store) = (model.text.shape, settings.session.store)
+        let warn = settings.session.loop.warn
+        model.storedDrafter = StoredDrafter(in: store, warn: warn) { $0.mayDraft(for: shape) }
+        if shape.architecture.hasDraftHeads {
+            model.storedHead = StoredDrafter(in: store, warn: warn) { $0.isDraftHead(of: shape) }
         }
         model.localLayers = try localLayers(of: model)
         model.residence = Residence(of: model.text.manifest, settings.session)
@@ -33,12 +35,12 @@ struct ModelOpener: Sendable {
     }
 
     private func draft(for model: TextModel) throws(OpenFailure) -> DraftSource {
-        guard case .model(let small) = settings.draft, !small.text.hasVocabulary(of: model) else {
+        guard case .model(let small) = settings.draft, let reason = small.mismatch(with: model)
+        else {
             return settings.draft
         }
         let problem =
-            "\(small.text.manifest.name) cannot draft for \(model.manifest.name) because their "
-            + "vocabularies differ"
+            "\(small.manifest.name) cannot draft for \(model.manifest.name) because \(reason)"
         guard !small.isRequired else { throw .unusable(problem + ". Choose another --draft.") }
         settings.session.loop.warn(problem + "; using --draft auto for that model")
         return .automatic

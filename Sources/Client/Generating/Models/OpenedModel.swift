@@ -23,6 +23,7 @@ public struct OpenedModel: Sendable {
     var requestedName: String
     var draft = DraftSource.automatic
     var storedDrafter: StoredDrafter?
+    var storedHead: StoredDrafter?
     var localLayers = LocalLayers.none
     /// The model's state on this computer when it was opened.
     var residence: Residence?
@@ -75,6 +76,11 @@ extension ModelStore {
         }
         if let stored = found.first, !stored.generatesText {
             let name = stored.manifest.name
+            guard !stored.manifest.isDraftHead else {
+                throw .unusable(
+                    "\(name) is a draft head, which only speeds up the model that it was trained "
+                        + "for. Use that model instead.")
+            }
             throw stored.sequencePurpose == .reranking ? .reranker(name) : .encoder(name)
         }
         do throws(DataError) {

@@ -5,8 +5,8 @@ import TextGeneration
 import Transformers
 import Wire
 
-/// The stored model that drafts for a larger one unless the user chooses otherwise. It is loaded by
-/// the first response that needs it.
+/// The stored model or draft head that drafts for a larger model unless the user chooses otherwise.
+/// It is loaded by the first response that needs it.
 final class StoredDrafter: Sendable {
     /// How often the store is searched at most.
     private static let searchInterval = Interval.seconds(5)
@@ -19,41 +19,41 @@ final class StoredDrafter: Sendable {
         var searchAt = Instant.origin
     }
 
-    private let target: ModelShape
+    private let suits: @Sendable (ModelShape) -> Bool
     private let store: ModelStore
     private let warn: @Sendable (String) -> Void
     private let state = Mutex(State())
 
-    init(for target: ModelShape, in store: ModelStore, warn: @escaping @Sendable (String) -> Void) {
-        (self.target, self.store, self.warn) = (target, store, warn)
+    init(
+        in store: ModelStore, warn: @escaping @Sendable (String) -> Void,
+        where suits: @escaping @Sendable (ModelShape) -> Bool
+    ) {
+        (self.suits, self.store, self.warn) = (suits, store, warn)
     }
 
-    /// Whether the store has a model that may suit. Notices models that were pulled or removed.
-    func mayExist(at now: Instant) -> Bool {
-        let (exists, isDue) = state.withLock {
-            ($0.model != nil || !$0.candidates.isEmpty, now >= $0.searchAt)
+    /// The shape of the best stored model that may suit. Notices models that come and go.
+    func shape(at now: Instant) -> ModelShape? {
+        if state.withLock({ now >= $0.searchAt }) {
+            let found = store.cheapestModels(where: suits).map(\.manifest)
+            state.withLock { state in
+                state.candidates = found.filter { !state.unsuitable.contains($0.digest) }
+                state.searchAt = now + Self.searchInterval
+                let loaded = state.model?.manifest.digest
+                if !found.contains(where: { $0.digest == loaded }) { state.model = nil }
+            }
         }
-        guard isDue else { return exists }
-        let found = store.drafters(for: target).map(\.manifest)
-        return state.withLock { state in
-            state.candidates = found.filter { !state.unsuitable.contains($0.digest) }
-            state.searchAt = now + Self.searchInterval
-            let loaded = state.model?.text.manifest.digest
-            if !found.contains(where: { $0.digest == loaded }) { state.model = nil }
-            return !state.candidates.isEmpty
-        }
+        let best = state.withLock { $0.model?.manifest ?? $0.candidates.first }
+        return best.flatMap { try? ModelShape(decoding: $0.shape) }
     }
 
-    /// The cheapest candidate that loads and has the target's vocabulary. Reads from disk, and is
+    /// The cheapest candidate that loads and suits the target. Reads from disk, and is
     /// called on one thread only.
     func model(for target: TextModel) -> DraftModel? {
         while let manifest = state.withLock({ $0.model == nil ? $0.candidates.first : nil }) {
             var model: DraftModel?
             do {
-                let text = try TextModel(manifest, store: store)
-                if text.hasVocabulary(of: target) {
-                    model = try DraftModel(text, store: store, isRequired: false)
-                }
+                let loaded = try DraftModel(manifest, store: store, isRequired: false)
+                if loaded.mismatch(with: target) == nil { model = loaded }
             } catch {
                 warn("\(manifest.name) cannot draft for \(target.manifest.name): \(error)")
             }

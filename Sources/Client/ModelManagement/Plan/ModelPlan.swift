@@ -61,7 +61,8 @@ public struct ModelPlan: Sendable {
 
     /// The drafter that suits the model and its expected speedup.
     public func drafter(in store: ModelStore?) -> (drafter: SuitableDrafter, speedup: Double)? {
-        guard let speed, let drafter = SuitableDrafter(for: model, in: store) else { return nil }
+        let drafter = SuitableDrafter(for: model, in: store, isLocal: isAlone || nodeCount == 1)
+        guard let speed, let drafter else { return nil }
         return (drafter, speed.speedup(drafterByteCount: drafter.tokenByteCount))
     }
 

@@ -9,6 +9,8 @@ public struct SuitableDrafter: Sendable {
     public let origin: Origin
     /// A stored model's name, or the name by which a published one is downloaded.
     public let name: String
+    /// Whether it is a draft head, which works only if the client runs the model's last layers.
+    public let isHead: Bool
     /// The bytes of weights that drafting one token reads.
     let tokenByteCount: Double
 
@@ -39,8 +41,16 @@ public struct SuitableDrafter: Sendable {
             vocabularySizes: 49_152...49_152, weightCount: 135_000_000, bitsPerWeight: 16),
     ]
 
+    /// The sizes of Gemma 4 by their hidden size, and the weight count of each one's draft head.
+    private static let gemma4Heads: [Int: (size: String, weightCount: Double)] = [
+        1_536: ("E2B", 78e6), 2_560: ("E4B", 79e6), 3_840: ("12B", 420e6),
+        2_816: ("26B-A4B", 420e6), 5_376: ("31B", 470e6),
+    ]
+
     /// Returns nil if no drafter is known to suit.
-    public init?(for model: PlannedModel, in store: ModelStore?) {
+    ///
+    /// - Parameter isLocal: whether this computer would run the model by itself.
+    public init?(for model: PlannedModel, in store: ModelStore?, isLocal: Bool) {
         let shape = model.outline.shape
         guard shape.generatesText else { return nil }
         let known = Self.published.first {
@@ -49,15 +59,28 @@ public struct SuitableDrafter: Sendable {
         }
         // Without the tokenizers at hand, only a relative is sure to have the same vocabulary.
         let family = known?.architectures ?? [shape.architecture]
-        let stored = store?.drafters(for: shape).lazy.compactMap { stored in
-            store.flatMap { try? PlannedModel(stored, in: $0) }
-        }.first { family.contains($0.outline.shape.architecture) }
+        func cheapest(where suits: (ModelShape) -> Bool) -> PlannedModel? {
+            guard let store, let first = store.cheapestModels(where: suits).first else {
+                return nil
+            }
+            return try? PlannedModel(first, in: store)
+        }
+        let storedHead = isLocal ? cheapest { $0.isDraftHead(of: shape) } : nil
+        let head =
+            isLocal && shape.architecture == .gemma4 ? Self.gemma4Heads[shape.hiddenSize] : nil
+        isHead = storedHead != nil || head != nil
+        let stored =
+            isHead
+            ? storedHead : cheapest { $0.mayDraft(for: shape) && family.contains($0.architecture) }
         if model.outline.mtpByteCount > 0 {
             (origin, name) = (.mtpLayer, "MTP layer")
             tokenByteCount = model.workload.decodeByteCount(ofLast: 1)
         } else if let stored {
             (origin, name) = (.stored, stored.source)
             tokenByteCount = stored.workload.decodeByteCount(ofLast: .max)
+        } else if let head {
+            (origin, name) = (.published, "google/gemma-4-\(head.size)-it-assistant")
+            tokenByteCount = 2 * head.weightCount
         } else if let known, known.weightCount <= shape.drafterWorkLimit {
             (origin, name) = (.published, known.source)
             tokenByteCount = Double(known.weightCount) * known.bitsPerWeight / 8

@@ -28,7 +28,9 @@ enum LoadCommand: ModelManagingCommand {
         if let shape = try? ModelShape(decoding: model.shape), !shape.generatesText {
             try visit.leave()
             var progress = LoadProgress(model, settings)
-            let kind = shape.isReranker ? "a reranker" : "an embedding model"
+            let kind =
+                shape.isDraftHead
+                ? "a draft head" : shape.isReranker ? "a reranker" : "an embedding model"
             progress.finish("\(model.name) is \(kind), which needs no loading.")
             return 0
         }

@@ -86,6 +86,10 @@ enum ImportCommand: ModelManagingCommand {
             nameDrafter(of: manifest, settings)
             if (try? ModelShape(decoding: manifest.shape))?.isReranker == true {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
+            } else if manifest.isDraftHead {
+                Console.note(
+                    "This is a draft head. It speeds up its model wherever a command on this "
+                        + "computer runs the last layers itself, as with --alone.")
             }
         }
     }
@@ -94,14 +98,20 @@ enum ImportCommand: ModelManagingCommand {
         guard let store = try? settings.askedStore(),
             let stored = store.models().first(where: { $0.manifest.digest == manifest.digest }),
             let model = try? PlannedModel(stored, in: store),
-            let drafter = SuitableDrafter(for: model, in: store), drafter.origin != .mtpLayer
+            let drafter = SuitableDrafter(for: model, in: store, isLocal: true),
+            drafter.origin != .mtpLayer
         else { return }
         let name = TerminalText.shown(drafter.name)
-        let gain = "When other computers run this model, it generates up to twice as fast with"
+        let gain =
+            drafter.isHead
+            ? "With --alone, this model generates faster with"
+            : "When other computers run this model, it generates up to twice as fast with"
+        let kind = drafter.isHead ? "head" : "model"
         Console.note(
             drafter.origin == .stored
                 ? "(\(gain) drafts from \(name).)"
-                : "(\(gain) a draft model. To get one, run: bored pull \(name))")
+                : "(\(gain) a draft \(kind). To get one, run: bored pull \(name))"
+        )
     }
 
     /// The last line of an import's summary: the model's name, digest and size, and the time taken.

@@ -97,6 +97,10 @@ extension ModelPlan {
 
     private func text(_ drafter: SuitableDrafter) -> String {
         let name = TerminalText.shown(drafter.name)
+        if drafter.isHead {
+            return (drafter.origin == .stored ? "from " : "after bored pull ") + name
+                + (isAlone ? "" : ", with --alone")
+        }
         // On one computer, a draft model is used only on request.
         let isNamed = isAlone || nodeCount == 1
         return switch drafter.origin {

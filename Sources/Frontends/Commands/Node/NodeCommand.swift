@@ -176,6 +176,11 @@ enum NodeCommand: Command {
         return try names.prefix(Limits.modelsPerNode).map { word in
             let name = try store.nameOfModel(word, keys: keys)
             if let model = try store.model(named: name) {
+                guard !model.manifest.isDraftHead else {
+                    throw CommandError(
+                        "\(name) is a draft head, which clients run. Give --model the model that "
+                            + "it drafts for.")
+                }
                 let pieces = store.statuses(of: model.manifest)
                 loop.with { node, now, outbox in
                     node.addModel(

@@ -19,6 +19,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var isEncoder: Bool
     /// Whether the model only scores the relevance of documents to a query.
     public var isReranker = false
+    /// Whether the model only drafts tokens for another one.
+    public var isDraftHead = false
     /// Whether the model has a vision encoder, so that its prompts may contain images.
     public var acceptsImages = false
     /// Whether the model is only on the disks of other computers, so that a request has to load it.
@@ -51,10 +53,12 @@ public struct ModelTraits: Hashable, Sendable {
         template.probe(render)
     }
 
-    public var generatesText: Bool { !isEncoder && !isReranker }
+    public var generatesText: Bool { !isEncoder && !isReranker && !isDraftHead }
 
-    /// What a model is for, as model lists show it: `text`, `embedding` or `reranker`.
-    public var kind: String { isReranker ? "reranker" : isEncoder ? "embedding" : "text" }
+    /// What a model is for, as model lists show it: `text`, `embedding`, `reranker` or `drafter`.
+    public var kind: String {
+        isDraftHead ? "drafter" : isReranker ? "reranker" : isEncoder ? "embedding" : "text"
+    }
 
     /// Whether the chat template supports reasoning.
     public var thinks: Bool { template.thoughts != nil }
@@ -70,6 +74,7 @@ extension ModelTraits {
             byteCount: manifest.pieces.reduce(0) { $0 + Int(clamping: $1.byteCount) },
             chatTemplate: chatTemplate)
         isReranker = shape?.isReranker ?? false
+        isDraftHead = shape?.isDraftHead ?? false
         acceptsImages = manifest.visionIndex != nil
     }
 }

@@ -47,10 +47,14 @@ struct DeepSeek4: ModelFamily {
         return names
     }
 
-    /// Drops the MTP layer, which reads all residual streams, and the parts for images.
+    /// Numbers the first MTP layer, and drops the parts for images.
     func plainName(_ name: String, layerCount: Int) -> String? {
-        let isDropped = ["mtp.", "vision.", "aligner.", "image_"].contains(where: name.hasPrefix)
-        return isDropped ? nil : name.replacing(".ffn.", with: ".mlp.")
+        if ["vision.", "aligner.", "image_"].contains(where: name.hasPrefix) { return nil }
+        let plain = name.replacing(".ffn.", with: ".mlp.")
+        guard name.hasPrefix("mtp.") else { return plain }
+        guard name.hasPrefix("mtp.0.") else { return nil }
+        let rest = plain.without("mtp.0.")
+        return "layers.\(layerCount)." + (rest == "norm.weight" ? "shared_head." + rest : rest)
     }
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {

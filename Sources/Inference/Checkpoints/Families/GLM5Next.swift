@@ -60,8 +60,6 @@ struct GLM5Next: ModelFamily {
     }
 
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
-        let layerCount = try tensors.configuration.layerCount()
-        tensors.entries.removeAll { $0.isBehind(layerCount) }
         tensors.exponentiateDecays()
         try LatentAttention(tensors.configuration).splitUpProjections(of: &tensors)
     }

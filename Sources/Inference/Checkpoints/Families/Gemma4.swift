@@ -1,17 +1,19 @@
 import JSON
 
 /// Gemma 4: sliding-window and full-attention layers that differ in head size, head count and RoPE.
-/// The smallest models have per-layer embeddings, and the 26B model is a mixture of experts.
+/// The smallest models have per-layer embeddings, and the 26B model is a mixture of experts. Each
+/// model has a draft head, which is published separately as its "assistant".
 struct Gemma4: ModelFamily {
     static let members = [
         Gemma4(
-            type: "gemma4_text", seeingTypes: ["gemma4"],
+            type: "gemma4_text", seeingTypes: ["gemma4", "gemma4_assistant"],
             defaults: [
                 "max_position_embeddings": 131_072, "sliding_window": 512,
                 "hidden_size_per_layer_input": 256,
             ] + sizes),
         Gemma4(
-            type: "gemma4_unified_text", seeingTypes: ["gemma4_unified"],
+            type: "gemma4_unified_text",
+            seeingTypes: ["gemma4_unified", "gemma4_unified_assistant"],
             defaults: [
                 "max_position_embeddings": 262_144, "sliding_window": 1_024,
                 "use_bidirectional_attention": "vision",
@@ -35,7 +37,8 @@ struct Gemma4: ModelFamily {
             $0.attentionScale = 1
             ($0.normsValues, $0.expertsHaveNorms) = (true, true)
             $0.imageAttention = .windowedLayers
-        }
+        },
+        "gemma4-assistant": ArchitectureTraits { $0.sameAs = "gemma4" },
     ]
     let activationField = "hidden_activation"
     let activation: String? = "gelu_pytorch_tanh"
@@ -54,6 +57,8 @@ struct Gemma4: ModelFamily {
         "router.scale": "ffn_gate_inp.scale", "router.per_expert_scale": "ffn_down_exps.scale",
         "experts.gate_up_proj": "ffn_gate_up_exps.weight",
         "experts.down_proj": "ffn_down_exps.weight",
+        "pre_projection.weight": "nextn.pre_projection.weight",
+        "post_projection.weight": "nextn.post_projection.weight",
     ]
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {

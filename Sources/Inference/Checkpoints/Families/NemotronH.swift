@@ -39,9 +39,15 @@ struct NemotronH: ModelFamily {
     ]) { $1 }
 
     /// Every kind of block calls its module `mixer`. The usual names of experts apply once it is
-    /// called `mlp`.
+    /// called `mlp`. The MTP layer's two blocks become one, as in GGUF files.
     func plainName(_ name: String, layerCount: Int) -> String? {
-        name.hasPrefix("mtp.") ? nil : name.without("backbone.").replacing(".mixer.", with: ".mlp.")
+        let plain = name.without("backbone.").replacing(".mixer.", with: ".mlp.")
+        guard plain.hasPrefix("mtp.") else { return plain }
+        let starts = [
+            ("1.norm.", "post_attention_layernorm."), ("1.final_layernorm.", "shared_head.norm."),
+            ("1.", ""), ("0.", ""),
+        ].map { (own: "mtp.layers." + $0, usual: "layers.\(SingleBlocks.mtpBlock)." + $1) }
+        return starts.first { plain.hasPrefix($0.own) }.map { $0.usual + plain.without($0.own) }
     }
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {

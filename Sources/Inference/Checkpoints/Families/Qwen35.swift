@@ -52,10 +52,11 @@ struct Qwen35: ModelFamily {
         }
         let modules = [
             "fc": "eh_proj", "pre_fc_norm_embedding": "enorm", "pre_fc_norm_hidden": "hnorm",
-            "norm": "shared_head.norm",
+            "norm": "shared_head.norm", "fc_embedding": "e_proj", "fc_hidden": "h_proj",
+            "hyper_connection_mixer": "hyper_connection_mixer",
         ]
-        guard rest.count == 2, let module = modules[String(parts[start + 1])] else { return name }
-        return "layers.\(layerCount).\(module).\(parts[start + 2])"
+        guard let module = modules[String(parts[start + 1])] else { return name }
+        return "layers.\(layerCount).\(module)." + rest.dropFirst().joined(separator: ".")
     }
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {

@@ -64,11 +64,10 @@ struct Qwen4: ModelFamily {
         return names
     }
 
-    /// Drops the MTP layer, which reads all residual streams, and the offsets of the n-gram heads,
-    /// which follow from their sizes.
+    /// Drops the offsets of the n-gram heads, which follow from their sizes.
     func plainName(_ name: String, layerCount: Int) -> String? {
-        let isMTP = name.split(separator: ".").prefix(2).contains("mtp")
-        return isMTP || name.hasSuffix(".ngram_heads_offsets") ? nil : name
+        name.hasSuffix(".ngram_heads_offsets")
+            ? nil : Qwen35.numberingMTPLayers(name, layerCount: layerCount)
     }
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {

@@ -109,6 +109,12 @@ final class RecurrentState {
         }
     }
 
+    /// Rolls the recurrent state back any distance, to a copy of `current` at `count` positions.
+    func truncate(to count: Int, from copy: borrowing FloatBuffer) {
+        previous.copy(copy, count: layout.count)
+        goOn(behind: count, 0)
+    }
+
     /// Records that the recurrent state has been rebuilt after a rollback, by replaying the
     /// accepted draft tokens.
     func settle() {

@@ -84,7 +84,7 @@ public final class RequestKVCache {
         -> KeyValueLayout
     {
         let plain = layers.range.map { layer in
-            shape.recurrence?.layers[layer] != true
+            shape.recurrence?.layers[layer] != true && !shape.isDraftHead
                 && shape.cacheLayer(ofLayer: layer, in: layers) == layer
                 ? shape.cachedHeads(ofLayer: layer, format) : .none
         }

@@ -17,8 +17,7 @@ public struct EmbeddingAndHead: Sendable {
     private let layerInputs: LayerInputTable?
     private let ngrams: NgramTable?
     private let expertTables: ExpertTables
-    /// The hyper-connection that takes the place of the final norm, in models that have one.
-    private let connection: ConnectionWeights?
+    let headInput: HeadInput
     /// The token embedding matrix, (vocabularySize, hiddenSize).
     private let embedding: PanelMatrix
     /// The output head's matrix, (vocabularySize, hiddenSize). It is the token embedding matrix if
@@ -34,6 +33,7 @@ public struct EmbeddingAndHead: Sendable {
         guard !shape.isEncoder else {
             throw .unsupported("it is an encoder and cannot generate text; use bored embed")
         }
+        guard !shape.isDraftHead else { throw .draftHeadAlone }
         self.init(try PieceView(bytes, index: 0, shape: shape), shape: shape)
     }
 
@@ -50,7 +50,7 @@ public struct EmbeddingAndHead: Sendable {
         layerInputs = shape.layerInputSize > 0 ? LayerInputTable(view) : nil
         ngrams = NgramTable(view, shape: shape)
         expertTables = ExpertTables(view, shape: shape)
-        connection = ConnectionWeights(view, .head, shape: shape)
+        headInput = HeadInput(view, norm: finalNorm, shape: shape)
         embedding = view.matrix(.embedding)
         head = shape.head.isTied ? embedding : view.matrix(.head)
         let tokenizer = view.section(.tokenizer)
@@ -82,12 +82,7 @@ public struct EmbeddingAndHead: Sendable {
         let ids =
             images.map { all in zip(ids, positions).map { all.contains($1) ? 0 : $0 }[...] } ?? ids
         for (row, id) in ids.enumerated() {
-            kernels.copyRow(id, of: embedding, into: &hidden, at: row * stride)
-            if shape.embeddingScale != 1 {
-                kernels.scale(
-                    row: &hidden, at: row * stride, width: shape.hiddenSize,
-                    by: shape.embeddingScale)
-            }
+            copyEmbedding(of: id, into: &hidden, at: row * stride, kernels: kernels)
         }
         images?.writeEmbeddings(at: positions, into: &hidden)
         expertTables.write(ids, into: &hidden, shape: shape)
@@ -107,6 +102,13 @@ public struct EmbeddingAndHead: Sendable {
         }
     }
 
+    /// Writes a token's scaled embedding, without anything else that its activations carry.
+    func copyEmbedding(of id: Int, into rows: inout FloatBuffer, at offset: Int, kernels: Kernels) {
+        kernels.copyRow(id, of: embedding, into: &rows, at: offset)
+        guard shape.embeddingScale != 1 else { return }
+        kernels.scale(row: &rows, at: offset, width: shape.hiddenSize, by: shape.embeddingScale)
+    }
+
     /// Returns a token's embedding as stored, before `embed` applies the embedding scale, or nil if
     /// the model also normalizes its embeddings.
     public func storedEmbedding(of id: Int) -> StoredEmbedding? {
@@ -118,13 +120,13 @@ public struct EmbeddingAndHead: Sendable {
     public func computeLogits(
         of rows: Span<Float>, scratch: inout HeadScratch, kernels: Kernels, pool: some ParallelFor
     ) {
-        computeLogits(of: rows, behind: finalNorm, scratch: &scratch, kernels: kernels, pool: pool)
+        computeLogits(of: rows, behind: headInput, scratch: &scratch, kernels: kernels, pool: pool)
     }
 
-    /// Computes logits with `norm` in place of the model's final norm, as multi-token prediction
+    /// Computes logits with `input` in place of the model's final norm, as multi-token prediction
     /// does.
     func computeLogits(
-        of rows: Span<Float>, behind norm: NormWeights, scratch: inout HeadScratch,
+        of rows: Span<Float>, behind input: HeadInput, scratch: inout HeadScratch,
         kernels: Kernels, pool: some ParallelFor
     ) {
         let (rowCount, width) = (rows.count / shape.rowSize, shape.residualSize)
@@ -136,14 +138,7 @@ public struct EmbeddingAndHead: Sendable {
                 }
             }
         }
-        if let connection {
-            scratch.streams.read(
-                scratch.rows, connection, rowCount, into: &scratch.normed, kernels, pool)
-        } else {
-            kernels.norm(
-                scratch.rows, norm, epsilon: shape.norms.epsilon, rowCount: rowCount,
-                width: shape.hiddenSize, into: &scratch.normed, pool: pool)
-        }
+        input.read(scratch.rows, rowCount, into: &scratch.normed, &scratch.streams, kernels, pool)
         kernels.multiply(
             head, by: scratch.normed, rowCount: rowCount, into: &scratch.logits,
             scratch: &scratch.product, pool: pool)
@@ -159,6 +154,31 @@ public struct EmbeddingAndHead: Sendable {
         if let cap = shape.head.softCap {
             kernels.softCap(&scratch.logits, cap: cap, count: rowCount * head.outputCount)
         }
+    }
+}
+
+/// What turns the residual stream into the output head's input: the final norm, or the
+/// hyper-connection that takes its place.
+struct HeadInput: Sendable {
+    private let norm: NormWeights
+    private let connection: ConnectionWeights?
+    private let epsilon: Float
+
+    init(_ view: PieceView, norm: NormWeights, shape: ModelShape) {
+        (self.norm, epsilon) = (norm, shape.norms.epsilon)
+        connection = ConnectionWeights(view, .head, shape: shape)
+    }
+
+    func read(
+        _ rows: borrowing FloatBuffer, _ rowCount: Int, into normed: inout FloatBuffer,
+        _ streams: inout ResidualStreams, _ kernels: Kernels, _ pool: some ParallelFor
+    ) {
+        if let connection {
+            return streams.read(rows, connection, rowCount, into: &normed, kernels, pool)
+        }
+        kernels.norm(
+            rows, norm, epsilon: epsilon, rowCount: rowCount, width: norm.weight.count,
+            into: &normed, pool: pool)
     }
 }
 

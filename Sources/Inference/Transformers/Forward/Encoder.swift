@@ -16,6 +16,7 @@ public struct Encoder: Sendable {
         guard !shape.isReranker else {
             throw .unsupported("it is a reranker and cannot produce embeddings; use bored rerank")
         }
+        guard !shape.isDraftHead else { throw .draftHeadAlone }
         guard shape.givesEmbeddings else {
             throw .unsupported(
                 "it generates text (\(shape.architecture)), but embeddings need an encoder such as "

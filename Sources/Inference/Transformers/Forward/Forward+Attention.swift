@@ -28,7 +28,7 @@ extension Forward {
     ) {
         guard let lower = batch.segments.first?.cache.layers.lower else { return }
         let row = WideRow(shape, layer: lower + layer)
-        let isBorrowing = shape.lender(ofLayer: lower + layer) != nil
+        let isBorrowing = !shape.computesKeys(inLayer: lower + layer)
         project(weights, row, batch.rowCount, isBorrowing: isBorrowing, &scratch, pool)
         project(indexer, batch.rowCount, &scratch, pool)
         for part in batch.parts {
@@ -97,13 +97,14 @@ extension Forward {
         let plain = RowLayout(stride: row.width).advanced(by: part.firstRow)
         let modelLayer = cache.layers.lower + layer
         let lender = shape.lender(ofLayer: modelLayer)
+        let hasKeys = shape.computesKeys(inLayer: modelLayer)
         let cacheLayer = shape.cacheLayer(ofLayer: modelLayer, in: cache.layers)
         // BERT uses learned position embeddings instead of RoPE.
         if shape.isRotated, let (table, first) = rotation(of: part, modelLayer: modelLayer) {
             // Keys follow queries in memory, so one call applies RoPE to both.
             kernels.rotate(
                 &scratch.wide, layout: plain, rowCount: rowCount,
-                headCount: heads.queryCount + (lender == nil ? heads.cachedCount : 0),
+                headCount: heads.queryCount + (hasKeys ? heads.cachedCount : 0),
                 headSize: heads.size, firstPosition: first, table: table, pool: pool)
         }
         lend(row, modelLayer, part, &scratch)
@@ -136,7 +137,7 @@ extension Forward {
                 indexer, layer, part, queries: query, keys: keys, values: values, output: output,
                 &scratch, pool)
         } else {
-            if cacheLayer == modelLayer {
+            if cacheLayer == modelLayer, part.target == nil {
                 cache.keyValues.write(
                     layer: layer, keys: scratch.wide, keyLayout: keys, values: scratch.wide,
                     valueLayout: values, rowCount: rowCount, kernels: kernels, pool: pool)
@@ -157,8 +158,10 @@ extension Forward {
         _ weights: AttentionWeights, _ modelLayer: Int, _ part: Batch.Part, query: RowLayout,
         output: RowLayout, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        let cache = part.cache
-        let cacheLayer = shape.cacheLayer(ofLayer: modelLayer, in: cache.layers)
+        let cache = part.target?.cache ?? part.cache
+        let cacheLayer =
+            part.target?.layers[modelLayer]
+            ?? shape.cacheLayer(ofLayer: modelLayer, in: cache.layers)
         var (rule, first) = (rules.rule(layer: modelLayer), part.skippedCount)
         while first < part.rowCount {
             let run = attentionRun(of: part, from: first, modelLayer: modelLayer)
@@ -168,7 +171,8 @@ extension Forward {
                 query: scratch.wide, queryLayout: query.advanced(by: part.firstKeptRow + doneCount),
                 rowCount: run.end - first, queryHeadCount: shape.attention.headCount,
                 cache: cache.keyValues, layer: cacheLayer - cache.layers.lower,
-                positionCount: cache.positionCount + run.end, rule: rule, sinks: weights.sinks,
+                positionCount: part.target?.positionCount ?? cache.positionCount + run.end,
+                rule: rule, sinks: weights.sinks,
                 biases: weights.positionBiases, scratch: &scratch.attention, into: &scratch.inner,
                 outputLayout: output.advanced(by: doneCount), pool: pool)
             first = run.end

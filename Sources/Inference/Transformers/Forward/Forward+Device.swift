@@ -15,7 +15,7 @@ extension Forward {
         _ rowCount: Int, _ pool: some ParallelFor
     ) -> Int {
         guard kernels.device != nil, shape.rowSize == shape.hiddenSize, shape.termCount == 1,
-            !shape.isEncoder, !shape.isParallel
+            !shape.isEncoder, !shape.isParallel, !shape.isDraftHead
         else { return first }
         var block = first
         // Rounding and DeepStack run on the CPU, so activations have to be read back after a layer.

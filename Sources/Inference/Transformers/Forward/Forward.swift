@@ -12,7 +12,7 @@ public struct Forward: Sendable {
     public let kernels: Kernels
     /// The maximum sequence length of a request.
     public let positionCountMaximum: Int
-    let rotations: Rotations
+    var rotations: Rotations
     let rules: AttentionRules
     /// Constant weights for norms that have no learned ones.
     let constants: NormConstants
@@ -70,7 +70,8 @@ public struct Forward: Sendable {
             precondition(!layers.isEmpty || segment.skippedCount == 0)
             precondition(cache.positionCount + segment.rowCount <= positionCountMaximum)
             cache.reserve(rowCount: segment.rowCount)
-            scratch.reserve(for: cache.keyValues, shape: shape)
+            let attended = segment.target?.cache ?? cache
+            scratch.reserve(for: attended.keyValues, shape: shape)
             rowCount += segment.rowCount
         }
         precondition(rowCount <= scratch.rowCountMaximum)
@@ -347,6 +348,8 @@ public struct Segment {
     /// What layers must know about each token in a request with images, or nil for plain text.
     /// Tokens that attend to each other must not continue in a later batch.
     public var imageValues: ImageValues?
+    /// What a draft head attends to in place of its own cache, which has no keys and values.
+    var target: TargetCache?
 
     /// Describes one request's part of a batch. If `outputRowCount` is nil, output activations are
     /// computed for every token.
@@ -383,6 +386,7 @@ struct Batch {
         let firstKeptRow: Int
         let firstOutput: Int
         let imageValues: ImageValues?
+        let target: TargetCache?
 
         var outputCount: Int { rowCount - skippedCount }
     }
@@ -404,7 +408,7 @@ struct Batch {
                 cache: segment.cache, rowCount: segment.rowCount, firstRow: firstRow,
                 skippedCount: batch.isNarrow ? segment.skippedCount : 0,
                 firstKeptRow: batch.isNarrow ? segment.firstKeptRow : 0, firstOutput: firstOutput,
-                imageValues: segment.imageValues)
+                imageValues: segment.imageValues, target: segment.target)
             index += 1
             firstRow += part.rowCount
             firstOutput += part.outputCount

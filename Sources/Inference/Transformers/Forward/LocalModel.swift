@@ -83,6 +83,7 @@ public struct LocalRun: ~Copyable {
     }
 
     public var positionCount: Int { cache.positionCount }
+    public var cacheAccess: CacheAccess { { [cache] in $0(cache) } }
 
     /// Embeds `ids` and runs them through all layers, continuing the sequence.
     ///
@@ -150,7 +151,10 @@ public struct LocalRun: ~Copyable {
                     rowCountMaximum: rowCountMaximum, precision: cache.precision)
                 generation.rewind()
             }
-            if let drafting { generation.draft(with: drafting) }
+            if let drafting {
+                drafting.drafter.readCache(with: cacheAccess)
+                generation.draft(with: drafting)
+            }
             guard let rows = generation.nextRows(at: drafting?.now() ?? .origin) else { break }
             truncate(to: rows.start)
             append(

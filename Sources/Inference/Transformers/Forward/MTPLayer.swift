@@ -12,16 +12,14 @@ public struct MTPLayer: Sendable {
     /// The hyperparameters of the multi-token prediction layer, described as a one-layer model.
     let shape: ModelShape
     let layer: LayerWeights
-    /// The norms for the multi-token prediction layer's two inputs: the next token's embedding and
-    /// the hidden state.
-    let embeddingNorm: NormWeights
-    let rowNorm: NormWeights
-    /// The projection from a concatenated token embedding and hidden state to the multi-token
-    /// prediction layer's input, (hiddenSize, 2 * hiddenSize).
+    /// The norms of the layer's two inputs: the next token's embedding, and each residual stream.
+    let embeddingNorm: FloatVector
+    let rowNorms: [FloatVector]
+    /// The projection from a token's embedding and one stream, concatenated, to that stream of the
+    /// layer's input, (hiddenSize, 2 * hiddenSize).
     let input: PanelMatrix
-    /// The norm that multi-token prediction applies before the output head, in place of the model's
-    /// final norm.
-    let finalNorm: NormWeights
+    /// What the layer's result passes through in place of the model's final norm.
+    let headInput: HeadInput
 
     /// Loads a multi-token prediction layer as views into its piece. Throws unless the piece's size
     /// and header match the model's shape.
@@ -30,10 +28,12 @@ public struct MTPLayer: Sendable {
         let view = try PieceView(bytes, index: 2, shape: shape)
         self.ends = ends
         layer = LayerWeights(view, layer: 0, shape: shape)
-        embeddingNorm = NormWeights(weight: view.vector(.mtpEmbeddingNorm), bias: nil)
-        rowNorm = NormWeights(weight: view.vector(.mtpRowNorm), bias: nil)
+        embeddingNorm = view.vector(.mtpEmbeddingNorm)
+        let norms = view.streamNorm(.mtpRowNorm, shape: shape)
+        rowNorms = (0..<shape.streamCount).map { norms[$0 % norms.count] }
         input = view.matrix(.mtpInput)
-        finalNorm = NormWeights(weight: view.vector(.mtpFinalNorm), bias: nil)
+        let last = view.optionalVector(.mtpFinalNorm) ?? view.vector(.finalNorm)
+        headInput = HeadInput(view, norm: NormWeights(weight: last, bias: nil), shape: shape)
     }
 }
 
@@ -45,12 +45,15 @@ struct MTPRun: ~Copyable {
     let layer: MTPLayer
     private let forward: Forward
     private let cache: RequestKVCache
+    /// The number of leading positions that are not drafts, and any recurrent state after them.
+    private(set) var confirmedCount = 0
+    private var confirmedState: FloatBuffer
+    /// The hidden states that the next step reads.
     private var rows: FloatBuffer
-    private var normed: FloatBuffer
-    /// The multi-token prediction layer's input before projection: each token's embedding
-    /// concatenated with a hidden state.
+    /// The layer's input before projection: a token's embedding beside each of its streams.
     private var pairs: FloatBuffer
     private var hidden: FloatBuffer
+    private var streams: ResidualStreams
     private var product: ProductScratch
     private var scratch: ForwardScratch
     private var ends: HeadScratch
@@ -60,14 +63,16 @@ struct MTPRun: ~Copyable {
         let (shape, count) = (layer.shape, Self.rowCountMaximum)
         forward = Forward(
             shape: shape, kernels: kernels, positionCountMaximum: Limits.mtpPositionCount)
-        cache = RequestKVCache(
+        let cache = RequestKVCache(
             shape: shape, layers: shape.layers, capacity: forward.positionCountMaximum)
-        rows = FloatBuffer(count: count * shape.hiddenSize)
-        normed = FloatBuffer(count: count * shape.hiddenSize)
-        pairs = FloatBuffer(count: count * 2 * shape.hiddenSize)
+        self.cache = cache
+        confirmedState = FloatBuffer(count: cache.states?.layout.count ?? 0)
+        rows = FloatBuffer(count: count * shape.residualSize)
+        pairs = FloatBuffer(count: count * 2 * shape.residualSize)
         hidden = FloatBuffer(count: count * layer.ends.shape.rowSize)
+        streams = ResidualStreams(shape: layer.ends.shape, rowCountMaximum: count)
         product = ProductScratch(
-            rowCount: count, inputCount: 2 * shape.hiddenSize,
+            rowCount: count * shape.streamCount, inputCount: 2 * shape.hiddenSize,
             twoTermOutputCount: shape.termCount == 1 ? nil : shape.hiddenSize)
         scratch = ForwardScratch(shape: shape, rowCountMaximum: count)
         ends = HeadScratch(shape: layer.ends.shape)
@@ -76,27 +81,43 @@ struct MTPRun: ~Copyable {
     var positionCount: Int { cache.positionCount }
     var positionCountMaximum: Int { forward.positionCountMaximum }
 
-    func truncate(to count: Int) { if count < positionCount { cache.truncate(to: count) } }
+    /// Drops the drafts, and the confirmed positions from `count` on. Returns false and changes
+    /// nothing if a recurrent state cannot roll back that far.
+    @discardableResult mutating func truncate(to count: Int) -> Bool {
+        if count == confirmedCount {
+            cache.states?.truncate(to: count, from: confirmedState)
+        } else if count == 0 {
+            confirmedState.clear(count: confirmedState.count)
+        } else if cache.hasStates {
+            return false
+        }
+        cache.truncate(to: count)
+        confirmedCount = count
+        return true
+    }
 
     /// Runs the multi-token prediction layer on the main model's hidden states for consecutive
     /// positions, each with the token that followed it. Afterward, `withLogits` provides the logits
     /// for the next token.
     mutating func append(_ newRows: [Float], with ids: ArraySlice<Int>, pool: some ParallelFor) {
+        let model = layer.ends.shape
         hidden.write(newRows)
-        dropExtras(rowCount: ids.count)
-        forward.kernels.norm(
-            hidden, layer.ends.finalNorm, epsilon: layer.shape.norms.epsilon, rowCount: ids.count,
-            width: layer.shape.hiddenSize, into: &rows, pool: pool)
-        run(ids, pool)
+        if model.rowSize > model.residualSize {
+            hidden.copyRows(
+                RowLayout(stride: model.rowSize), to: RowLayout(stride: model.residualSize),
+                rowCount: ids.count, width: model.residualSize)
+        }
+        run(ids, after: layer.ends.headInput, pool)
+        confirmedCount = positionCount
+        if let states = cache.states {
+            confirmedState.copy(states.current, count: states.layout.count)
+        }
     }
 
     /// Runs the multi-token prediction layer on one more draft token, together with the hidden
     /// state that the layer last predicted.
     mutating func append(id: Int, pool: some ParallelFor) {
-        forward.kernels.norm(
-            hidden, layer.finalNorm, epsilon: layer.shape.norms.epsilon, rowCount: 1,
-            width: layer.shape.hiddenSize, into: &rows, pool: pool)
-        run([id], pool)
+        run([id], after: layer.headInput, pool)
     }
 
     mutating func withLogits<Result>(pool: some ParallelFor, _ use: (Span<Float>) -> Result)
@@ -104,42 +125,44 @@ struct MTPRun: ~Copyable {
     {
         hidden.withSpan { hidden in
             layer.ends.computeLogits(
-                of: hidden.extracting(0..<layer.ends.shape.rowSize), behind: layer.finalNorm,
+                of: hidden.extracting(0..<layer.ends.shape.rowSize), behind: layer.headInput,
                 scratch: &ends, kernels: forward.kernels, pool: pool)
         }
         return ends.logits.withSpan(use)
     }
 
-    private mutating func run(_ ids: ArraySlice<Int>, _ pool: some ParallelFor) {
-        let (width, epsilon) = (layer.shape.hiddenSize, layer.shape.norms.epsilon)
-        let (narrow, kernels) = (RowLayout(stride: width), forward.kernels)
-        layer.ends.embed(ids, into: &hidden, kernels: kernels)
-        dropExtras(rowCount: ids.count)
-        kernels.norm(
-            hidden, layer.embeddingNorm, epsilon: epsilon, rowCount: ids.count, width: width,
-            into: &normed, pool: pool)
+    /// Runs the layer on the hidden states in `hidden`. One with hyper-connections reads them as
+    /// they are, and any other as the output head would.
+    private mutating func run(
+        _ ids: ArraySlice<Int>, after headInput: HeadInput, _ pool: some ParallelFor
+    ) {
+        let (shape, kernels) = (layer.shape, forward.kernels)
+        let (width, count) = (shape.hiddenSize, ids.count * shape.streamCount)
+        if shape.hyperConnections == nil {
+            headInput.read(hidden, ids.count, into: &rows, &streams, kernels, pool)
+        } else {
+            rows.copy(hidden, count: count * width)
+        }
         pairs.copyRows(
-            of: normed, narrow, to: RowLayout(stride: 2 * width), rowCount: ids.count, width: width)
-        kernels.norm(
-            rows, layer.rowNorm, epsilon: epsilon, rowCount: ids.count, width: width,
-            into: &normed, pool: pool)
-        pairs.copyRows(
-            of: normed, narrow, to: RowLayout(offset: width, stride: 2 * width),
-            rowCount: ids.count, width: width)
+            of: rows, RowLayout(stride: width), to: RowLayout(offset: width, stride: 2 * width),
+            rowCount: count, width: width)
+        for (stream, rowNorm) in layer.rowNorms.enumerated() {
+            let (first, stride) = (2 * stream * width, 2 * shape.residualSize)
+            for (row, id) in ids.enumerated() {
+                layer.ends.copyEmbedding(
+                    of: id, into: &pairs, at: first + row * stride, kernels: kernels)
+            }
+            for (offset, norm) in [(first, layer.embeddingNorm), (first + width, rowNorm)] {
+                kernels.norm(
+                    heads: &pairs, layout: RowLayout(offset: offset, stride: stride),
+                    rowCount: ids.count, headCount: 1, weight: norm, bias: nil,
+                    epsilon: shape.norms.epsilon)
+            }
+        }
         kernels.multiply(
-            layer.input, by: pairs, rowCount: ids.count, into: &hidden, scratch: &product,
-            pool: pool)
+            layer.input, by: pairs, rowCount: count, into: &hidden, scratch: &product, pool: pool)
         forward.run(
             [layer.layer], hidden: &hidden, startPosition: positionCount, rowCount: ids.count,
             outputRowCount: 1, cache: cache, scratch: &scratch, pool: pool)
-    }
-
-    /// Reduces the main model's rows in `hidden` to their hidden states.
-    private mutating func dropExtras(rowCount: Int) {
-        let (width, stride) = (layer.shape.hiddenSize, layer.ends.shape.rowSize)
-        guard stride > width else { return }
-        hidden.copyRows(
-            RowLayout(stride: stride), to: RowLayout(stride: width), rowCount: rowCount,
-            width: width)
     }
 }

@@ -74,6 +74,7 @@ extension ModelShape {
     /// Throws unless the model is a reranker, saying what it is instead.
     func requireReranker() throws(ModelError) {
         guard !isReranker else { return }
+        guard !isDraftHead else { throw .draftHeadAlone }
         throw .unsupported(
             "it \(isEncoder ? "produces embeddings" : "generates text"), but reranking needs a "
                 + "reranker such as ms-marco-MiniLM")

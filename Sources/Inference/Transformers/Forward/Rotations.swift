@@ -11,13 +11,15 @@ struct Rotations: Sendable {
     private let windowedLayers: [Bool]
     private let unrotatedLayers: [Bool]
 
-    init(_ shape: ModelShape, positionCount: Int) {
+    /// - Parameter first: the position that each table's first entry is for.
+    init(_ shape: ModelShape, first: Int = 0, positionCount: Int) {
         let rotation = shape.rotation
         // Sliding-window layers may have smaller heads, in which case RoPE covers the whole head.
         let localSize = shape.attention.windowedHeads?.size ?? shape.rotatedSize
         func table(_ frequencies: [Double], scale: Float) -> RotaryTable {
             RotaryTable(
-                frequencies: frequencies, positions: positionCount, style: rotation.style,
+                frequencies: frequencies, first: first, positions: positionCount,
+                style: rotation.style,
                 scale: Double(scale))
         }
         plain =

@@ -25,6 +25,7 @@ struct FourthVersionParts: OptionSet {
     static let latentExperts = FourthVersionParts(rawValue: 1 << 16)
     static let rootSoftplus = FourthVersionParts(rawValue: 1 << 17)
     static let hashedLayers = FourthVersionParts(rawValue: 1 << 18)
+    static let draftHead = FourthVersionParts(rawValue: 1 << 19)
 }
 
 extension FourthVersionParts {
@@ -52,6 +53,7 @@ extension FourthVersionParts {
         if experts.latentSize > 0 { insert(.latentExperts) }
         if experts.usesRootSoftplus { insert(.rootSoftplus) }
         if experts.hashedLayerCount > 0 { insert(.hashedLayers) }
+        if shape.isDraftHead { insert(.draftHead) }
     }
 }
 
@@ -84,7 +86,8 @@ extension ByteWriter {
         let (feedForward, experts) = (shape.feedForward, shape.feedForward.experts)
         if let limit = feedForward.limit { write(limit.bitPattern) }
         write(layers: feedForward.absentLayers)
-        write(varints: [experts.latentSize, experts.hashedLayerCount].filter { $0 > 0 })
+        let sizes = [experts.latentSize, experts.hashedLayerCount, shape.targetHiddenSize]
+        write(varints: sizes.filter { $0 > 0 })
     }
 
     private mutating func write(varints numbers: [Int]) {
@@ -127,6 +130,9 @@ extension ShapeFields {
         shape.recurrence?.deltaNet?.gatesWithSigmoid = parts.contains(.sigmoidGate)
         try readMixers(parts, &reader)
         try readFeedForward(parts, &reader)
+        if parts.contains(.draftHead) {
+            shape.targetHiddenSize = try reader.readCount(limit: Limits.hiddenSize)
+        }
     }
 
     private mutating func readMixers(_ parts: FourthVersionParts, _ reader: inout ByteReader)

@@ -138,7 +138,11 @@ extension TensorSources {
                 [$0.norm, $0.down, $0.up, $0.inject, $0.biases, $0.scales].contains(section.role)
             })
         else { return nil }
-        let (stem, plain) = (prefix + roles.stem, [section.rowCount, section.columnCount])
+        var (stem, plain) = (prefix + roles.stem, [section.rowCount, section.columnCount])
+        // GGUF files have another name for the one before an MTP layer's output head.
+        if roles.inject == nil, has(prefix + "nextn.hc_head_norm.weight") {
+            stem = prefix + "nextn.hc_head"
+        }
         if shape.hyperConnections?.balancing != nil {
             let names = [roles.down: "_fn", roles.biases: "_base", roles.scales: "_scale"]
             return names[section.role].map { TensorSource(stem + $0 + ".weight", section) }

@@ -32,6 +32,7 @@ public struct LayerWeights: Sendable {
     /// Loads a layer's weights as views into its piece. Throws unless the piece's size and header
     /// match `shape`.
     public init(_ bytes: WeightBytes, layer: Int, shape: ModelShape) throws(ModelError) {
+        guard !shape.isDraftHead else { throw .draftHeadAlone }
         guard (0..<shape.layerCount).contains(layer) else {
             throw .invalidShape("no layer \(layer) in a model of \(shape.layerCount) layers")
         }

@@ -50,8 +50,8 @@ public struct ModelShape: Hashable, Sendable {
     public var isReranker: Bool { parts.isReranker }
     /// Whether the model can produce embeddings, whether or not it also generates text.
     public var givesEmbeddings: Bool { pooling != nil && !isReranker }
-    /// Whether the model can generate text, which encoders and rerankers cannot.
-    public var generatesText: Bool { !isEncoder && !isReranker }
+    /// Whether the model can generate text, which encoders, rerankers and draft heads cannot.
+    public var generatesText: Bool { !isEncoder && !isReranker && !isDraftHead }
     /// Whether the norms come after the residual additions, as in BERT.
     var normsSums: Bool { isEncoder && !encoder.normsFirst }
     /// Whether the model applies RoPE to queries and keys.
@@ -181,6 +181,9 @@ extension ModelShape {
         }
     }
 
+    /// Whether an attention layer computes keys and values of its own.
+    func computesKeys(inLayer layer: Int) -> Bool { lender(ofLayer: layer) == nil && !isDraftHead }
+
     /// Returns the layer of this stage whose KV cache `layer` reads. If the source layer is on
     /// another stage, the first local layer that reuses its keys and values caches them.
     func cacheLayer(ofLayer layer: Int, in layers: LayerRange) -> Int {
@@ -224,6 +227,7 @@ extension ModelShape {
         try validateIndexer()
         try validateNgrams()
         try validateImages()
+        try validateDraftHead()
         try validatePieces()
     }
 
@@ -502,36 +506,5 @@ extension ModelShape {
             throw .invalidShape(
                 "\(what) is \(value), but must be \(allowed.lowerBound) to \(allowed.upperBound)")
         }
-    }
-}
-
-// MARK: multi-token prediction
-
-extension ModelShape {
-    /// Returns the shape of the MTP layer alone: one full-attention layer, with experts if the
-    /// model has any. Its context is short, so it needs no indexer. Throws if a model of this shape
-    /// cannot have an MTP layer.
-    public func mtpShape() throws(ModelError) -> ModelShape {
-        guard textCodingVersion > 1, rowSize - selectionSize == hiddenSize, generatesText,
-            attention.compressed == nil
-        else {
-            throw .unsupported("it has no MTP layer")
-        }
-        var own = parts
-        own.layerCount = 1
-        own.attention.indexer = nil
-        own.attention.window = nil
-        own.attention.windowedLayers = []
-        own.attention.windowedHeads = nil
-        own.attention.unrotatedLayers = []
-        own.feedForward.sizes = []
-        own.feedForward.absentLayers = []
-        own.feedForward.experts.denseLayers = []
-        own.feedForward.experts.denseSize = 0
-        own.recurrence = nil
-        own.scalesLayers = false
-        own.pooling = nil
-        own.images = ImageParts()
-        return try ModelShape(own)
     }
 }

@@ -75,9 +75,8 @@ public struct PieceBuilder: Sendable {
         let (sources, piece) =
             index > shape.layerCount ? (mtpSources ?? sources, 1) : (sources, index)
         var seen: Set<String> = []
-        let own = layout(of: index).sections.filter { $0.format != .bytes }.flatMap { section in
-            let source = sources.source(of: section, piece: piece)
-            return [source] + source.continuations
+        let own = layout(of: index).sections.filter { $0.format != .bytes }.flatMap {
+            sources.source(of: $0, piece: piece).parts
         }
         return own.compactMap { seen.insert($0.name).inserted ? checkpoint.tensor($0.name) : nil }
             + (index == 0 ? sources.ngramConstants.map(\.tensor) : [])
@@ -111,16 +110,26 @@ public struct PieceBuilder: Sendable {
                 },
                 rows: { section, rows throws(CheckpointError) in
                     if rows.lowerBound == 0 { matrix = sources.source(of: section, piece: piece) }
-                    var bytes: [UInt8] = []
-                    for (name, rows) in matrix?.slices(of: rows) ?? [] {
-                        bytes += try checkpoint.storedBytes(
-                            name, rows: rows, keepsMXFP4: sources.keepsMXFP4)
-                    }
-                    return bytes
+                    guard let matrix else { return [] }
+                    return try storedRows(rows, of: matrix, keepsMXFP4: sources.keepsMXFP4)
                 }, to: take)
         } catch {
             throw .checkpoint(error)
         }
+    }
+
+    private func storedRows(_ rows: Range<Int>, of matrix: TensorSource, keepsMXFP4: Bool)
+        throws(CheckpointError) -> [UInt8]
+    {
+        var slices = matrix.slices(of: rows)
+        if let right = matrix.rightHalf {
+            slices = rows.flatMap { row in [matrix.name, right].map { ($0, row..<row + 1) } }
+        }
+        var bytes: [UInt8] = []
+        for (name, rows) in slices {
+            bytes += try checkpoint.storedBytes(name, rows: rows, keepsMXFP4: keepsMXFP4)
+        }
+        return bytes
     }
 
     private func vector(_ source: TensorSource, _ section: PieceLayout.Section)
@@ -226,7 +235,7 @@ extension TensorSources {
         for section in plain.sections where section.role != .tokenizer {
             let source = source(of: section, piece: piece)
             guard !isZero(source, section) else { continue }
-            for (index, part) in ([source] + source.continuations).enumerated() {
+            for (index, part) in source.parts.enumerated() {
                 let tensor = try checkpoint.tensor(part.name, shape: allowed(part, section))
                 used.insert(part.name)
                 if section.role != .expertTable { try checkpoint.requireDecodable(tensor) }
@@ -290,6 +299,7 @@ extension TensorSources {
             {
                 continue
             }
+            if parts.prefix(2).contains("mtp") { continue }
             let isOfLayer =
                 ["blk.", "layers.", "layer.", "encoder."].contains { name.contains($0) }
                 || name == "per_layer_token_embd.scale"

@@ -83,22 +83,6 @@ public struct PieceLayout: Hashable, Sendable {
         return layout
     }
 
-    /// Returns the byte layout of the multi-token prediction layer's piece: its extra norms and
-    /// input projection, followed by an ordinary layer.
-    ///
-    /// - Parameter shape: the model's `mtpShape`.
-    public static func mtp(
-        _ shape: ModelShape, formats: WeightFormats = .float16
-    ) -> PieceLayout {
-        var layout = PieceLayout(.mtp, shape, formats)
-        for role in [Role.mtpEmbeddingNorm, .mtpRowNorm, .mtpFinalNorm] {
-            layout.addVector(role, shape.hiddenSize)
-        }
-        layout.addPanels(.mtpInput, rows: shape.hiddenSize, columns: 2 * shape.hiddenSize)
-        layout.addLayer(0, shape)
-        return layout
-    }
-
     public static func ends(
         _ shape: ModelShape, tokenizerByteCount: Int = 0, formats: WeightFormats = .float16
     ) -> PieceLayout {
@@ -130,6 +114,7 @@ public struct PieceLayout: Hashable, Sendable {
             layout.addVector(.expertTable, vocabulary * experts.usedCount, expert: layer)
         }
         if shape.isReranker { layout.addClassifier(shape) }
+        if shape.isDraftHead { layout.addDraftProjections(shape) }
         layout.add(.tokenizer, .bytes, rows: 1, columns: tokenizerByteCount, tokenizerByteCount)
         return layout
     }
@@ -161,7 +146,7 @@ public struct PieceLayout: Hashable, Sendable {
         addVector(.classifierBias, 1)
     }
 
-    private init(_ kind: Kind, _ shape: ModelShape, _ formats: WeightFormats) {
+    init(_ kind: Kind, _ shape: ModelShape, _ formats: WeightFormats) {
         self.kind = kind
         listsOwnFormats = shape.textCodingVersion >= 4
         self.formats = formats
@@ -224,7 +209,7 @@ extension PieceLayout {
         case convolution, decay, decayBias, resultNorm, decayInput, rate
         case routerBias, selectionBias, routerNorm, expertNorm, expertPostNorm, expertScales
         case sharedRouter, sharedGate, sharedUp, sharedDown, sharedPostNorm
-        case mtpEmbeddingNorm, mtpRowNorm, mtpFinalNorm, mtpInput
+        case mtpEmbeddingNorm, mtpRowNorm, mtpFinalNorm, mtpInput, draftInput, draftOutput
         // The dense layers after an encoder's pooling.
         case firstDense, secondDense
         // Used by rerankers and by MPNet.
@@ -258,7 +243,8 @@ public struct WeightFormats: Hashable, Sendable {
             .attentionStreamDown, .attentionStreamUp, .attentionInject, .headStreamDown,
             .headStreamUp, .feedForwardStreamDown, .feedForwardStreamUp, .feedForwardInject,
             .indexerQuery, .indexerKey, .indexerWeights, .ngramKey, .ngramValue, .ngramTable,
-            .indexerGate, .gateInput, .decayUp, .outputDown, .latentDown, .latentUp,
+            .indexerGate, .gateInput, .decayUp, .outputDown, .latentDown, .latentUp, .draftInput,
+            .draftOutput,
         ]
     /// Small, precision-sensitive matrices that stay in Float16 when the rest are quantized.
     private static let precise: Set<PieceLayout.Role> = [
@@ -410,7 +396,7 @@ extension PieceLayout {
         let heads = attention.heads(ofLayer: layer)
         if attention.normsHeads {
             addNorm(.queryNorm, .queryNormBias, shape.norms, heads.size)
-            if shape.lender(ofLayer: layer) == nil {
+            if shape.computesKeys(inLayer: layer) {
                 addNorm(.keyNorm, .keyNormBias, shape.norms, heads.size)
             }
         } else if attention.normsRows {
@@ -461,7 +447,7 @@ extension PieceLayout {
         case .attention:
             let heads = attention.heads(ofLayer: layer)
             addPanels(.query, rows: heads.querySize, columns: hidden)
-            if shape.lender(ofLayer: layer) == nil {
+            if shape.computesKeys(inLayer: layer) {
                 addPanels(.key, rows: heads.cachedSize, columns: hidden)
                 if !attention.takesValuesFromKeys(layer: layer) {
                     addPanels(.value, rows: heads.cachedSize, columns: hidden)

@@ -68,12 +68,16 @@ struct ShapeReader {
         shape.isParallel =
             !shape.isEncoder && shape.hyperConnections == nil && !firstLayerHas("ffn_norm.weight")
             && !firstLayerHas("post_attention_norm.weight") && !traits.hasSingleBlocks
-        shape.usesTwoTerms = shape.hiddenSize <= Self.twoTermHiddenSize
+        // A draft head reads its target's KV cache, and so needs the same number of terms.
+        let size = shape.targetHiddenSize > 0 ? shape.targetHiddenSize : shape.hiddenSize
+        shape.usesTwoTerms = size <= Self.twoTermHiddenSize
     }
 
     private mutating func readSizes() throws(CheckpointError) {
         shape.hiddenSize = try metadata.size("embedding_length")
-        mtpLayerCount = try metadata.integer("nextn_predict_layers") ?? 0
+        shape.targetHiddenSize = targetHiddenSize
+        // GGUF files count all layers of a draft head as MTP layers.
+        mtpLayerCount = targetHiddenSize > 0 ? 0 : try metadata.integer("nextn_predict_layers") ?? 0
         shape.layerCount =
             try metadata.size("block_count", most: Limits.layerCount) - mtpLayerCount
         contextLength = try metadata.size("context_length", most: 1 << 31)
@@ -105,7 +109,7 @@ struct ShapeReader {
             shape.layerInputSize = try metadata.integer("embedding_length_per_layer_input") ?? 0
         }
         shape.attention.borrowingLayerCount =
-            try metadata.integer("attention.shared_kv_layers") ?? 0
+            targetHiddenSize > 0 ? 0 : try metadata.integer("attention.shared_kv_layers") ?? 0
     }
 
     func has(_ tensor: String) -> Bool { checkpoint.tensor(tensor) != nil }

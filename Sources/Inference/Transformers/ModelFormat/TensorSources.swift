@@ -21,6 +21,13 @@ struct TensorSource {
     var dilation = 1
     /// For a section that is split over several tensors, those that hold the rows after this one's.
     var continuations: [TensorSource] = []
+    /// For a matrix whose columns are split over two tensors of the same shape, the second one.
+    var rightHalf: String?
+
+    /// The source of each of the section's tensors.
+    var parts: [TensorSource] {
+        [self] + continuations + (rightHalf.map { [TensorSource(name: $0, shape: shape)] } ?? [])
+    }
 
     /// Maps a range of an imported matrix's rows to contiguous row ranges of checkpoint tensors.
     func slices(of rows: Range<Int>) -> [(name: String, rows: Range<Int>)] {
@@ -85,6 +92,7 @@ struct TensorSources {
         if let own = connectionSource(of: section, prefix) ?? ngramSource(of: section, prefix) {
             return own
         }
+        if piece > 0, let own = mtpSource(of: section, prefix) { return own }
         if piece > 0, let own = ownSource(of: section, layer: piece - 1, prefix) { return own }
         if piece > 0, shape.feedForward.expertCount(ofLayer: piece - 1) > 0,
             let stacked = expertSource(of: section, prefix)
@@ -197,8 +205,6 @@ extension TensorSources {
                     + (shape.feedForward.experts.haveOwnNorms
                         ? name.replacing("_shexp", with: "") : name),
                 shape: [section.rowCount, columns])
-        case .mtpFinalNorm where !has(prefix + "nextn.shared_head_norm.weight"):
-            return TensorSource(name: "output_norm.weight", shape: [columns])
         case .positionBias:
             return TensorSource(
                 name: "attn_rel_b.weight",
@@ -376,30 +382,6 @@ extension TensorSources {
         .sharedUp: "ffn_up_shexp.weight", .sharedDown: "ffn_down_shexp.weight",
         .latentDown: "ffn_latent_down.weight", .latentUp: "ffn_latent_up.weight",
         .layerEmbedding: "per_layer_token_embd.weight",
-        .mtpEmbeddingNorm: "nextn.enorm.weight", .mtpRowNorm: "nextn.hnorm.weight",
-        .mtpFinalNorm: "nextn.shared_head_norm.weight", .mtpInput: "nextn.eh_proj.weight",
+        .draftInput: "nextn.pre_projection.weight", .draftOutput: "nextn.post_projection.weight",
     ]
-}
-
-// MARK: multi-token prediction
-
-extension MTPLayer {
-    /// Returns the tensor sources and layout of a checkpoint's first MTP layer, or nil if that
-    /// layer is absent, incomplete or of an unsupported kind.
-    static func sources(
-        in checkpoint: Checkpoint, shape: ModelShape
-    ) -> (sources: TensorSources, layout: PieceLayout)? {
-        let key = "\(checkpoint.architecture).nextn_predict_layers"
-        guard checkpoint.includesMTPLayer, let count = try? checkpoint.metadata.integer(key),
-            count > 0,
-            let own = try? shape.mtpShape()
-        else { return nil }
-        let sources = TensorSources(
-            checkpoint: checkpoint, shape: own, firstLayer: shape.layerCount)
-        var used: Set<String> = []
-        guard let formats = try? sources.formats(of: .mtp(own), piece: 1, &used) else {
-            return nil
-        }
-        return (sources, .mtp(own, formats: formats))
-    }
 }

@@ -44,6 +44,8 @@ public struct UncheckedShape: Hashable, Sendable {
     public var hyperConnections: ModelShape.HyperConnections?
     /// The parameters of hashed n-gram embeddings, or nil if the model has none (Qwen4).
     public var ngrams: ModelShape.Ngrams?
+    /// For a draft head, the hidden size of the model that it drafts for. Otherwise 0.
+    public var targetHiddenSize = 0
 
     var streamCount: Int { hyperConnections?.streamCount ?? 1 }
     var residualSize: Int { streamCount &* hiddenSize }

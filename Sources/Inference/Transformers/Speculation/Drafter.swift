@@ -12,10 +12,19 @@ public protocol Drafter: AnyObject {
     /// Gives a drafter the last layer's hidden states for the sampled positions from `start` on.
     /// These include rejected draft positions, which the next call replaces.
     func read(_ rows: [Float], start: Int)
+
+    /// Gives a drafter access to the KV cache of those of the model's layers that run in this
+    /// process.
+    func readCache(with access: @escaping CacheAccess)
 }
+
+/// Calls a function with a response's KV cache while no step uses it, and returns the result.
+/// Returns false if the cache is gone.
+public typealias CacheAccess = ((RequestKVCache) -> Bool) -> Bool
 
 extension Drafter {
     public func read(_ rows: [Float], start: Int) {}
+    public func readCache(with access: @escaping CacheAccess) {}
 }
 
 /// Asks a drafter for one token.

@@ -31,11 +31,10 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
 
     private var width: Int { run.layer.ends.shape.rowSize }
     /// The first position in the full sequence whose hidden state the layer has not consumed.
-    private var runEnd: Int { firstPosition + run.positionCount - drafts.count }
+    private var runEnd: Int { firstPosition + run.confirmedCount }
 
     public func read(_ newRows: [Float], start: Int) {
-        if (firstPosition..<runEnd).contains(start) {
-            run.truncate(to: start - firstPosition)
+        if (firstPosition..<runEnd).contains(start), run.truncate(to: start - firstPosition) {
             (rows, drafts) = ([], [])
         }
         let keptCount = start - runEnd
@@ -72,7 +71,7 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
         let rowCount = request.confirmedCount - 1 - runEnd
         if rowCount > 0 {
             guard rowCount * width <= rows.count else { return false }
-            run.truncate(to: run.positionCount - drafts.count)
+            run.truncate(to: run.confirmedCount)
             drafts = []
             if run.positionCount + rowCount + Limits.shortStepRowCount > run.positionCountMaximum {
                 restart(at: runEnd, rows: rows)
