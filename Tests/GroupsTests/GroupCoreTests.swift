@@ -75,6 +75,37 @@ import Wire
         #expect(helped.values.allSatisfy { $0.address.port == 5_000 })
     }
 
+    @Test mutating func `each other address of a distant neighbor is tried once in a while`() {
+        let others = [PeerAddress(10, 1, 0, 1, port: 7_777), PeerAddress(10, 2, 0, 1, port: 7_777)]
+        let neighbors = [(1, HelperState.distant), (2, nil)].map {
+            GroupCore.Neighbor(id($0), payee: id($0), address: address, obstacle: $1)
+        }
+        act(0) { [now, weights] core, queue in
+            if core.use(weights, at: now) { core.review(neighbors, at: now, into: &queue) }
+        }
+        var tried: [PeerAddress?] = []
+        for (member, minute) in [(2, 0), (1, 0), (1, 1), (1, 9), (1, 10)] {
+            let (node, time) = (id(member), now + .minutes(1) * minute)
+            tried.append(cores[0].addressToTry(of: node, among: others, at: time))
+        }
+        #expect(tried == [nil, others[0], others[1], nil, others[0]])
+    }
+
+    @Test func `a helper downloads rarely while its leader has work, and then without pause`() {
+        var downloads = HelperDownloads()
+        var starts: [Int] = []
+        for second in 0..<70 {
+            let time = now + .seconds(1) * second
+            if second <= 62, second % 2 == 0 { downloads.want(weights, at: time) }
+            guard downloads.takeDue(at: time) == [weights] else { continue }
+            downloads.batchStarted(at: time)
+            starts.append(second)
+        }
+        #expect(starts == [0, 30, 60, 65, 66, 67, 68, 69])
+        #expect(downloads.takeDue(at: now + .minutes(7)).isEmpty)
+        #expect(downloads.nextDeadline == .never)
+    }
+
     @Test mutating func `a link is renewed while there is work, and then expires in silence`() {
         work(among: [1])
         let (first, count) = (links, messageCount)

@@ -132,6 +132,20 @@ struct SessionTests {
         #expect(a.messages.map(\.bytes) == [[2]])
     }
 
+    @Test func `a session migrates to another address only if the peer answers there`() {
+        let network = SessionNetwork(seed: 1)
+        let (a, b) = network.pair()
+        network.run(for: .seconds(1))
+        let (unused, cable) = (PeerAddress(10, 7, 7, 7, port: 1), PeerAddress(10, 8, 8, 8, port: 1))
+        b.core.migrate(a.id, to: unused, at: network.now)
+        network.run(for: .seconds(6))
+        #expect(b.core.address(of: a.id) == a.address)
+        a.address = cable
+        b.core.migrate(a.id, to: cable, at: network.now)
+        network.run(for: .milliseconds(200))
+        #expect(b.core.address(of: a.id) == cable)
+    }
+
     @Test func `a forged source address moves nothing`() {
         let network = SessionNetwork(seed: 1)
         let (a, b) = network.pair()

@@ -242,6 +242,7 @@ extension CoreWiring {
             },
             timers: Timers(nextDeadline: { $0.groups.nextDeadline }) { node, now, _ in
                 node.groups.fire(at: now)
+                node.downloadToHelp(at: now)
             },
             events: Events { node, _, _ in node.emitGroupWork() })
     }

@@ -74,6 +74,25 @@ extension Node {
         let unmet = unmetNeighbors(at: now)
         for node in unmet { gossip.askOwnState(of: node, into: &outgoing) }
         groups.review(groupNeighbors, expectsMore: !unmet.isEmpty, at: now, into: &outgoing)
+        for helper in groups.status.helpers where helper.state == .distant {
+            lookForCable(to: helper.node, at: now)
+        }
+    }
+
+    /// Moves the session with a distant neighbor to another network that both computers are in.
+    /// IPv6 addresses are left out, because they may be on the same link as the current one.
+    private mutating func lookForCable(to node: NodeID, at now: Instant) {
+        guard let current = sessions.directAddress(of: node) else { return }
+        let own = record.addresses.filter { $0.isIPv4 && $0.isPrivate && !$0.isLoopback }
+        let others = (gossip.known[node]?.signed.record ?? sessions.record(of: node))?.addresses
+            .filter { other in
+                other.prefix != current.prefix && own.contains { $0.prefix == other.prefix }
+                    && !own.contains(where: other.hasSameHost)
+            }
+        guard let address = groups.addressToTry(of: node, among: others ?? [], at: now) else {
+            return
+        }
+        sessions.migrate(node, to: address, at: now)
     }
 
     /// The members of the circle in this computer's subnet with which it has no session yet.
@@ -194,12 +213,31 @@ extension Node {
             adopt(model, from: leader, at: now)
         }
         askToOffer(model, at: now)
-        let new = missing.filter { !catalog.awaits(pieceIndex: $0, of: model) }
-        if catalog[model] != nil, !new.isEmpty {
-            note(ofPeer: .fetching(model: manifest.name, pieceCount: new.count), at: now)
-        }
-        for index in new { apply(catalog.requestPiece(index, of: model), at: now) }
+        groups.downloads.want(wanted, at: now)
         return .withheld(.fetching)
+    }
+
+    /// Requests the next batch of the weights that leaders have asked for, if one is due.
+    mutating func downloadToHelp(at now: Instant) {
+        for wanted in groups.downloads.takeDue(at: now) {
+            let model = sharing.aliases.resolve(wanted.model)
+            guard let entry = catalog[model] else { continue }
+            let missing = wanted.pieces.filter { entry.pieces[$0] != .complete }
+            guard !missing.isEmpty, announcedPresence == .idle,
+                catalog.hasRoom(for: missing.map(entry.piece))
+            else {
+                groups.downloads.remove(wanted)
+                continue
+            }
+            if missing.contains(where: { catalog.awaits(pieceIndex: $0, of: model) }) { continue }
+            note(ofPeer: .fetching(model: entry.name, pieceCount: missing.count), at: now)
+            var byteCount: UInt64 = 0
+            for index in missing where byteCount < HelperDownloads.batchByteCount {
+                byteCount += entry.piece(index).byteCount
+                apply(catalog.requestPiece(index, of: model), at: now)
+            }
+            return groups.downloads.batchStarted(at: now)
+        }
     }
 
     /// The largest share of some weights for which this node has memory beside its own layers. It

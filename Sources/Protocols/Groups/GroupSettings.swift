@@ -29,6 +29,8 @@ public enum GroupSettings {
     /// How long a leader does without a helper that was of no use, or returned a wrong result.
     static let retryTime = Interval.minutes(1)
     static let banTime = Interval.hours(24)
+    /// How long a leader waits before it tries a distant neighbor's other addresses again.
+    static let pathRetryTime = Interval.minutes(10)
 
     /// With `on`, how long a leader waits for results, and after how many fruitless exchanges it
     /// mostly stops waiting for a helper.

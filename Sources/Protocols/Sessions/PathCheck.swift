@@ -1,5 +1,5 @@
 internal import Identity
-internal import Primitives
+public import Primitives
 
 /// The QUIC-style path challenges sent during one address validation or hole punching search. Each
 /// attempt has its own token, so a response measures the round trip even after retransmissions.
@@ -259,5 +259,18 @@ extension Session {
         var packet = SentPacket()
         packet.sentAt = now
         seal(packet, to: target, context: &context, into: &outbox)
+    }
+}
+
+extension SessionCore {
+    /// Moves a session to another address of its peer, if the peer answers a path challenge there.
+    public mutating func migrate(_ peer: NodeID, to address: PeerAddress, at now: Instant) {
+        guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established,
+            sessions.entries[slot].path == nil, context.mayCall(address, at: now)
+        else { return }
+        context.noteCall(address, at: now)
+        sessions.entries[slot].path = PathCheck(
+            address: address, challenges: PathChallenges(entropy: &context.entropy), dueAt: now)
+        sessions.setDeadline(slot, now)
     }
 }
