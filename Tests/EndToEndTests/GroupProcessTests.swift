@@ -1,4 +1,5 @@
 import JSON
+import Platform
 import Primitives
 import Tensors
 import TestProcesses
@@ -73,6 +74,35 @@ import Testing
         try mesh.start(2, peer: try mesh.address(0), swarm: swarm, ["--layers", "0"])
         #expect(try mesh.run(["resume", "--data", mesh.data(1)]).code == 0)
         try awaitStates(["helping", "helping", "refuses"], ids: ids)
+    }
+
+    @Test func `a helper that holds no layers is paid in the fleet's statement`() throws {
+        let (admin, office) = (mesh.data(0), mesh.clientData)
+        @discardableResult func run(in data: String, _ words: String...) throws -> JSONValue {
+            try json(mesh.run(words + ["--json", "--data", data]))
+        }
+        let invited = try run(in: admin, "fleet", "invite", "--name", "office")
+        try run(in: office, "fleet", "join", try #require(invited["invitation"]?.string))
+        try mesh.start(0, swarm: swarm, ["--model", "tiny", "--tensor-parallel", "on"])
+        try join(1, "den")
+        // Under a policy, the helper would download nothing.
+        try awaitStates(["helping"], ids: try ask(["--alone"])["ids"])
+        let peer = try mesh.address(0).description
+        let terms = #""currency": "EUR", "price": "3000", "payout": "2100", "gateways": ["office"]"#
+        try Files.write(Array(#"{"payment": {\#(terms)}}"#.utf8), to: admin + "/policy.json")
+        try run(in: admin, "fleet", "apply", admin + "/policy.json", "--peer", peer, "--wait", "60")
+        try eventually(within: .seconds(60), showing: mesh.logs) {
+            let words = ["prompt", "A car", "--peer", peer, "--json", "--data", office]
+            return states(try json(mesh.run(words + wishes))) == ["helping"]
+        }
+        try run(in: office, "fleet", "export", office + "/vouchers")
+        try run(in: admin, "fleet", "import", office + "/vouchers")
+        let month = "\(CalendarDay(unixSeconds: SystemClock.wallSeconds()))".dropLast(3)
+        try run(in: admin, "fleet", "statement", "--month", "\(month)", "--output", admin + "/out")
+        let payouts = try TestProcess.shell("cut -d , -f 3,4 \(admin)/out/payouts.csv").output
+        let units = payouts.split(whereSeparator: \.isNewline).first { $0.contains("den") }?
+            .split(separator: ",").last.flatMap { Double($0) }
+        #expect(units ?? 0 > 0, "\(payouts)")
     }
 
     @Test func `a helper lets go of a model that is deleted`() throws {
