@@ -2,16 +2,19 @@
 """Measures tensor parallelism between two nodes, relative to one.
 
 usage: Scripts/measure-groups.py [--bored PATH] [--format Q4_0|IQ3_XXS] [--rounds 3]
-       [--only delays|layouts|wifi]
+       [--only delays|layouts|wifi|interruptions]
 
 Each node has a network namespace, one thread and a core of its own. The model has eight layers of
 an 8B model, with random weights. `delays` and `layouts` use a link that is shaped to 1 Gbit/s.
-Every setting has its own pair of nodes. They take turns, and must give the same text. Needs root,
+Every setting has its own pair of nodes. They take turns, and must give the same text.
+`interruptions` pauses and then kills the helper in a response at 4,096 tokens. Needs root,
 iproute2, taskset, a C compiler, numpy and gguf.
 """
 # mypy: disable-error-code="import-not-found"
 import argparse
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
 import statistics
@@ -110,6 +113,7 @@ class Fleet:
     ) -> None:
         self.bored, self.hosts, self.data = bored, hosts, f"{work}/{port}-"
         self.peer = f"{hosts[0][1]}:{port}"
+        self.nodes: list[subprocess.Popen[bytes]] = []
         environment = os.environ | {"DELAY_MICROSECONDS": str(delay)}
         if delay:
             environment["LD_PRELOAD"] = f"{work}/delay.so"
@@ -125,6 +129,7 @@ class Fleet:
                 "--tensor-parallel", mode, *joining]
             node = subprocess.Popen(
                 self.command(index, words), env=environment, stderr=subprocess.DEVNULL)
+            self.nodes.append(node)
             stack.callback(node.wait)
             stack.callback(node.kill)
             time.sleep(2)
@@ -135,17 +140,57 @@ class Fleet:
 
     def ask(self, *words: str) -> Any:
         done = subprocess.run(
-            self.command(0, [*words, "--json"]), capture_output=True, text=True, timeout=300,
+            self.command(0, [*words, "--json"]), capture_output=True, text=True, timeout=600,
             check=False)
         if done.returncode:
             sys.exit(done.stderr)
         return json.loads(done.stdout.splitlines()[-1])
 
-    def prompt(self, text: str) -> Any:
+    def prompt(self, text: str, token_count: int = 32) -> Any:
         return self.ask(
             "prompt", text, "--raw", "--model", "wide", "--seed", "1", "--max-tokens",
-            "32", "--draft", "none", "--check", "none", "--threads", "1", "--peer",
+            str(token_count), "--draft", "none", "--check", "none", "--threads", "1", "--peer",
             self.peer, "--wait", "60")
+
+    def helping_seconds(self) -> float:
+        """The CPU time of the second node's helper thread."""
+        return sum(
+            int((task / "schedstat").read_text().split()[0]) / 1e9
+            for task in Path(f"/proc/{self.nodes[1].pid}/task").iterdir()
+            if (task / "comm").read_text() == "bored-helper\n")
+
+
+def measure_interruptions(options: argparse.Namespace, work: Path) -> None:
+    with contextlib.ExitStack() as stack:
+        fleet = Fleet(stack, options.bored, cable(stack), work, 7_900, "auto", 0)
+        pool = stack.enter_context(concurrent.futures.ThreadPoolExecutor())
+        response = pool.submit(fleet.prompt, "A car," * 683, 200)
+
+        def await_help() -> None:
+            goal = fleet.helping_seconds() + 3
+            while fleet.helping_seconds() < goal:
+                if response.done():
+                    sys.exit("interruptions: the response ended before the helper had helped")
+                time.sleep(0.1)
+
+        await_help()
+        start = time.monotonic()
+        subprocess.run(fleet.command(1, ["pause"]), check=True, capture_output=True)
+        active, used = time.monotonic(), fleet.helping_seconds()
+        while time.monotonic() < active + 1:
+            time.sleep(0.005)
+            if fleet.helping_seconds() > used + 0.001:
+                active, used = time.monotonic(), fleet.helping_seconds()
+        subprocess.run(fleet.command(1, ["resume"]), check=True, capture_output=True)
+        await_help()
+        fleet.nodes[1].kill()
+        if response.done():
+            sys.exit("interruptions: the response ended before the helper was killed")
+        times = response.result()["stats"]["tokenMicroseconds"]
+    gaps = [(later - earlier) / 1_000 for earlier, later in itertools.pairwise(times)]
+    print(
+        f"interruptions: the helper was idle {1_000 * (active - start):.0f} ms after bored pause "
+        f"began; tokens came every {statistics.median(gaps):.0f} ms, and at most {max(gaps):.0f}")
 
 
 def measure(options: argparse.Namespace, work: Path, case: str) -> None:
@@ -184,7 +229,7 @@ def main() -> None:
     parser.add_argument("--bored", default=".build/release/bored", type=os.path.abspath)
     parser.add_argument("--format", choices=["Q4_0", "IQ3_XXS"], default="Q4_0")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--only", choices=SETTINGS)
+    parser.add_argument("--only", choices=[*SETTINGS, "interruptions"])
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         work, source = Path(folder), Path(__file__).with_name("delay-datagrams.c")
@@ -194,8 +239,11 @@ def main() -> None:
             [options.bored, "model", "import", work / "wide.gguf", "--name", "wide", "--data",
              work / "store"], check=True, capture_output=True)
         (work / "wide.gguf").unlink()
-        for case in [options.only] if options.only else SETTINGS:
-            measure(options, work, case)
+        for case in [options.only] if options.only else [*SETTINGS, "interruptions"]:
+            if case in SETTINGS:
+                measure(options, work, case)
+            else:
+                measure_interruptions(options, work)
 
 
 if __name__ == "__main__":
