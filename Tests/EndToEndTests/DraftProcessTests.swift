@@ -140,6 +140,23 @@ import Wire
         #expect(with.field("ids") != nil && with.field("ids") == without.field("ids"))
     }
 
+    @Test(.reference) func `a model runs alone without its MTP layer`() throws {
+        let mesh = try ProcessMesh(named: "draft-lacking")
+        let data = ["--data", mesh.clientData]
+        try #require(
+            try mesh.run(["model", "import", referenceModel, "--name", "own"] + data).code == 0)
+        let wishes = ["--model", "own", "--raw", "--seed", "3"]
+        let whole = try mesh.prompt("A car", wishes)
+        let store = ModelStore(in: try DataDirectory(mesh.clientData))
+        let manifest = try #require(store.models(matching: "own").first).manifest
+        let piece = manifest.pieces[try #require(manifest.mtpIndex)]
+        try Files.remove("\(mesh.clientData)/models/pieces/\(piece.root)")
+        let lacking = try mesh.prompt("A car", wishes)
+        #expect(
+            lacking.code == 0 && lacking.field("ids") == whole.field("ids"), "\(lacking.output)")
+        #expect(try mesh.run(["pull", "own"] + data).output.contains("own is on this computer"))
+    }
+
     @Test(.referenceDrafters)
     func `a stored draft head drafts wherever the client runs the last layers`() throws {
         let mesh = try ProcessMesh(named: "draft-head")

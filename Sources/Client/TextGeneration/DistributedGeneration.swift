@@ -405,7 +405,9 @@ public final class DistributedGeneration {
         conditions.isPipelined = isRemote && chain.acceptsTentativeSteps && pace == .zero
         conditions.repeatsDrafts = hasRecurrentState
         conditions.requestCount = max(Double(concurrentCount), chain.requestCount.rounded(.down))
-        conditions.wasteLimit = chain.isMetered ? min(wasteLimit, 0.25) : wasteLimit
+        // Repeated drafts multiply the work for very little more speed.
+        let limit = hasRecurrentState && wasteLimit.isInfinite ? 1 : wasteLimit
+        conditions.wasteLimit = chain.isMetered ? min(limit, 0.25) : limit
         return conditions
     }
 

@@ -7,7 +7,7 @@ extension GatewayError {
         self.init(.invalidRequest, problem.description, parameter: "messages")
         switch problem {
         case .unknownModel: (kind, parameter, code) = (.notFound, "model", "model_not_found")
-        case .embeddingModel, .reranker: parameter = "model"
+        case .embeddingModel, .reranker, .draftHead: parameter = "model"
         case .contextLengthExceeded: code = "context_length_exceeded"
         case .constrainedContinuation, .template, .tooManyImages: break
         case .invalidSchema: parameter = "response_format"

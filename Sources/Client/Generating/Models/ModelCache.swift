@@ -385,6 +385,7 @@ struct ModelCache {
                     + "to resume.")
         case .encoder(let model): return .encoder(model: model)
         case .reranker(let model): return .reranker(model: model)
+        case .draftHead(let model): return .invalid(.draftHead(model))
         case .unusable(let sentence): return .unusable(sentence)
         }
     }

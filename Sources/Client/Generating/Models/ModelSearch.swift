@@ -46,6 +46,7 @@ public struct ModelSearch: Sendable {
         case encoder(model: String)
         /// The requested model only reranks documents, so it can't generate text.
         case reranker(model: String)
+        case draftHead(model: String)
         case unusable(String)
     }
 
@@ -125,6 +126,7 @@ public struct ModelSearch: Sendable {
         switch reason {
         case .encoder(let model): return .fail(.encoder(model: model))
         case .reranker(let model): return .fail(.reranker(model: model))
+        case .draftHead(let model): return .fail(.draftHead(model: model))
         case .unusable(let sentence): return .fail(.unusable(sentence))
         case .notStored(let others) where isAlone: return .fail(.unknown(stored: others))
         case .endsMissing where isAlone: return .fail(.unknown(stored: []))

@@ -59,6 +59,7 @@ public enum OpenFailure: Error, Hashable, Sendable {
     case encoder(String)
     /// The requested model only reranks documents, so it can't be opened for text generation.
     case reranker(String)
+    case draftHead(String)
     case unusable(String)
 }
 
@@ -76,11 +77,7 @@ extension ModelStore {
         }
         if let stored = found.first, !stored.generatesText {
             let name = stored.manifest.name
-            guard !stored.manifest.isDraftHead else {
-                throw .unusable(
-                    "\(name) is a draft head, which only speeds up the model that it was trained "
-                        + "for. Use that model instead.")
-            }
+            if stored.manifest.isDraftHead { throw .draftHead(name) }
             throw stored.sequencePurpose == .reranking ? .reranker(name) : .encoder(name)
         }
         do throws(DataError) {

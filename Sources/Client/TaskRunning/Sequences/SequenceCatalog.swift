@@ -39,6 +39,7 @@ public final class SequenceCatalog: Sendable {
         let stored = try find(name, purpose, isAllowed)
         let manifest = stored.manifest
         guard isAllowed(manifest) else { throw .notAllowed }
+        guard !manifest.isDraftHead else { throw .invalid(.draftHead(manifest.name)) }
         guard stored.sequencePurpose == purpose else {
             throw .wrongPurpose(
                 model: manifest.name, actual: stored.sequencePurpose, wanted: purpose,

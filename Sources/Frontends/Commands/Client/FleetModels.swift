@@ -90,15 +90,21 @@ extension Settings {
 
     /// Copies a model that has to be whole on this computer from the user's others, if they have
     /// it. Returns the model if it did.
+    ///
+    /// - Parameter wantsOptionalPieces: whether a missing MTP layer or vision encoder is a reason.
     @discardableResult
-    func copyFromFleet(_ word: String, if isSuitable: (ModelCopy) -> Bool = { _ in true }) throws
+    func copyFromFleet(
+        _ word: String, wantsOptionalPieces: Bool = false,
+        if isSuitable: (ModelCopy) -> Bool = { _ in true }
+    ) throws
         -> ModelManifest?
     {
         guard !ModelReference.isFile(word), !ModelFiles.isThere(word),
-            !EmbeddedModel.isMeant(by: word),
-            let store = try? askedStore(), try store.model(named: word)?.hasAllPieces != true,
-            var visit = try? visitFleet(with: store)
+            !EmbeddedModel.isMeant(by: word), let store = try? askedStore()
         else { return nil }
+        let stored = try store.model(named: word)
+        let isEnough = wantsOptionalPieces ? stored?.isWhole : stored?.hasAllPieces
+        guard isEnough != true, var visit = try? visitFleet(with: store) else { return nil }
         var progress = CopyProgress(of: word)
         let result = Result { () -> ModelManifest? in
             guard let listed = try visit.report().models(meantBy: word).first,

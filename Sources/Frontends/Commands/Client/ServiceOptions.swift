@@ -30,7 +30,7 @@ enum ServiceOptions {
             .init(
                 "draft-limit", .value("PERCENT"),
                 "most rejected drafts per 100 generated tokens, which nodes are paid for too "
-                    + "(default: no limit, or 25 on a metered link)"),
+                    + "(default: no limit, 100 for a recurrent model, 25 on a metered link)"),
         ], OptionSpecification.trusting,
         [
             .init(
@@ -64,7 +64,7 @@ enum ServiceOptions {
         answering.precision = try settings.precision()
         answering.imageTokenLimit = try settings.integer(
             "image-tokens", in: 1...Limits.positionCount)
-        answering.draft = try draft(settings, session.store)
+        answering.draft = try draft(settings, session)
         answering.draftWasteLimit =
             try settings.percentage("draft-limit", in: 0...1_000).map { Double($0) / 100 }
             ?? .infinity
@@ -128,16 +128,20 @@ enum ServiceOptions {
         return session
     }
 
-    private static func draft(_ settings: Settings, _ store: ModelStore) throws -> DraftSource {
+    private static func draft(_ settings: Settings, _ session: ClientSettings) throws -> DraftSource
+    {
+        let store = session.store
         switch settings.string("draft") ?? "auto" {
         case "none": return .none
         case "text": return .text
         case "auto": return .automatic
-        case let name:
+        case let word:
+            let name = try store.nameOfModel(word, keys: session.storeKeys)
             guard let stored = try store.model(named: name), stored.hasAllPieces else {
                 throw CommandError(
                     "Draft model '\(name)' is missing from the store or incomplete. See bored "
-                        + "model list, and get it with bored pull.")
+                        + "model list, and get it with bored pull. --draft also takes auto, text "
+                        + "and none.")
             }
             // The clients of a server and the lines of a batch choose their own models, which one
             // draft model need not all suit.

@@ -68,7 +68,10 @@ enum GetCommand: ModelManagingCommand {
             try own.delete(model.manifest.digest)
             return model.manifest
         }
-        return try settings.copyFromFleet(name)
+        if let copied = try settings.copyFromFleet(name, wantsOptionalPieces: true) {
+            return copied
+        }
+        return try store.model(named: name).flatMap { $0.hasAllPieces ? $0.manifest : nil }
     }
 }
 

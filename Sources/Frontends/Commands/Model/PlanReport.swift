@@ -15,6 +15,9 @@ extension ModelPlan {
 
     /// Says whether a model fits, and if not, how much memory is missing and how to get it.
     var verdict: String {
+        guard !model.outline.shape.isDraftHead else {
+            return "This is a draft head. A client runs it beside the model that it drafts for."
+        }
         let place = isAlone ? "on this computer alone" : "this mesh"
         let nodes = counted(outdatedCount, "node")
         let outdated =

@@ -8,6 +8,8 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
     case embeddingModel(String)
     /// The request is for text, but its model only reranks documents.
     case reranker(String)
+    /// The request's model only drafts tokens for another.
+    case draftHead(String)
     /// The prompt leaves no room for a response. `imageTokenCount` is its images' share, if known.
     case contextLengthExceeded(tokenCount: Int, limit: Int, imageTokenCount: Int? = nil)
     /// The request continues an assistant message, but a grammar must match from the response's
@@ -34,6 +36,9 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
                     ? "No models are available." : "Available models: \(shown)\(more).")
         case .embeddingModel(let name):
             return "'\(name)' is an embedding model and can't generate text. Choose another model."
+        case .draftHead(let name):
+            return "\(name) is a draft head, which only speeds up the model that it was trained "
+                + "for. Use that model instead."
         case .reranker(let name):
             return "'\(name)' is a reranker and can't generate text. Use it with /v1/rerank, or "
                 + "choose another model."

@@ -62,15 +62,22 @@ struct Speculation: Sendable {
     private var sampledAt: Instant?
     private var tokenCount = 0
     private var shortestTime = Double.infinity
+    /// The number and total time of the steps that had no drafts and no other step in flight.
+    private var plainSteps = (count: 0, time: 0.0)
 
     var ids: [Int] { drafts.map(\.id) }
     /// Whether the drafter's pending answer is for the position after the drafts.
     var awaitsDraft: Bool { question?.isCurrent == true }
     /// The number of drafts in flight with which the next tentative step starts.
     var repeatedCount: Int { conditions.repeatsDrafts ? sentCount : 0 }
-    /// The estimated time of a decoding step without drafts, or zero before the first. Steps that
-    /// wait for each other inflate the fitted time, so the fastest step bounds it.
-    var plainTime: Interval { .microseconds(Int(min(costs.latency.base, shortestTime))) }
+    /// The estimated time of a decoding step without drafts, or zero before the first. It is the
+    /// mean of such steps if there were a few. Otherwise it is the fitted time, which steps that
+    /// wait for each other inflate, so the fastest step bounds it.
+    var plainTime: Interval {
+        let (count, time) = plainSteps
+        let fitted = min(costs.latency.base, shortestTime)
+        return .microseconds(Int(count >= 4 ? time / Double(count) : fitted))
+    }
 
     /// How much of a stage's time counts as a delay. Each request waits for all of it, but a
     /// pipeline with only one has idle stages that absorb about half.
@@ -325,6 +332,10 @@ struct Speculation: Sendable {
         let elapsed = Double(now.since(sampledAt ?? sentAt).microseconds)
         let guessedTime = costs.latency.base
         let latency = Double(now.since(sentAt).microseconds)
+        if rowCount == 1, sentAt >= sampledAt ?? sentAt {
+            // A failover makes one step take very long.
+            plainSteps = (plainSteps.count + 1, plainSteps.time + min(latency, 3 * shortestTime))
+        }
         (sampledAt, shortestTime) = (now, min(shortestTime, latency))
         costs.addStep(
             rowCount: rowCount, latency: latency,

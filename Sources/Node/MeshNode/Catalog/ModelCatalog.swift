@@ -544,7 +544,7 @@ extension ModelCatalog {
         in state: inout NodeState, memory: (Digest, LayerRange) -> UInt64? = { _, _ in nil },
         pendingLayers: (Digest) -> LayerRange?
     ) {
-        let entries = models.values.filter { $0.isServed || $0.hasAllPieces }
+        let entries = models.values.filter { $0.isServed || $0.hasAllPieces || $0.loaded != nil }
         state.holdings = entries.map(\.holding)
         state.demands = entries.map(\.demand.told)
         state.pending = state.holdings.compactMap { holding in
