@@ -185,7 +185,7 @@ private struct Pair {
                 && (claim.number, claim.seat, claim.milliunits) == (5, 2, [9_000]))
         #expect(
             claim.status.sentence { _ in "den" }
-                == "tensor parallel, 1.7 times as fast: den computes 45%")
+                == "tensor parallel, 1.7 times the matmul speed: den computes 45%")
     }
 
     @Test mutating func `slow work is claimed after ten seconds`() {

@@ -98,10 +98,11 @@ import Wire
             let time = now + .seconds(1) * second
             if second <= 62, second % 2 == 0 { downloads.want(weights, at: time) }
             guard downloads.takeDue(at: time) == [weights] else { continue }
-            downloads.batchStarted(at: time)
+            // The first batch is small.
+            downloads.batchStarted(byteCount: second == 0 ? 8 << 20 : 128 << 20, at: time)
             starts.append(second)
         }
-        #expect(starts == [0, 30, 60, 65, 66, 67, 68, 69])
+        #expect(starts == [0, 2, 32, 62, 65, 66, 67, 68, 69])
         #expect(downloads.takeDue(at: now + .minutes(7)).isEmpty)
         #expect(downloads.nextDeadline == .never)
     }

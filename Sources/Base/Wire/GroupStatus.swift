@@ -76,13 +76,13 @@ public struct GroupStatus: Hashable, Sendable {
         }
     }
 
-    /// Says which layout is in use and why, as in "tensor parallel, 1.7 times as fast: den
-    /// computes 48%".
+    /// Says which layout is in use and why, as in "tensor parallel, 1.7 times the matmul speed:
+    /// den computes 48%".
     public func sentence(naming name: (NodeID) -> String) -> String {
         let speed = speedPercent == 0 ? "" : ", \(decimal(Double(speedPercent) / 100, 1))"
         let layout =
             isActive
-            ? "tensor parallel" + (speed.isEmpty ? "" : speed + " times as fast")
+            ? "tensor parallel" + (speed.isEmpty ? "" : speed + " times the matmul speed")
             : "not tensor parallel"
         let parts = helpers.map { "\(name($0.node)) \($0.words)" }
         return layout + ": " + parts.joined(separator: "; ")
@@ -95,7 +95,7 @@ extension GroupStatus.Helper {
         case .ready: "is ready, but has not made steps faster"
         case .helping: "computes \((share + 5) / 10)%"
         case .asked: "has been asked"
-        case .busy: "is in use"
+        case .busy: "is in use or paused"
         case .fetching: "is fetching the weights"
         case .lacksWeights: "lacks the weights"
         case .lacksMemory: "has no memory to spare"

@@ -236,7 +236,7 @@ extension Node {
                 byteCount += entry.piece(index).byteCount
                 apply(catalog.requestPiece(index, of: model), at: now)
             }
-            return groups.downloads.batchStarted(at: now)
+            return groups.downloads.batchStarted(byteCount: byteCount, at: now)
         }
     }
 

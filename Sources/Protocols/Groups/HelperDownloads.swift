@@ -6,6 +6,7 @@ public import Primitives
 public struct HelperDownloads: Sendable {
     /// The size of a batch, unless a single piece is larger. It takes a second on a gigabit link.
     public static let batchByteCount: UInt64 = 128 << 20
+    /// The time from the start of a batch of that size to the next, while leaders have work.
     private static let busyInterval = Interval.seconds(30)
     private static let quietTime = GroupSettings.reviewInterval + .seconds(1)
     private static let pollInterval = Interval.milliseconds(100)
@@ -42,8 +43,9 @@ public struct HelperDownloads: Sendable {
         return wanted.map(\.weights)
     }
 
-    public mutating func batchStarted(at now: Instant) {
-        overdueAt = now + Self.busyInterval
+    public mutating func batchStarted(byteCount: UInt64, at now: Instant) {
+        let size = Double(byteCount) / Double(Self.batchByteCount)
+        overdueAt = now + .microseconds(Int(size * Double(Self.busyInterval.microseconds)))
         for index in wanted.indices { wanted[index].end = now + GroupSettings.leaseTime }
     }
 }
