@@ -88,7 +88,7 @@ enum ImportCommand: ModelManagingCommand {
                 Console.note("This model is a reranker. Use it with bored rerank or /v1/rerank.")
             } else if manifest.isDraftHead {
                 Console.note(
-                    "This is a draft head. It speeds up its model wherever a command on this "
+                    "This is a draft head. It drafts for its model wherever a command on this "
                         + "computer runs the last layers itself, as with --alone.")
             }
         }
@@ -104,7 +104,7 @@ enum ImportCommand: ModelManagingCommand {
         let name = TerminalText.shown(drafter.name)
         let gain =
             drafter.isHead
-            ? "With --alone, this model generates faster with"
+            ? "With --alone, this model may be faster with"
             : "When other computers run this model, it generates up to twice as fast with"
         let kind = drafter.isHead ? "head" : "model"
         Console.note(
