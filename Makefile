@@ -45,7 +45,7 @@ test test-reference: build-tests
 # The tests that compare results with other implementations' for the models in BORED_REFERENCE.
 test-reference: SELECTION = --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
 	--filter 'blocks of other tools|ModelImportTests|split over three stages' \
-	--skip 'a reranker|an MPNet encoder|the bits that it has alone'
+	--skip 'a reranker|an MPNet encoder|the bits that it has alone|a draft head|in other families'
 
 # Small models, and the results that transformers and llama.cpp compute for them.
 reference-models:

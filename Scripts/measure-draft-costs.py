@@ -84,7 +84,7 @@ def compare(case: str, servers: dict[str, str], stream_count: int, round_count: 
         question = QUESTIONS[number % len(QUESTIONS)]
         prompts = [question.format(SUBJECTS[(number + index) % len(SUBJECTS)])
                    for index in range(stream_count)]
-        results = {draft: generate(servers[draft], prompts, 40)
+        results = {draft: generate(servers[draft], prompts, 100 if stream_count == 1 else 40)
                    for draft in sorted(servers, reverse=number % 2 == 1)}
         for draft, own in ratios.items():
             if results[draft][0] != results["none"][0]:

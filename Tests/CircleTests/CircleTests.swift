@@ -82,8 +82,11 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         (copy.stamp, copy.contextLength, copy.layerMicroseconds) = (1_800_000_000_123, 512, 40)
         (copy.byteCount, copy.layersByteCount, copy.storedByteCount) = (900, 800, 200)
         (copy.wantedByteCount, copy.fetchedByteCount) = (300, 100)
+        var head = ModelCopy(of: Digest(sender.raw), name: "head", hasPiece: (0...4).map { $0 < 0 })
+        (head.kind, head.stamp) = (.drafter, 1)
         var inventory = Inventory(of: sender)
-        (inventory.name, inventory.freeByteCount, inventory.copies) = ("desk", 1 << 40, [copy])
+        (inventory.name, inventory.freeByteCount) = ("desk", 1 << 40)
+        inventory.copies = [copy, head]
         (inventory.takenAt, inventory.seenAt) = (1_800_000_000, 1_800_000_060)
         let messages: [String: CircleMessage] = [
             "askInventory": .askInventory, "inventories": .inventories([inventory]),

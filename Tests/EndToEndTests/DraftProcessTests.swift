@@ -190,6 +190,14 @@ import Wire
         #expect(foreign.code == 1 && foreign.output.contains("the draft head of another model"))
         let misused = try mesh.prompt("A car", ["--model", "head"])
         #expect(misused.code == 1 && misused.output.contains("head is a draft head"))
+        let stopped = try mesh.run(["stop", "head", "--peer", "\(peer)", "--data", client])
+        #expect(stopped.code == 1 && stopped.output.contains("no node loads"), "\(stopped.output)")
+        let stored = ModelStore(in: try DataDirectory(client)).models(matching: "head")
+        let piece = try #require(stored.first).manifest.pieces[1]
+        try Files.remove("\(client)/models/pieces/\(piece.root)")
+        let damaged = try mesh.prompt("A car", wishes)
+        #expect(damaged.output.contains("head cannot draft for large"), "\(damaged.output)")
+        #expect(damaged.field("ids") == plain.field("ids"))
     }
 
     @Test func `a model that is unknown or of another vocabulary can't draft, and that is said`()
@@ -207,6 +215,11 @@ import Wire
         let foreign = try mesh.prompt("Hello!", ["--draft", "other"])
         #expect(foreign.code == 1)
         #expect(foreign.output.contains("for boredling because their vocabularies differ"))
+        let chat = try TestProcess.shell(
+            #"printf 'Hi\n/model other\nHi\n' | "$0" "$@""#,
+            [mesh.program, "chat", "--alone", "--model", "boredling", "--draft", "boredling"]
+                + ["--max-tokens", "4", "--data", mesh.clientData])
+        #expect(chat.code == 0 && chat.output.contains("using --draft auto"), "\(chat.output)")
     }
 }
 

@@ -1,3 +1,4 @@
+import Glibc
 import JSON
 import Platform
 import Primitives
@@ -117,6 +118,21 @@ import Testing
         #expect(try hasPieces())
         #expect(try mesh.run(["rm", "tiny", "--data", mesh.data(0)]).code == 0)
         try eventually(within: .seconds(30), showing: mesh.logs) { try !hasPieces() }
+    }
+
+    @Test func `a helper does not download a model again that was deleted there`() throws {
+        let ids = try #require(try ask(["--alone"])["ids"])
+        try mesh.start(0, swarm: swarm, ["--model", "tiny", "--tensor-parallel", "on"])
+        try join(1, "den")
+        try awaitStates(["helping"], ids: ids)
+        let removed = try mesh.run(["model", "remove", "tiny", "--data", mesh.data(1)])
+        try #require(removed.code == 0, "\(removed.output)")
+        try awaitStates(["lacksWeights"], ids: ids)
+        for _ in 0..<3 {
+            // The leader asks again every two seconds.
+            sleep(2)
+            #expect(states(try ask()) == ["lacksWeights"])
+        }
     }
 
     @Test func `private layers on a trusted node are shown to no helper`() throws {

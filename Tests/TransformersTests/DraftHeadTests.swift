@@ -24,6 +24,14 @@ import Transformers
         #expect(stages.map { head.findsKeys(in: $0, of: own) } == [true, true, false, false])
     }
 
+    @Test func `has a shape that ends in further part 19 and the target's hidden size`() throws {
+        let (head, target) = (try builder("gemma4/head").shape, try builder("gemma4").shape)
+        try #require(target.hiddenSize < 128)
+        #expect(head.encoded[0] == 4)
+        #expect(head.encoded.suffix(5) == [0, 0, 1 << 3, 0, UInt8(target.hiddenSize)])
+        #expect(try ModelShape(decoding: head.encoded) == head)
+    }
+
     @Test func `cannot be loaded as a model or as a stage`() throws {
         let head = try builder("gemma4/head")
         let layer = WeightBytes(copying: try head.build(1))

@@ -73,6 +73,12 @@ import Transformers
         let layer = try MTPLayer(WeightBytes(copying: try builder.build(5)), ends: model.ends)
         let drafted = try answer(model, layer, temperature: 0)
         #expect(drafted.answerIDs == (try answer(model, nil, temperature: 0).answerIDs))
+        #expect(MTPLayer.defect(in: checkpoint) == nil)
+        #expect(MTPLayer.defect(in: try SafetensorsDirectory.open(files, name: "none")) == nil)
+        let rest = NamedRegion(
+            name: own.name, region: Region(DirectoryBuilder.safetensors(Array(tensors[1...]))))
+        let defect = MTPLayer.defect(in: try SafetensorsDirectory.open(files + [rest], name: "cut"))
+        #expect("\(try #require(defect))".contains("enorm"))
         checkpoint.includesMTPLayer = false
         #expect(try PieceBuilder(checkpoint, tokenizerBytes: []).pieceCount == 5)
     }

@@ -16,8 +16,11 @@ SERVES_DURING = struct.pack("<H", 1 << USER_ACTIVE | 1 << FOREIGN_LOAD)
 # A reranker of eight layers, of which the last is stored with the embedding.
 COPY = MODEL + blob(b"tiny") + blob(b"a/b") + varint(8) + b"\1\1" + b"\2" + bytes([0b1010])
 COPY += b"".join(map(varint, (1_800_000_000_123, 512, 900, 800, 200, 300, 100, 40)))
+# A draft head of four layers, none of which is stored.
+HEAD = SENDER + blob(b"head") + blob(b"") + varint(4) + b"\0" + b"\3" + b"\0"
+HEAD += b"".join(map(varint, (1, 0, 0, 0, 0, 0, 0, 0)))
 TIMES = varint(1_800_000_000) + varint(1_800_000_060)
-INVENTORY = SENDER + blob(b"desk") + TIMES + varint(1 << 40) + b"\1" + varint(1) + COPY
+INVENTORY = SENDER + blob(b"desk") + TIMES + varint(1 << 40) + b"\1" + varint(2) + COPY + HEAD
 
 BODIES = {
     "circleHello": b"",

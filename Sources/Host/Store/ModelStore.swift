@@ -24,8 +24,8 @@ public struct StoredModel: Sendable {
     /// Whether every piece needed to generate from text is present. The MTP layer and the vision
     /// encoder are optional.
     public var hasAllPieces: Bool { isComplete[...manifest.layerCount].allSatisfy { $0 } }
-    /// Whether the optional pieces are present too.
-    public var isWhole: Bool { !isComplete.contains(false) }
+    /// Whether no piece is missing at all.
+    public var hasOptionalPiecesToo: Bool { !isComplete.contains(false) }
     /// Whether this version of the program can decode the model's shape.
     public var isReadable: Bool { (try? ModelShape(decoding: manifest.shape)) != nil }
 }

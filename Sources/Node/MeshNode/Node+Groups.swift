@@ -155,6 +155,7 @@ extension Node {
     /// helper has it mapped.
     mutating func endGroups(of model: Digest) {
         stopLeading(model)
+        groups.downloads.forgo(model)
         for (leader, weights, _) in groups.helped
         where weights.model == model || sharing.aliases.resolve(weights.model) == model {
             groups.decline(leader, .lacksWeights, into: &outgoing)
@@ -192,7 +193,9 @@ extension Node {
         else { return .withheld(.refuses) }
         guard announcedPresence == .idle, !isCrowded else { return .withheld(.busy) }
         // An operator's policy decides which models a fleet's nodes download.
-        let mayFetch = permits(.addModel, by: leader) && policy == nil
+        let model = sharing.aliases.resolve(wanted.model)
+        let mayFetch =
+            permits(.addModel, by: leader) && policy == nil && !groups.downloads.isForgone(model)
         guard let manifest = pieceCore.manifest(wanted.model)?.manifest else {
             guard mayFetch else { return .withheld(.lacksWeights) }
             pieceCore.findManifest(.digest(wanted.model), from: [leader], at: now, into: &outgoing)
@@ -201,7 +204,6 @@ extension Node {
         guard wanted.pieces.upperBound <= manifest.layerCount + 1 else {
             return .withheld(.lacksWeights)
         }
-        let model = sharing.aliases.resolve(wanted.model)
         let limit = shareLimit(of: wanted, manifest, stored: model)
         guard limit >= Share.whole / 32 else { return .withheld(.lacksMemory) }
         let missing = wanted.pieces.filter { catalog[model]?.pieces[$0] != .complete }

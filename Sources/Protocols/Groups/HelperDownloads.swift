@@ -13,6 +13,8 @@ public struct HelperDownloads: Sendable {
 
     /// The weights that leaders have asked for, and when each is given up for lack of progress.
     private var wanted: [(weights: GroupWeights, end: Instant)] = []
+    /// The models that were deleted here, the latest last.
+    private var deleted: [Digest] = []
     private var quietAt = Instant.origin
     private var overdueAt = Instant.origin
     private var pollAt = Instant.origin
@@ -30,6 +32,14 @@ public struct HelperDownloads: Sendable {
     public mutating func remove(_ weights: GroupWeights) {
         wanted.removeAll { $0.weights == weights }
     }
+
+    /// Notes that the user has deleted a model, which a leader's next request must not undo.
+    public mutating func forgo(_ model: Digest) {
+        wanted.removeAll { $0.weights.model == model }
+        deleted = deleted.filter { $0 != model }.suffix(Limits.forgoneModelCount - 1) + [model]
+    }
+
+    public func isForgone(_ model: Digest) -> Bool { deleted.contains(model) }
 
     public var nextDeadline: Instant {
         wanted.isEmpty ? .never : max(pollAt, min(quietAt, overdueAt))

@@ -4,6 +4,8 @@ extension Limits {
     /// The most helpers of one leader, and the most leaders of one helper.
     public static let groupHelperCount = 7
     static let groupLeaderCount = 16
+    /// The most deleted models that a helper remembers.
+    static let forgoneModelCount = 64
     /// The most matmuls in an exchange, and the most input rows in each.
     public static let exchangeMatmulCount = 256
     static let exchangeRowCount = 32

@@ -575,9 +575,11 @@ struct ClientRequest: Sendable {
 
     var nextDeadline: Instant {
         var earliest = min(askAt, idleDeadline)
-        for stage in stages + successors.values {
+        func consider(_ stage: borrowing AssignedStage) {
             if stage.askedAt != nil, !stage.isLost { earliest = min(earliest, stage.silentAt) }
         }
+        for place in stages.indices { consider(stages[place]) }
+        for stage in successors.values { consider(stage) }
         return earliest
     }
 }

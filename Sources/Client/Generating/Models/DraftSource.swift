@@ -1,6 +1,7 @@
 import Platform
 import Primitives
 public import Store
+import Synchronization
 import Tensors
 import TextGeneration
 import Transformers
@@ -20,7 +21,7 @@ public enum DraftSource: Sendable {
 }
 
 /// A small model or a draft head, loaded in this process, that drafts tokens for larger models.
-public struct DraftModel: Sendable {
+public final class DraftModel: Sendable {
     private enum Weights {
         case model(TextModel, LocalModel)
         case head(DraftHead)
@@ -28,14 +29,15 @@ public struct DraftModel: Sendable {
 
     let manifest: ModelManifest
     private let weights: Weights
-    /// Whether a target model that it does not suit is refused. If not, that falls back to
-    /// `--draft auto`.
-    let isRequired: Bool
+    /// Whether a target model that it does not suit is refused, instead of falling back to
+    /// `--draft auto`. That ends once it has suited one, so that a chat can switch models.
+    let isRequired: Atomic<Bool>
 
     /// Loads a stored model as the draft model for speculative decoding. Throws if a piece is
     /// missing or damaged.
     public init(_ manifest: ModelManifest, store: ModelStore, isRequired: Bool) throws {
-        (self.manifest, self.isRequired) = (manifest, isRequired)
+        self.manifest = manifest
+        self.isRequired = Atomic(isRequired)
         if let shape = try? ModelShape(decoding: manifest.shape), shape.isDraftHead {
             let pieces = try manifest.pieces.map { try store.readPiece($0) }
             weights = .head(try DraftHead(shape: shape, pieces: pieces))

@@ -35,8 +35,9 @@ struct ModelCache {
         }
     }
 
-    /// The state of a model: being searched for, or ready to use.
-    private enum State {
+    /// The state of a model: being searched for, or ready to use. It is boxed because every turn of
+    /// the event loop copies it.
+    private indirect enum State {
         case searching(ModelSearch)
         case ready(OpenedModel, Buffers?)
     }

@@ -3,6 +3,7 @@ import MeshSession
 import Platform
 import Runtime
 import Store
+import Synchronization
 import TextGeneration
 import Transformers
 import Wire
@@ -35,13 +36,16 @@ struct ModelOpener: Sendable {
     }
 
     private func draft(for model: TextModel) throws(OpenFailure) -> DraftSource {
-        guard case .model(let small) = settings.draft, let reason = small.mismatch(with: model)
-        else {
+        guard case .model(let small) = settings.draft else { return settings.draft }
+        guard let reason = small.mismatch(with: model) else {
+            small.isRequired.store(false, ordering: .relaxed)
             return settings.draft
         }
         let problem =
             "\(small.manifest.name) cannot draft for \(model.manifest.name) because \(reason)"
-        guard !small.isRequired else { throw .unusable(problem + ". Choose another --draft.") }
+        guard !small.isRequired.load(ordering: .relaxed) else {
+            throw .unusable(problem + ". Choose another --draft.")
+        }
         settings.session.loop.warn(problem + "; using --draft auto for that model")
         return .automatic
     }

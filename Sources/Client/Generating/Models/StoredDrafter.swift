@@ -14,8 +14,9 @@ final class StoredDrafter: Sendable {
     private struct State {
         var model: DraftModel?
         /// The models that may suit and have yet to be loaded, cheapest first.
-        var candidates: [ModelManifest] = []
-        var unsuitable: Set<Digest> = []
+        var candidates: [StoredModel] = []
+        /// The models that have failed, and whether each had all its pieces then.
+        var unsuitable: [Digest: Bool] = [:]
         var searchAt = Instant.origin
     }
 
@@ -34,22 +35,25 @@ final class StoredDrafter: Sendable {
     /// The shape of the best stored model that may suit. Notices models that come and go.
     func shape(at now: Instant) -> ModelShape? {
         if state.withLock({ now >= $0.searchAt }) {
-            let found = store.cheapestModels(where: suits).map(\.manifest)
+            let found = store.cheapestModels(where: suits)
             state.withLock { state in
-                state.candidates = found.filter { !state.unsuitable.contains($0.digest) }
+                state.candidates = found.filter {
+                    state.unsuitable[$0.manifest.digest] != $0.hasAllPieces
+                }
                 state.searchAt = now + Self.searchInterval
                 let loaded = state.model?.manifest.digest
-                if !found.contains(where: { $0.digest == loaded }) { state.model = nil }
+                if !found.contains(where: { $0.manifest.digest == loaded }) { state.model = nil }
             }
         }
-        let best = state.withLock { $0.model?.manifest ?? $0.candidates.first }
+        let best = state.withLock { $0.model?.manifest ?? $0.candidates.first?.manifest }
         return best.flatMap { try? ModelShape(decoding: $0.shape) }
     }
 
     /// The cheapest candidate that loads and suits the target. Reads from disk, and is
     /// called on one thread only.
     func model(for target: TextModel) -> DraftModel? {
-        while let manifest = state.withLock({ $0.model == nil ? $0.candidates.first : nil }) {
+        while let stored = state.withLock({ $0.model == nil ? $0.candidates.first : nil }) {
+            let manifest = stored.manifest
             var model: DraftModel?
             do {
                 let loaded = try DraftModel(manifest, store: store, isRequired: false)
@@ -59,8 +63,8 @@ final class StoredDrafter: Sendable {
             }
             state.withLock { state in
                 state.model = model
-                state.candidates.removeAll { $0.digest == manifest.digest }
-                if model == nil { state.unsuitable.insert(manifest.digest) }
+                state.candidates.removeAll { $0.manifest.digest == manifest.digest }
+                if model == nil { state.unsuitable[manifest.digest] = stored.hasAllPieces }
             }
         }
         return state.withLock { $0.model }

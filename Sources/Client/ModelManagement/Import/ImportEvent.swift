@@ -21,6 +21,8 @@ public enum ImportEvent: Sendable {
 public enum ImportNotice: Sendable {
     /// The model's vision encoder is left out.
     case visionUnusable(reason: String)
+    /// The model's MTP layer is left out.
+    case mtpLayerUnusable(reason: String)
     /// The stored model of this name is in the larger formats of older nodes, and stays so.
     case keepsOlderFormats
     /// The stored model of this name has no indexer for sparse attention, and stays so.

@@ -2,6 +2,7 @@ public import Checkpoints
 import Downloads
 public import Platform
 public import Store
+import Transformers
 
 /// How a model is to be stored.
 public struct ImportOptions: Sendable {
@@ -93,6 +94,9 @@ extension ModelStore {
     ) -> Checkpoint {
         var checkpoint = checkpoint
         if isCompatible { checkpoint.storagePolicy = .compatible }
+        if let defect = MTPLayer.defect(in: checkpoint) {
+            notify(.mtpLayerUnusable(reason: "\(defect)"))
+        }
         guard !isCompatible, let older = olderImport(of: checkpoint, name: name) else {
             return checkpoint
         }

@@ -60,9 +60,9 @@ public struct SuitableDrafter: Sendable {
         // Without the tokenizers at hand, only a relative is sure to have the same vocabulary.
         let family = known?.architectures ?? [shape.architecture]
         func cheapest(where suits: (ModelShape) -> Bool) -> PlannedModel? {
-            guard let store, let first = store.cheapestModels(where: suits).first else {
-                return nil
-            }
+            guard let store,
+                let first = store.cheapestModels(where: suits).first(where: \.hasAllPieces)
+            else { return nil }
             return try? PlannedModel(first, in: store)
         }
         let storedHead = isLocal ? cheapest { $0.isDraftHead(of: shape) } : nil

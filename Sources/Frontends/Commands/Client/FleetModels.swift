@@ -103,7 +103,7 @@ extension Settings {
             !EmbeddedModel.isMeant(by: word), let store = try? askedStore()
         else { return nil }
         let stored = try store.model(named: word)
-        let isEnough = wantsOptionalPieces ? stored?.isWhole : stored?.hasAllPieces
+        let isEnough = wantsOptionalPieces ? stored?.hasOptionalPiecesToo : stored?.hasAllPieces
         guard isEnough != true, var visit = try? visitFleet(with: store) else { return nil }
         var progress = CopyProgress(of: word)
         let result = Result { () -> ModelManifest? in

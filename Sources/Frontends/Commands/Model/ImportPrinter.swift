@@ -42,6 +42,10 @@ final class ImportPrinter {
             Console.note(
                 "(No vision encoder is included, so the model accepts only text. "
                     + "\(TerminalText.shown(reason)))")
+        case .mtpLayerUnusable(let reason):
+            Console.note(
+                "(The MTP layer is left out. That changes no output, but it cannot draft. "
+                    + "\(TerminalText.shown(reason)))")
         case .keepsOlderFormats:
             Console.note(
                 "(The stored model of this name is in the larger formats of older nodes, and stays "

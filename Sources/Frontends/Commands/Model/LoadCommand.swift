@@ -102,6 +102,12 @@ enum UnloadCommand: ModelManagingCommand {
     static func manage(_ settings: Settings) throws -> Int32 {
         var visit = try settings.visitCircle()
         let model = try visit.findModel(settings.operands[0])
+        guard !model.isDraftHead else {
+            try visit.leave()
+            throw CommandError(
+                "\(model.name) is a draft head, which no node loads. To stop drafting with it, use "
+                    + "--draft text, or remove it with bored rm.")
+        }
         let others = try visit.unload(model).map(visit.names.label)
         try visit.leave()
         var line = JSONLine()

@@ -1,4 +1,4 @@
-import Checkpoints
+public import Checkpoints
 
 // The shape and piece of a multi-token prediction (MTP) layer, and their source in a checkpoint.
 
@@ -92,13 +92,26 @@ extension MTPLayer {
     static func sources(
         in checkpoint: Checkpoint, shape: ModelShape
     ) -> (sources: TensorSources, layout: PieceLayout)? {
+        try? locate(in: checkpoint, shape: shape)
+    }
+
+    /// Why an import leaves out an MTP layer of which the checkpoint has tensors, if it does.
+    public static func defect(in checkpoint: Checkpoint) -> CheckpointError? {
+        guard let shape = try? ModelShape(checkpoint),
+            checkpoint.tensors.contains(where: { $0.name.hasPrefix("blk.\(shape.layerCount).") })
+        else { return nil }
+        do { _ = try locate(in: checkpoint, shape: shape) } catch { return error }
+        return nil
+    }
+
+    private static func locate(
+        in checkpoint: Checkpoint, shape: ModelShape
+    ) throws(CheckpointError) -> (sources: TensorSources, layout: PieceLayout)? {
         guard checkpoint.includesMTPLayer, let own = try? shape.mtpShape() else { return nil }
         let sources = TensorSources(
             checkpoint: checkpoint, shape: own, firstLayer: shape.layerCount)
         var used: Set<String> = []
-        guard let formats = try? sources.formats(of: .mtp(own), piece: 1, &used) else {
-            return nil
-        }
+        let formats = try sources.formats(of: .mtp(own), piece: 1, &used)
         return (sources, .mtp(own, formats: formats))
     }
 }
