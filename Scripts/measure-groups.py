@@ -204,13 +204,13 @@ def measure(options: argparse.Namespace, work: Path, case: str) -> None:
         fleets = [
             Fleet(stack, options.bored, hosts, work, first_port + index, *setting)
             for index, setting in enumerate(SETTINGS[case])]
-        # Each byte is a token.
-        text = "A" if case == "delays" else "A car," * 8
         rounds = []
         for number in range(options.rounds):
+            # Each byte is a token. No prompt is in a prefix cache.
+            text = "A" if case == "delays" else f"{number} car," * 8
             order = -1 if number % 2 else 1
             rounds.append([fleet.prompt(text) for fleet in fleets[::order]][::order])
-    if len({answer["text"] for answers in rounds for answer in answers}) > 1:
+    if any(len({answer["text"] for answer in answers}) > 1 for answers in rounds):
         sys.exit(f"{case}: the texts differ")
     for index, (mode, delay) in enumerate(SETTINGS[case]):
         pairs = [(answers[index]["stats"], answers[0]["stats"]) for answers in rounds]
