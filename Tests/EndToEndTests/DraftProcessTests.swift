@@ -190,7 +190,10 @@ import Wire
         #expect(foreign.code == 1 && foreign.output.contains("the draft head of another model"))
         let misused = try mesh.prompt("A car", ["--model", "head"])
         #expect(misused.code == 1 && misused.output.contains("head is a draft head"))
-        let stopped = try mesh.run(["stop", "head", "--peer", "\(peer)", "--data", client])
+        let head = ReferenceModels.folder + "/drafters/gemma4/head"
+        _ = try mesh.run(["model", "import", head, "--name", "head", "--data", node])
+        let stopped = try mesh.run(
+            ["stop", "head", "--peer", "\(peer)", "--swarm", mesh.swarm, "--data", node])
         #expect(stopped.code == 1 && stopped.output.contains("no node loads"), "\(stopped.output)")
         let stored = ModelStore(in: try DataDirectory(client)).models(matching: "head")
         let piece = try #require(stored.first).manifest.pieces[1]

@@ -26,9 +26,9 @@ import Transformers
 
     @Test func `has a shape that ends in further part 19 and the target's hidden size`() throws {
         let (head, target) = (try builder("gemma4/head").shape, try builder("gemma4").shape)
-        try #require(target.hiddenSize < 128)
+        try #require(target.hiddenSize == 544)
         #expect(head.encoded[0] == 4)
-        #expect(head.encoded.suffix(5) == [0, 0, 1 << 3, 0, UInt8(target.hiddenSize)])
+        #expect(head.encoded.suffix(6) == [0, 0, 1 << 3, 0, 0xA0, 0x04])
         #expect(try ModelShape(decoding: head.encoded) == head)
     }
 

@@ -96,12 +96,16 @@ struct DraftCalibration: Sendable {
     private var factor = 1.0
     private var sampleCount = 0
     private var meanConfidence = 0.7
+    private var missCount = 0
 
     /// The probability that a draft which has yet to be made is right.
     var typical: Double { probability(of: meanConfidence) }
 
     /// Whether drafts have lately been wrong far more often than the drafter expected.
     var isDoubtful: Bool { factor < 0.5 }
+
+    /// Whether so many drafts in a row have been wrong that the drafter seems to be of no use.
+    var isHopeless: Bool { missCount >= 8 }
 
     func probability(of confidence: Double) -> Double {
         let bounded = min(max(confidence, 0.02), 0.99)
@@ -113,6 +117,6 @@ struct DraftCalibration: Sendable {
         let change = 1 + rate * abs((isRight ? 1 : 0) - probability(of: confidence))
         factor = min(max(isRight ? factor * change : factor / change, 1.0 / 64), 64)
         meanConfidence += (confidence - meanConfidence) / 8
-        sampleCount += 1
+        (sampleCount, missCount) = (sampleCount + 1, isRight ? 0 : missCount + 1)
     }
 }

@@ -86,9 +86,10 @@ struct Speculation: Sendable {
     }
     /// The delay that one more draft in a step causes.
     private var rowCost: Double { delayShare * costs.latency.slope }
-    /// Whether drafting takes time away from anything else.
+    /// Whether drafting takes time away from anything else. That is assumed of a useless drafter,
+    /// because the client's computer may also run a stage.
     private var isDraftingCharged: Bool {
-        !conditions.isRemote || conditions.requestCount >= 2
+        !conditions.isRemote || conditions.requestCount >= 2 || calibration.isHopeless
             || costs.draftTime > costs.latency.base / 2
     }
 
