@@ -30,13 +30,38 @@ struct ExportTests {
         let ours = try PEFTFiles(
             configuration: export.configuration(), safetensors: export.safetensors())
         let theirs = try PEFTFiles(name)
-        #expect(ours.tensors == theirs.tensors)
+        // PEFT's files are of Ministral 3's text model alone.
+        let isInVisionModel = name == "ministral3"
+        let root = isInVisionModel ? ".language_model.layers." : ".layers."
+        #expect(ours.tensors.count == theirs.tensors.count)
+        for (key, tensor) in theirs.tensors {
+            #expect(ours.tensors[key.replacing(".layers.", with: root)] == tensor, "\(key)")
+        }
         for key in ["peft_type", "task_type", "r", "lora_alpha", "bias"] {
             #expect(ours.configuration[key] == theirs.configuration[key])
         }
         let targets = [ours, theirs].map { Set($0.configuration["target_modules"]?.array ?? []) }
-        #expect(targets[0] == targets[1])
+        let pattern = #".*\.language_model\..*\.(q_proj|k_proj|v_proj|o_proj|gate_proj|up_proj|"#
+        #expect(
+            isInVisionModel
+                ? ours.configuration["target_modules"]?.string == pattern + "down_proj)"
+                : targets[0] == targets[1])
         #expect(try ours.open().baseName == "a\"b")
+    }
+
+    @Test(arguments: wholeAdapters)
+    func `PEFT's adapter and an export load as llama.cpp's values`(name: String) throws {
+        let shape = try ModelPieces.named(name).shape
+        let export = try export(GGUF.open(vector(name).file("adapter.gguf")), for: shape)
+        let files = [
+            try PEFTFiles(name).open(), try AdapterFile(gguf: region(export.gguf())),
+            try PEFTFiles(configuration: export.configuration(), safetensors: export.safetensors())
+                .open(),
+        ]
+        for file in files {
+            let loaded = try Adapter(file, for: shape)
+            #expect(AdapterExport(loaded, shape: shape, baseName: "a\"b").gguf() == export.gguf())
+        }
     }
 
     @Test(arguments: wholeAdapters)

@@ -62,6 +62,30 @@ import Wire
         #expect(after.code == 0 && after.output != before.output, "\(after.output)")
     }
 
+    @Test func `an adapter's chat template is kept, and its added tokens are refused`() throws {
+        #expect(try run("import", model, "--name", "base").code == 0)
+        func merge(as name: String, settings: String) throws -> TestProcess.Outcome {
+            try Files.write(Array(settings.utf8), to: adapter + "/tokenizer_config.json")
+            return try run("import", "base", "--adapter", adapter, "--name", name)
+        }
+        let padded = try merge(
+            as: "same",
+            settings: #"{"pad_token": "<p>", "added_tokens_decoder": {"999": {"content": "<p>"}}}"#)
+        #expect(padded.code == 0 && !padded.output.contains("template"), "\(padded.output)")
+        let own = try merge(
+            as: "own",
+            settings: #"{"chat_template": "{{bos_token + messages[0].content}}","bos_token":"Q"}"#)
+        #expect(own.output.contains("the adapter's chat template"), "\(own.output)")
+        let chat = adapter + "/chat.json"
+        try Files.write(Array(#"[{"role": "user", "content": "Hi"}]"#.utf8), to: chat)
+        #expect(try run("render", "own", "--messages", chat).output.contains("QHi"))
+        let logits = try ["same", "own"].map { try run("logits", $0, "--tokens", "5,6") }
+        #expect(logits[1].code == 0 && logits[0].output == logits[1].output)
+        let added = try merge(
+            as: "added", settings: #"{"added_tokens_decoder": {"5": {"content": "<answer>"}}}"#)
+        #expect(added.code == 1 && added.output.contains("the token '<answer>'"), "\(added.output)")
+    }
+
     @Test func `a mistake is refused with its remedy, and stores nothing`() throws {
         #expect(try run("import", model, "--name", "base").code == 0)
         #expect(try run("import", model, "--name", "other").code == 0)

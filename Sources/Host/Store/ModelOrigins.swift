@@ -21,6 +21,14 @@ extension ModelStore {
         }
     }
 
+    /// The Hugging Face repository of a model's safetensors files, if it was downloaded from one.
+    public func repository(of digest: Digest) -> String? {
+        origin(of: digest).flatMap { name in
+            name.count { $0 == "/" } == 1 && !name.contains(":") && !name.contains("gguf")
+                ? name : nil
+        }
+    }
+
     func origin(of digest: Digest) -> String? {
         Files.text(originMark(digest)).flatMap { $0.isPlain ? ModelName.origin($0) : nil }
             ?? lender?.origin(of: digest)

@@ -25,11 +25,20 @@ public struct AdapterExport: Sendable {
         ]
     }
 
+    /// A shape records only the architecture that a model runs as, so Ministral 3 is recognized by
+    /// its query scaling.
+    private var isMinistral3: Bool { shape.architecture == .llama && shape.attention.growth != nil }
+
     // MARK: PEFT
 
     /// PEFT's `adapter_config.json`.
     public func configuration() -> [UInt8] {
-        let targets = adapter.layout.targets.map { JSONText.quoted($0.moduleName) }
+        let names = adapter.layout.targets.map(\.moduleName)
+        // Pixtral's projections have the same names, so a pattern keeps the vision encoder out.
+        let targets =
+            isMinistral3
+            ? JSONText.quoted(#".*\.language_model\..*\.("# + names.joined(separator: "|") + ")")
+            : "[\(names.map { JSONText.quoted($0) }.joined(separator: ", "))]"
         // Other programs, such as vLLM, read alpha as an integer.
         let alpha = Double(adapter.alpha)
         let fields = [
@@ -38,7 +47,7 @@ public struct AdapterExport: Sendable {
             ("r", "\(adapter.layout.rank)"),
             ("lora_alpha", wholeNumber(alpha).map { "\($0)" } ?? JSONText.number(alpha)),
             ("lora_dropout", "0.0"),
-            ("target_modules", "[\(targets.joined(separator: ", "))]"),
+            ("target_modules", targets),
             ("bias", "\"none\""), ("fan_in_fan_out", "false"), ("inference_mode", "true"),
         ]
         let lines = fields.map { "  \"\($0)\": \($1)" }
@@ -48,8 +57,8 @@ public struct AdapterExport: Sendable {
     /// PEFT's `adapter_model.safetensors`, in Float32.
     public func safetensors() -> [UInt8] {
         let (rank, layout) = (adapter.layout.rank, adapter.layout)
-        // Qwen3-VL has no model class for its text layers alone.
-        let root = shape.images.axes == nil ? "model" : "model.language_model"
+        // These families are published as vision models, with the text model inside.
+        let root = isMinistral3 || shape.images.axes != nil ? "model.language_model" : "model"
         var header = JSONLine()
         header.add("__metadata__", raw: "{\"format\":\"pt\"}")
         func describe(_ name: String, _ dimensions: [Int], _ place: Range<Int>) {
@@ -149,11 +158,10 @@ public struct AdapterExport: Sendable {
     ]
 
     /// The architecture of the base model's GGUF file, which llama.cpp requires an adapter to
-    /// repeat. A shape records only the architecture that a model runs as, so Ministral 3 is
-    /// recognized by its query scaling and Qwen3-VL by its multi-axis RoPE.
+    /// repeat. Qwen3-VL is recognized by its multi-axis RoPE.
     private var ggufArchitecture: String {
         switch shape.architecture {
-        case .llama where shape.attention.growth != nil: "mistral3"
+        case .llama where isMinistral3: "mistral3"
         case .qwen3 where shape.images.axes != nil: "qwen3vl"
         default: shape.architecture.name
         }

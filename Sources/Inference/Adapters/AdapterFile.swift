@@ -8,6 +8,8 @@ public struct AdapterFile: Sendable {
     let changes: [TensorChange]
     /// The model that the adapter was trained on, if its files name one.
     public let baseName: String?
+    /// The tokenizer that was saved with the adapter, if any.
+    public var tokenizer: AdapterTokenizer?
 
     /// Checks every value of an adapter, and drops the updates that are zero.
     init(weights: Checkpoint, changes: [TensorChange], baseName: String?) throws(AdapterError) {

@@ -14,6 +14,8 @@ public struct AdapterMerge: Sendable {
     public let untiesHead: Bool
     /// The number of changed tensors that belong to an encoder which the model doesn't include.
     public let unusedTensorCount: Int
+    /// The encoded tokenizer that takes the place of the base's.
+    private let tokenizer: [UInt8]?
     private let weights: Checkpoint
     private let baseLayouts: [PieceLayout]
     private let edits: [[PieceLayout.Role: SectionEdit]]
@@ -24,8 +26,10 @@ public struct AdapterMerge: Sendable {
     /// - Parameters:
     ///   - layouts: those of the base's first piece and its layers.
     ///   - hasEncoder: whether the base includes a vision encoder.
+    ///   - tokenizer: an encoded tokenizer to store instead of the base's.
     public init(
-        _ adapter: AdapterFile, into base: ModelShape, layouts: [PieceLayout], hasEncoder: Bool
+        _ adapter: AdapterFile, into base: ModelShape, layouts: [PieceLayout], hasEncoder: Bool,
+        tokenizer: [UInt8]? = nil
     ) throws(AdapterError) {
         precondition(layouts.count == base.layerCount + 1)
         let edits = try SectionEdits(adapter, shape: base, layouts: layouts, hasEncoder: hasEncoder)
@@ -38,10 +42,10 @@ public struct AdapterMerge: Sendable {
             for role in edits.pieces[index].keys where layout.source(of: role)?.format != .vector {
                 formats[role] = formats[role].isQuantized ? .q8 : .float16
             }
-            return .piece(
-                index, of: shape, tokenizerByteCount: layout.section(.tokenizer)?.byteCount ?? 0,
-                formats: formats)
+            let byteCount = layout.section(.tokenizer).map { tokenizer?.count ?? $0.byteCount }
+            return .piece(index, of: shape, tokenizerByteCount: byteCount ?? 0, formats: formats)
         }
+        self.tokenizer = tokenizer
         (self.shape, self.edits, weights, baseLayouts) = (
             shape, edits.pieces, adapter.weights, layouts
         )
@@ -49,7 +53,11 @@ public struct AdapterMerge: Sendable {
     }
 
     /// Whether the merge changes one of the model's pieces.
-    public func changes(_ index: Int) -> Bool { index < edits.count && !edits[index].isEmpty }
+    public func changes(_ index: Int) -> Bool {
+        index < edits.count && !edits[index].isEmpty || index == 0 && replacesTokenizer
+    }
+
+    public var replacesTokenizer: Bool { tokenizer != nil }
 
     /// The formats in which the changed tensors are stored, with nil for each vector.
     public var changedFormats: [WeightFormat?] {
@@ -79,6 +87,10 @@ public struct AdapterMerge: Sendable {
         try Self.gather(steps.map(\.bytes), from: base) { number, stored throws(AdapterError) in
             let (step, section) = (steps[number], steps[number].section)
             let isFirst = step.bytes.lowerBound == step.source.offset
+            if section.role == .tokenizer, let tokenizer {
+                if isFirst { put(tokenizer, at: section.offset) }
+                return
+            }
             if isFirst {
                 merger = nil
                 if let edit = edits[index][section.role] {

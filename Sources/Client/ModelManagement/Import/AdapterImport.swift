@@ -9,7 +9,6 @@ import Wire
 /// Stores a model with a LoRA adapter merged into it.
 struct AdapterImport {
     private let adapter: AdapterFile
-    private let hasTokenizer: Bool
     private let name: String
     private let importer: ModelImporter
 
@@ -19,19 +18,16 @@ struct AdapterImport {
         guard let word = importer.options.adapter else { return nil }
         guard let name = importer.options.name else { throw ModelManagementError.mergeNeedsName }
         (self.name, self.importer) = (name, importer)
-        func open(_ path: String) throws -> (AdapterFile, Bool) {
-            (try AdapterFiles.open(path), AdapterFiles.hasTokenizer(at: path))
-        }
         guard !Self.isLocal(word) else {
-            (adapter, hasTokenizer) = try importer.destination.read { try open(word) }
+            adapter = try importer.destination.read { try AdapterFiles.open(word) }
             return
         }
         let staging = try importer.destination.staging()
-        (adapter, hasTokenizer) = try staging.user.act {
+        adapter = try staging.user.act {
             let files = try Self.download(word, to: staging, report: importer.report)
             // The open adapter's memory mapping outlives its files.
             defer { files.remove() }
-            return try open(files.path)
+            return try AdapterFiles.open(files.path)
         }
     }
 
@@ -121,8 +117,6 @@ struct AdapterImport {
                 progress: { importer.report(.conversion($0)) })
         }
         return ImportedModel(
-            manifest: manifest,
-            origin: .merge(model, adapter, hasTokenizer: hasTokenizer, baseFiles: files),
-            start: start)
+            manifest: manifest, origin: .merge(model, adapter, baseFiles: files), start: start)
     }
 }

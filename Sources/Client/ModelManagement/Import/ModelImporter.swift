@@ -11,7 +11,7 @@ public struct ImportedModel {
     public enum Origin {
         case files(Checkpoint)
         /// An adapter and a base model. `baseFiles` is nil if the base was stored or built in.
-        case merge(MergedModel, AdapterFile, hasTokenizer: Bool, baseFiles: Checkpoint?)
+        case merge(MergedModel, AdapterFile, baseFiles: Checkpoint?)
     }
 
     public let manifest: ModelManifest

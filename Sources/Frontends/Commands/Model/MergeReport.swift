@@ -8,9 +8,7 @@ import Wire
 /// Describes a model into which an adapter was merged.
 enum MergeReport {
     /// What the user may not expect of a merged model.
-    static func notes(on model: MergedModel, of adapter: AdapterFile, hasTokenizer: Bool)
-        -> [String]
-    {
+    static func notes(on model: MergedModel, of adapter: AdapterFile) -> [String] {
         func letters(_ name: String) -> String {
             (name.split(separator: "/").last ?? "").lowercased().filter {
                 $0.isLetter || $0.isNumber
@@ -18,15 +16,17 @@ enum MergeReport {
         }
         let (merge, base) = (model.merge, model.base.name)
         var notes: [String] = []
-        if let trained = adapter.baseName, letters(trained) != letters(base) {
+        if let trained = adapter.baseName, letters(trained) != letters(base),
+            letters(trained) != model.baseRepository.map(letters)
+        {
             notes.append(
                 "The adapter was trained on \(trained). It works as intended only if \(base) is "
                     + "that model.")
         }
-        if hasTokenizer {
+        if merge.replacesTokenizer {
             notes.append(
-                "The tokenizer files beside the adapter are not used. The merged model has the "
-                    + "tokenizer and chat template of \(base).")
+                "The merged model has the adapter's chat template and special tokens, instead of "
+                    + "those of \(base).")
         }
         if merge.untiesHead {
             notes.append("The adapter unties the output head, so it is stored as its own matrix.")

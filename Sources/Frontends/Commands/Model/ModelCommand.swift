@@ -53,8 +53,8 @@ enum ImportCommand: ModelManagingCommand {
         case .files(let checkpoint):
             report(model.manifest, from: checkpoint, since: model.start, settings)
             try offer(model.manifest, in: target, settings)
-        case .merge(let merged, let adapter, let hasTokenizer, let baseFiles):
-            for note in MergeReport.notes(on: merged, of: adapter, hasTokenizer: hasTokenizer) {
+        case .merge(let merged, let adapter, let baseFiles):
+            for note in MergeReport.notes(on: merged, of: adapter) {
                 Console.note("(\(TerminalText.shown(note)))")
             }
             MergeReport.print(model.manifest, of: merged, since: model.start, settings)

@@ -17,22 +17,16 @@ public enum AdapterFiles {
                     "\(configuration) is missing, and has the adapter's scale. Put it beside the "
                         + "weights. If this is a whole model, import it without --adapter.")
             }
-            return try AdapterFile(
+            var adapter = try AdapterFile(
                 configuration: try region(configuration), safetensors: try region(weights))
+            let others = AdapterTokenizer.fileNames.map { Files.parent(of: weights) + "/" + $0 }
+                .filter(ModelFiles.isThere)
+            if !others.isEmpty { adapter.tokenizer = try AdapterTokenizer(others.map(region)) }
+            return adapter
         } catch let error as SystemError {
             throw DataError("Cannot read \(path): \(error.reason).")
         } catch {
             throw DataError("Cannot use \(path) as an adapter. \(error)")
-        }
-    }
-
-    /// Whether tokenizer files lie beside a PEFT adapter's weights.
-    public static func hasTokenizer(at path: String) -> Bool {
-        guard let weights = try? weightsPath(for: path), weights.hasSuffix(".safetensors") else {
-            return false
-        }
-        return ["tokenizer_config.json", "chat_template.jinja"].contains {
-            ModelFiles.isThere(Files.parent(of: weights) + "/" + $0)
         }
     }
 

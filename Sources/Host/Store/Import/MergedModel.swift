@@ -4,6 +4,7 @@ public import Identity
 public import Platform
 import Primitives
 import Tensors
+import Tokenizers
 import Transformers
 public import Wire
 
@@ -18,6 +19,8 @@ public struct MergedModel: Sendable {
     public let merge: AdapterMerge
     /// The base model's manifest. The piece hashes are zeros unless the base is stored.
     public let base: ModelManifest
+    /// The Hugging Face repository that a stored base came from.
+    public private(set) var baseRepository: String?
     let advisedSampling: SamplingDefaults
     fileprivate let isBaseStored: Bool
     private let buildBase: @Sendable (Int, ([UInt8]) -> Void) throws(ModelError) -> Void
@@ -35,6 +38,7 @@ public struct MergedModel: Sendable {
             }
             outline = try ModelOutline(model, store: store)
             (base, isBaseStored) = (model.manifest, true)
+            baseRepository = store.repository(of: model.manifest.digest)
             buildBase = { index, take throws(ModelError) in
                 try store.stream(model.manifest.pieces[index], to: take)
             }
@@ -50,10 +54,31 @@ public struct MergedModel: Sendable {
         do {
             merge = try AdapterMerge(
                 adapter, into: outline.shape, layouts: outline.layouts,
-                hasEncoder: base.visionIndex != nil)
+                hasEncoder: base.visionIndex != nil,
+                tokenizer: Self.tokenizer(for: adapter, outline.layouts[0], base: buildBase))
         } catch {
             throw DataError("Cannot merge the adapter into \(base.name). \(error)")
         }
+    }
+
+    /// The encoded tokenizer that an adapter was trained with, or nil if it is the base's.
+    private static func tokenizer(
+        for adapter: AdapterFile, _ layout: PieceLayout,
+        base: (Int, ([UInt8]) -> Void) throws(ModelError) -> Void
+    ) throws -> [UInt8]? {
+        guard let own = adapter.tokenizer, let section = layout.section(.tokenizer),
+            section.byteCount > 0
+        else { return nil }
+        var (stored, position) = ([UInt8](), 0)
+        try base(0) { part in
+            stored += part.dropFirst(max(0, section.offset - position))
+                .prefix(section.byteCount - stored.count)
+            position += part.count
+        }
+        let old = try TokenizerModel(decoding: stored)
+        let new = try own.applied(to: old)
+        // Decoding checks the limits.
+        return new == old ? nil : try TokenizerModel(decoding: new.encode()).encode()
     }
 }
 
