@@ -88,6 +88,7 @@ let package = Package(
         module("Base/Identity", ["Primitives", "CSodium"]),
         module("Base/Wire", ["Primitives", "Identity", "CLZ4"]),
         module("Base/JSON", ["Primitives"]),
+        module("Base/Tables", ["Primitives", "JSON"]),
 
         // MARK: Protocols: sans-I/O state machines that import only Base
         module("Protocols/Discovery", ["Primitives", "Identity"]),
@@ -143,7 +144,8 @@ let package = Package(
             "Inference/Training",
             ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters"]),
         module(
-            "Inference/Datasets", ["Primitives", "JSON", "Templates", "Tokenizers", "Training"]),
+            "Inference/Datasets",
+            ["Primitives", "JSON", "Tables", "Templates", "Tokenizers", "Training"]),
         module(
             "Inference/Chats",
             ["Primitives", "Identity", "Wire", "JSON", "Grammars", "Transformers", "Images"]),
@@ -204,7 +206,7 @@ let package = Package(
         module("Host/ImageDecoding", ["Images", "CImage"]),
 
         // MARK: Client: what a program does on a mesh, whichever frontend asks for it
-        module("Client/TextInput", ["Primitives", "JSON", "Platform"]),
+        module("Client/TextInput", ["Primitives", "JSON", "Tables", "Platform", "CDecompress"]),
         module(
             "Client/MeshSession",
             [
@@ -234,6 +236,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Checkpoints", "Tokenizers",
                 "Transformers", "Adapters", "Training", "Datasets", "Chats", "Platform", "Store",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "JSON", "TextInput",
+                "Tables",
             ]),
         module(
             "Client/FleetAdministration",
@@ -279,7 +282,7 @@ let package = Package(
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
-                "ModelMeasurement", "ModelManagement", "Groups",
+                "ModelMeasurement", "ModelManagement", "Groups", "Tables",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -306,6 +309,7 @@ let package = Package(
                 "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
                 "Transformers", "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
                 "Store", "Statements", "Tasks", "Workloads", "Sandbox", "Images", "ImageDecoding",
+                "Tables",
             ]),
         program("bored-tidy", []),
         // The example package's program, built here too so that the tests can run it.
@@ -327,7 +331,7 @@ let package = Package(
         cModule("CRouter", links: ["natpmp", "miniupnpc"]),
         // Loads libcurl on demand: linking it would double the startup time.
         cModule("CCurl"),
-        // Loads zlib or libzstd when the first compressed request arrives.
+        // Loads zlib or libzstd for the first compressed request or file.
         cModule("CDecompress"),
         cModule(
             "CImage", settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))],
@@ -359,6 +363,7 @@ let package = Package(
         support("ModelFiles", ["Checkpoints"]),
         tests("JSON", ["Primitives", "JSON"]),
         tests("Primitives", ["Primitives"]),
+        tests("Tables", ["Primitives", "JSON", "Tables", "TestVectors"]),
         tests("Identity", ["Primitives", "Identity", "CSodium", "TestVectors"]),
         tests("Wire", ["Primitives", "Identity", "Wire", "TestVectors"]),
         tests("Sessions", ["Primitives", "Identity", "Wire", "Sessions", "TestNetwork"]),
@@ -457,7 +462,7 @@ let package = Package(
             "Datasets",
             [
                 "Primitives", "JSON", "Checkpoints", "Tokenizers", "Training", "Datasets",
-                "Chats", "TestVectors",
+                "Chats", "TestVectors", "Tables",
             ]),
         tests(
             "Adapters",

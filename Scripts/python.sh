@@ -1,6 +1,6 @@
 #!/bin/bash
 # Creates the virtual environment .build/python with the latest Python linters and the API clients
-# that tests use.
+# and file formats that tests use.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 place=.build/python
@@ -13,5 +13,5 @@ python3 -m venv "$place" 2> /dev/null || {
     exit 1
 }
 "$place/bin/pip" install --quiet --disable-pip-version-check --upgrade \
-    ruff mypy openai anthropic ollama jsonschema cryptography
+    ruff mypy openai anthropic ollama jsonschema cryptography pyarrow numpy
 touch "$stamp"

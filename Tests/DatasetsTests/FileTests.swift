@@ -2,6 +2,7 @@ import Datasets
 import Foundation
 import JSON
 import Primitives
+import Tables
 import Testing
 import Tokenizers
 import Training
@@ -25,6 +26,7 @@ struct FileTests {
             ("\(first)\r\(second)\r", [1, 2]),
             ("\(first),\n\u{FEFF}\(second),\n", [1, 2]),
             (first + second, [1, 1]),
+            ("id;\"Prompt\";Completion\n1;Café ☕ {;\"\"\"]😀\\\"\n2;b;c", [2, 3]),
             ("[\(first), \(second)]", [1, 1]),
             ("[\(first)]\n[\(second)]", [1, 2]),
             ("\(Self.pretty(first))\n\(Self.pretty(second))", [1, 5]),
@@ -94,8 +96,7 @@ struct FileTests {
             ([], "a", "a is empty."),
             (Array("\u{FEFF}\r\n".utf8), "a", "a is empty."),
             (Array("[ ]".utf8), "a.json", "a.json has no examples."),
-            (Array("PAR1".utf8) + [0x15, 4], "a", "a is a Parquet file. Export"),
-            ([0x1F, 0x8B, 8, 0], "a.jsonl", "a.jsonl is compressed with gzip."),
+            (Array("PAR1".utf8) + [0x15, 4], "a", "a is a Parquet file."),
             ([0x50, 0x4B, 3, 4], "a.xlsx", "a.xlsx is a ZIP archive"),
             ([0x89, 0x50, 0x4E, 0x47], "a", "a is an image."),
             ([0xFF, 0xFE, 0, 0, 0x7B, 0, 0, 0], "a", "a does not look like text."),
@@ -103,8 +104,6 @@ struct FileTests {
                 Array("version https://git-lfs.github.com/spec/v1".utf8), "a",
                 "a is a Git LFS pointer."
             ),
-            (Array("text\nhello".utf8), "a.CSV", "a.CSV looks like a CSV table"),
-            (Array("id;\"Prompt\";Completion\n1;a;b".utf8), "a", "a looks like a CSV table"),
             (
                 Array(#"{"chosen": "a", "rejected": "b"}"#.utf8), "a",
                 "a has no usable example.\nLine 1"
@@ -122,7 +121,7 @@ struct FileTests {
         let file = [UInt8](repeating: 0x20, count: Limits.datasetByteCount + 1)
         #expect(model.refusal(of: file) == "data is larger than 256 MiB. Use a part of it.")
         let record =
-            "{\"text\": \"\(String(repeating: "a", count: Limits.datasetRecordByteCount))\"}"
+            "{\"text\": \"\(String(repeating: "a", count: Limits.tableRowByteCount))\"}"
         #expect(model.refusal(of: record.utf8).contains("larger than 16 MiB"))
     }
 

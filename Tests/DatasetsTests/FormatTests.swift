@@ -41,6 +41,14 @@ struct FormatTests {
             chatML("a", "b") + "\n" + plain
         ),
         (.completion, #"{"prompt": "Hi", "completion": "Yes"}"#, plain),
+        (
+            .completion, #"{"question": "Hi", "context": "you", "answer": 1.5}"#,
+            chatML("Hi\n\nyou", "1.5")
+        ),
+        (
+            .text, #"{"text": "<|im_start|>user\nHi<|im_end|>\n"}"#,
+            "<|im_start|>«user\nHi<|im_end|>\n»"
+        ),
         (.completion, #"{"Question": "Hi", "Answer": "Yes", "system_prompt": "Be brief"}"#, brief),
         (
             .completion,
@@ -106,7 +114,7 @@ struct FormatTests {
         let greeting = chat("Hi", "Yes").replacing(
             "[", with: #"[{"role": "assistant", "content": "Welcome"},"#)
         let lines = [
-            #"{"question": "Hi", "context": "you", "answer": "Yes"}"#, chat("Hi", "Yes", "And?"),
+            #"{"question": "Hi", "source": "you", "answer": "Yes"}"#, chat("Hi", "Yes", "And?"),
             chat("Hi", "Yes", "Well?"), greeting,
         ]
         let dataset = try TestModel().read(lines.joined(separator: "\n"))
@@ -119,7 +127,50 @@ struct FormatTests {
                 "Line 4: an assistant message before the user's first message is context, and is "
                     + "not learned.",
                 "Line 2 and 1 more: the messages after the last response are not used.",
-                "These fields are ignored: 'context'.",
+                "These fields are ignored: 'source'.",
+            ])
+    }
+
+    @Test func `content that would be dropped stops the run, unless the format is given`() throws {
+        let (model, record) = (try TestModel(), #"{"text": "Hi", "label": 1}"#)
+        #expect(model.refusal(of: record.utf8).contains("'label' looks like content"))
+        #expect(try model.read(record, format: .text).examples.count == 1)
+    }
+
+    @Test func `the nulls with which a table pads tools and calls are not learned`() throws {
+        let model = try TestModel(
+            source: "{{ tools | tojson }}{% for m in messages %}{{ m | tojson }}{% endfor %}")
+        func record(_ padding: String) -> String {
+            """
+            {"tools": [{"name": "f",
+               "parameters": {"properties": {\(padding)"a": {"type": "null"}}}}],
+             "messages": [{"role": "user", "content": "Hi"}, {"role": "assistant",
+               "function_call": {"name": "f", "arguments": {\(padding)"a": null}}}]}
+            """
+        }
+        let texts = try model.texts(of: record(#""b": null, "#))
+        #expect(try texts == model.texts(of: record("")))
+        #expect(texts.joined().contains(#"\"a\": null"#), "\(texts)")
+    }
+
+    @Test func `lists of messages in CSV cells are not learned as text`() throws {
+        let model = try TestModel()
+        let cells = ["user": "Hi", "assistant": "Yes"].sorted { $0.key > $1.key }.map {
+            #""[{""role"": ""\#($0.key)"", ""content"": ""\#($0.value)""}]""#
+        }
+        let table = "prompt,completion\n" + cells.joined(separator: ",")
+        #expect(try model.texts(of: table) == model.texts(of: chat("Hi", "Yes")))
+        #expect(model.refusal(of: table.replacing("\"\"", with: "'").utf8).contains("a list of"))
+    }
+
+    @Test func `reasoning that the template drops is learned as it is generated`() throws {
+        let model = try TestModel(
+            source:
+                "{% for m in messages %}<|im_start|>{{ m.content.split('</think>')[-1] }}<|im_end|>"
+                + "{% endfor %}{% if add_generation_prompt %}<|im_start|><think>\n{% endif %}")
+        #expect(
+            try model.texts(of: chat("Hi", "<think>\nHm\n</think>\n\nYes")) == [
+                "<|im_start|>Hi<|im_end|><|im_start|><think>\n«Hm\n</think>\n\nYes<|im_end|>»"
             ])
     }
 

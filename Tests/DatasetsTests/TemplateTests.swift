@@ -23,7 +23,8 @@ struct TemplateTests {
         let chats = try #require(expected["chats"]?.object)
         #expect(chats.keys.count >= 5)
         for (title, examples) in zip(chats.keys, chats.values) {
-            let dataset = try model.read(JSONText.of(#require(TestModel.vectors["chats"]?[title])))
+            let record = JSONText.of(try #require(TestModel.vectors["chats"]?[title]))
+            let dataset = try model.read(record, format: .chat)
             let written = dataset.examples.map { example in
                 example.ids.enumerated().map { position, id in
                     (example.targets.contains { $0.first == position } ? "[" : "") + "\(id)"
@@ -151,7 +152,9 @@ struct TemplateTests {
                 + "{{ m.role }}: {{ m.content }}</s>{% endfor %}")
         #expect(model.refusal(of: Self.toolChat.utf8).contains("leaves out tool calls"))
         let reasoned = chat("a", "b").replacing(#""b""#, with: #""b","reasoning":"Because.""#)
-        #expect(try model.read(reasoned).notes.contains { $0.contains("leaves out the reasoning") })
+        #expect(model.refusal(of: reasoned.utf8).contains("without it with --format chat"))
+        let notes = try model.read(reasoned, format: .chat).notes
+        #expect(notes.contains { $0.contains("leaves out the reasoning") })
     }
 
     @Test func `a template's own error is the cause`() throws {

@@ -4,6 +4,7 @@ import Datasets
 import Foundation
 import JSON
 import TestVectors
+import Tables
 import Testing
 import Tokenizers
 import Training
@@ -53,15 +54,17 @@ struct TestModel {
     func read(
         _ text: String, name: String = "data", maximumLength: Int = 4_000,
         format: DatasetFormat? = nil
-    ) throws(DatasetError) -> Dataset {
+    ) throws -> Dataset {
         try read(Array(text.utf8), name: name, maximumLength: maximumLength, format: format)
     }
 
     func read(
         _ bytes: [UInt8], name: String = "data", maximumLength: Int = 4_000,
         format: DatasetFormat? = nil
-    ) throws(DatasetError) -> Dataset {
-        try Dataset(bytes, name: name, model: model, maximumLength: maximumLength, format: format)
+    ) throws -> Dataset {
+        let options = Dataset.Options(maximumLength: maximumLength, format: format)
+        var table = try TableReader(name, hints: options.hints, bytes: bytes)
+        return try Dataset(&table, model: model, options: options)
     }
 
     /// The message with which a file is rejected.
@@ -69,21 +72,11 @@ struct TestModel {
         do {
             _ = try read(Array(bytes), name: name)
             return "accepted"
-        } catch { return error.description }
+        } catch { return "\(error)" }
     }
 
     /// The text of each example, with its targets between « and ».
-    func texts(_ dataset: Dataset) -> [String] {
-        dataset.examples.map { example in
-            var bytes: [UInt8] = []
-            for (position, id) in example.ids.enumerated() {
-                if example.targets.contains(where: { $0.first == position }) { bytes += "«".utf8 }
-                bytes += tokenizer.bytes(of: id, skipSpecial: false)
-                if example.targets.contains(where: { $0.last == position }) { bytes += "»".utf8 }
-            }
-            return String(decoding: bytes, as: UTF8.self)
-        }
-    }
+    func texts(_ dataset: Dataset) -> [String] { dataset.examples.map(model.text) }
 
     func texts(of text: String) throws -> [String] { texts(try read(text)) }
 }

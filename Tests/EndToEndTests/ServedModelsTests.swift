@@ -119,8 +119,14 @@ import Testing
         #expect(try other.json()["embeddings"] == cut.json()["embeddings"])
         #expect(try ask(long, ",\"truncate\":true").status == 200)
         #expect(try ask(long, ",\"truncate\":false").status == 400)
-        let openAI = try site.post(
-            "/v1/embeddings", "{\"model\":\"vectors\",\"input\":\"\(long)\"}")
-        #expect(openAI.status == 400)
+        let wishes = [
+            ("", 256), (#","truncate_prompt_tokens":9"#, 9), (#","truncate":false"#, nil),
+        ]
+        for (wish, count) in wishes {
+            let openAI = try site.post(
+                "/v1/embeddings", #"{"model":"vectors","input":"\#(long)"\#(wish)}"#)
+            #expect(openAI.status == (count == nil ? 400 : 200))
+            #expect(try openAI.json()["usage"]?["prompt_tokens"]?.integer == count)
+        }
     }
 }

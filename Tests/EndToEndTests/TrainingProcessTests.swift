@@ -75,7 +75,7 @@ import Testing
         client.send(SIGINT)
         let interrupted = client.finish()
         #expect(interrupted.code == 130, "\(interrupted.output)")
-        #expect(Files.byteCount(path("peers/adapter_model.safetensors")) == nil)
+        #expect(Files.byteCount(path("peers/adapter_model.safetensors")) != nil)
         let second = try mesh.begin(words)
         try wait(for: second) { $0.contains("\"workers\"") }
         mesh.kill(2)

@@ -26,6 +26,7 @@ struct ModelTaskTests {
         init(for job: TrainingJob) { format = TrainingCheckpoint(for: job) }
 
         func saveCheckpoint(_ state: TrainingState) { checkpoints.append(format.encode(state)) }
+        func saveBest(_ state: TrainingState) {}
         func discardCheckpoint(keeping history: LossHistory) { checkpoints = [] }
     }
 

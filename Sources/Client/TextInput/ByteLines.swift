@@ -10,12 +10,6 @@ public enum ByteLines {
         bytes.split(separator: UInt8(ascii: "\n"))
     }
 
-    /// The lines that are not blank, without leading and trailing whitespace.
-    public static func nonBlank(in text: String) -> [String] {
-        split(Array(text.utf8)).map(trimmed).filter { !$0.isEmpty }
-            .map { String(decoding: $0, as: UTF8.self) }
-    }
-
     static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
         func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0D }
         let line = line.drop(while: isSpace)

@@ -65,6 +65,7 @@ extension GatewayError {
         case .tooManyDimensions: parameter = "dimensions"
         case .emptyInput: parameter = "input"
         case .queryTooLong: parameter = "query"
+        case .inputTooLong: (parameter, code) = ("input", "context_length_exceeded")
         case .documentTooLong: (parameter, code) = ("documents", "context_length_exceeded")
         case .unusableDocument: parameter = "documents"
         case .unloadable, .tokenizerMismatch, .notFinite, .noThreads, .canceled: kind = .failed

@@ -1,3 +1,5 @@
+import Tables
+
 /// A record in a file of training data that can't be used.
 public struct BadLine: Hashable, Sendable, CustomStringConvertible {
     /// The line on which the record starts, counted from 1.
@@ -34,15 +36,13 @@ struct Problem: Error {
         self.remedy = remedy
     }
 
-    static let notUTF8 = Problem("The text is not valid UTF-8.", "Save the file as UTF-8.")
+    init(_ problem: RowProblem) {
+        let isProse = problem.cause.hasSuffix("is not a JSON object.")
+        self.init(
+            problem.cause,
+            isProse ? "Remove it, or use --format plain if the file is prose." : problem.remedy)
+    }
+
     static let media = Problem(
         "The example has an image, audio or a file.", "Remove it: only text can be trained on.")
-}
-
-/// Quotes text from the user's file for a message: shortened, and without control characters.
-func quoted(_ text: String) -> String {
-    let scalars = text.unicodeScalars.prefix(40).map { scalar in
-        scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value) ? " " : scalar
-    }
-    return "'" + String(String.UnicodeScalarView(scalars)) + "'"
 }

@@ -58,7 +58,37 @@ struct ChatRendering {
     /// Tokenizes the prompt that serving builds from the messages before `index`, and that message
     /// as the template writes it when it is the last.
     mutating func turn(at index: Int) throws(Problem) -> Turn {
-        let prompt = try render(messages[..<index], isPrompt: true)
+        let (prompt, before) = (try render(messages[..<index], isPrompt: true), remarks)
+        remarks.remove(.reasoningLeftOut)
+        let written = try turn(at: index, after: prompt)
+        guard remarks.contains(.reasoningLeftOut), let end = written.ids.last,
+            let response = Self.generated(messages[index], after: prompt)
+        else {
+            remarks.formUnion(before)
+            return written
+        }
+        remarks = before
+        var turn = try model.turn(prompt: prompt, response: response, mark: mark)
+        turn.ids[turn.ids.count - 1] = end
+        return turn
+    }
+
+    /// A response with reasoning as a model generates it, for templates that drop the reasoning
+    /// even from the last message. Nil if nothing shows that the model reasons in `<think>` tags.
+    private static func generated(_ message: JSONValue, after prompt: String) -> String? {
+        guard message["tool_calls"] == nil, let content = message["content"]?.string else {
+            return nil
+        }
+        let isOpened = prompt.hasSuffix("<think>") || prompt.hasSuffix("<think>\n")
+        if content.holds("</think>") {
+            guard isOpened, let rest = content.after("<think>") else { return content }
+            return prompt.hasSuffix("\n") ? rest.after(prefix: "\n") ?? rest : rest
+        }
+        guard isOpened, let reasoning = message["reasoning_content"]?.string else { return nil }
+        return reasoning + "\n</think>\n\n" + content
+    }
+
+    private mutating func turn(at index: Int, after prompt: String) throws(Problem) -> Turn {
         if let response = try render(messages[...index], isPrompt: false).after(prefix: prompt) {
             try check(response, shows: messages[index])
             return try model.turn(prompt: prompt, response: response, mark: mark)

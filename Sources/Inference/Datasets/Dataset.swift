@@ -1,3 +1,4 @@
+public import Tables
 public import Training
 
 /// The tokenized examples in a file of training data, and a report on the file.
@@ -19,25 +20,51 @@ public struct Dataset: Sendable {
 
     init() {}
 
-    /// Reads and tokenizes a file. Throws if it is of an unsupported kind, exceeds a limit or has
-    /// no usable example.
-    ///
-    /// - Parameters:
-    ///   - name: The file's name, for messages and as a hint at its format.
-    ///   - maximumLength: The most tokens in an example. Longer documents are cut into pieces, and
-    ///     longer chats are bad lines.
-    ///   - format: The format to read, or nil to detect it.
-    public init(
-        _ bytes: [UInt8], name: String, model: DatasetModel, maximumLength: Int,
-        format: DatasetFormat? = nil
-    ) throws(DatasetError) {
-        guard maximumLength >= 2 else { throw DatasetError("--max-length must be at least 2.") }
-        let text = try FileText(bytes, name: name)
-        var builder = DatasetBuilder(name: name, model: model, maximumLength: maximumLength)
-        if format == nil ? try text.hasRecords() : format != .plain {
-            try builder.addRecords(in: text.bytes, format: format)
+    /// How to read a file of training data.
+    public struct Options: Sendable {
+        /// The most tokens in an example. Longer documents are cut into pieces, and longer chats
+        /// are bad lines.
+        public var maximumLength: Int
+        /// The format to read, or nil to detect it.
+        public var format: DatasetFormat?
+        /// The columns to read, and the field that each stands for. Empty to go by their names.
+        public var columns: [(field: String, column: String)] = []
+
+        public init(maximumLength: Int, format: DatasetFormat? = nil) {
+            (self.maximumLength, self.format) = (maximumLength, format)
+        }
+
+        /// The fields that `columns` may have.
+        public static let fields = [
+            "prompt", "context", "response", "system", "messages", "tools", "text",
+        ]
+
+        /// What to open the file with.
+        public var hints: TableReader.Hints {
+            var hints = TableReader.Hints(format: format == .plain ? .plain : nil)
+            hints.knownColumns = RecordReader.knownNames + columns.map { $0.column.lowercased() }
+            hints.startsRow = MessageReader.isMessage
+            return hints
+        }
+    }
+
+    /// Reads and tokenizes a file. Throws if it exceeds a limit, has no usable example, or has a
+    /// column whose meaning is unclear.
+    public init(_ table: inout TableReader, model: DatasetModel, options: Options)
+        throws(DatasetError)
+    {
+        guard options.maximumLength >= 2 else {
+            throw DatasetError("--max-length must be at least 2.")
+        }
+        var builder = DatasetBuilder(name: table.name, model: model, options: options)
+        if table.format != .plain {
+            try builder.addRecords(in: &table)
+        } else if options.format ?? .plain == .plain, options.columns.isEmpty {
+            try builder.addDocument(in: &table)
         } else {
-            try builder.addDocument(text.bytes)
+            throw DatasetError(
+                "\(table.name) is plain text, which has no columns. If it is a table, end its name "
+                    + "with .jsonl, .csv or .tsv.")
         }
         self = try builder.finish()
     }

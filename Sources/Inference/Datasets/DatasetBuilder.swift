@@ -1,4 +1,5 @@
 import Primitives
+import Tables
 import Tokenizers
 import Training
 
@@ -6,7 +7,7 @@ import Training
 struct DatasetBuilder {
     private let name: String
     private let model: DatasetModel
-    private let maximumLength: Int
+    private let options: Dataset.Options
     private var dataset = Dataset()
     private var (tokenCount, groupCount) = (0, 0)
     private var formatCounts: [DatasetFormat: Int] = [:]
@@ -15,43 +16,66 @@ struct DatasetBuilder {
     /// The records that a higher maximum length would admit.
     private var overlong = (count: 0, length: 0)
 
-    init(name: String, model: DatasetModel, maximumLength: Int) {
-        self.name = name
-        self.model = model
-        self.maximumLength = maximumLength
+    init(name: String, model: DatasetModel, options: Dataset.Options) {
+        (self.name, self.model, self.options) = (name, model, options)
     }
 
-    mutating func addRecords(in text: [UInt8], format: DatasetFormat?) throws(DatasetError) {
-        var scanner = RecordScanner(text)
-        while let record = scanner.next() {
+    private var maximumLength: Int { options.maximumLength }
+
+    private func reading<Value>(_ body: () throws(TableError) -> Value) throws(DatasetError)
+        -> Value
+    {
+        do { return try body() } catch { throw DatasetError(error.description) }
+    }
+
+    mutating func addRecords(in table: inout TableReader) throws(DatasetError) {
+        while let row = try reading({ () throws(TableError) in try table.next() }) {
+            var unused: String?
             do throws(Problem) {
-                var reader = RecordReader(try record.value.get())
-                let (format, sample) = try reader.read(as: format)
-                try add(sample, format: format, line: record.line)
+                let record = try row.value.mapError(Problem.init).get()
+                var reader = try RecordReader(record, columns: options.columns)
+                let (format, sample) = try reader.read(as: options.format)
+                try add(sample, format: format, line: row.line)
+                if options.format == nil { unused = reader.ignoredContentName }
                 for name in reader.ignoredNames
                 where ignoredNames.count < Limits.namedIgnoredFieldCount
                     && !ignoredNames.contains(name)
                 {
                     ignoredNames.append(name)
                 }
+                if let unused { throw Self.unclear(unused, beside: format) }
             } catch {
-                let bad = add(error, line: record.line, item: record.item)
-                guard !record.hidesOthers else {
-                    throw DatasetError("The array in \(name) can't be read to its end. \(bad)")
+                let bad = add(error, line: row.line, item: row.item)
+                if unused != nil { throw DatasetError("Cannot tell how to read \(name). \(bad)") }
+                if row.hidesOthers {
+                    throw DatasetError("\(name) can't be read to its end. \(bad)")
                 }
             }
             try checkSize()
         }
     }
 
+    private static func unclear(_ field: String, beside format: DatasetFormat) -> Problem {
+        Problem(
+            "\(quoted(field)) looks like content, but would not be learned.",
+            "Name the columns to use, as in --column prompt=NAME --column response=NAME, or leave "
+                + "it out with --format \(format.rawValue).")
+    }
+
     /// Adds a whole file as one document. A line with invalid UTF-8 is bad, and becomes empty.
-    mutating func addDocument(_ text: [UInt8]) throws(DatasetError) {
+    mutating func addDocument(in table: inout TableReader) throws(DatasetError) {
+        let limit = Limits.datasetByteCount
+        guard let text = try reading({ () throws(TableError) in try table.wholeText(limit: limit) })
+        else { throw DatasetError("\(name) is larger than \(limit >> 20) MiB. Use a part of it.") }
+        guard !text.allSatisfy(isSpace) else {
+            throw DatasetError("\(name) is empty. Add examples to it.")
+        }
         var valid: [UInt8] = []
         var (start, line) = (0, 1)
         while start < text.count {
             let end = text[start...].firstIndex(of: lineFeed) ?? text.count
             if String(validating: text[start..<end], as: UTF8.self) == nil {
-                add(.notUTF8, line: line)
+                add(Problem(.notUTF8), line: line)
             } else {
                 valid += text[start..<end]
             }
@@ -136,6 +160,12 @@ struct DatasetBuilder {
                 reasons.isEmpty
                     ? "\(name) has no examples. Add some to it."
                     : (["\(name) has no usable example."] + reasons).joined(separator: "\n"))
+        }
+        if options.format == nil, let (line, _) = remarks[.reasoningLeftOut] {
+            throw DatasetError(
+                "Line \(line) of \(name) has reasoning, which the model's chat template leaves "
+                    + "out. Put it in the response's content between <think> and </think>, or "
+                    + "train without it with --format \(commonest.format.rawValue).")
         }
         var dataset = dataset
         dataset.format = commonest.format

@@ -1,6 +1,7 @@
 public import JSON
 import Templates
 public import Tokenizers
+public import Training
 
 /// The parts of a model that turn training data into tokens.
 public struct DatasetModel: Sendable {
@@ -88,6 +89,17 @@ public struct DatasetModel: Sendable {
         } catch {
             throw Problem("\(error)", "Remove very long runs of one character.")
         }
+    }
+
+    /// The text of an example, with the tokens that are learned between « and ».
+    public func text(of example: TrainingExample) -> String {
+        var bytes: [UInt8] = []
+        for (position, id) in example.ids.enumerated() {
+            if example.targets.contains(where: { $0.first == position }) { bytes += "«".utf8 }
+            bytes += tokenizer.bytes(of: id, skipSpecial: false)
+            if example.targets.contains(where: { $0.last == position }) { bytes += "»".utf8 }
+        }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// Whether a text spells out a control token, such as `<|im_end|>`.

@@ -1,4 +1,5 @@
 import Primitives
+import Tables
 import Tokenizers
 import Training
 
@@ -14,21 +15,38 @@ struct DocumentEncoder {
     /// tokens, for which the caller rejects the file.
     func encode(_ text: [UInt8]) throws(Problem) -> (examples: [TrainingExample], Set<Remark>) {
         var (ids, remarks, start) = ([Int](), Set<Remark>(), 0)
+        let mark = try isFormatted(text) ? DatasetModel.marks[0] : nil
         while start < text.count, ids.count <= Limits.datasetTokenCount {
             let end = Self.wordBoundary(in: text, from: start + Self.chunkByteCount)
             let chunk = String(decoding: text[start..<end], as: UTF8.self)
-            if model.spellsControlToken(chunk) { remarks.insert(.controlTokens) }
+            if mark == nil, model.spellsControlToken(chunk) { remarks.insert(.controlTokens) }
             ids +=
                 start == 0
-                ? try model.encode(chunk, mark: nil)
-                : try model.encode(continuation: chunk, mark: nil)
+                ? try model.encode(chunk, mark: mark)
+                : try model.encode(continuation: chunk, mark: mark)
             start = end
         }
-        ids += model.tokenizer.model.eosIDs.prefix(1)
+        if mark != nil, ids.first.map(model.isControl) != true {
+            ids = model.tokenizer.model.prefixIDs + ids
+        }
+        // A template writes a line break after the last end token.
+        let isEnded = mark != nil && ids.suffix(2).contains(where: model.isEnd)
+        if !isEnded { ids += model.tokenizer.model.eosIDs.prefix(1) }
         guard ids.count > 1 else {
             throw Problem("The text is too short to learn from.", "Add to it, or remove it.")
         }
         return (pieces(of: ids), remarks)
+    }
+
+    /// Whether a text starts or ends with a control token, as the output of a chat template does.
+    /// Its control tokens are then meant as such.
+    private func isFormatted(_ text: [UInt8]) throws(Problem) -> Bool {
+        let end = (text.lastIndex { !isSpace($0) } ?? -1) + 1
+        let (first, last) = (text.drop(while: isSpace).prefix(64), text[..<end].suffix(64))
+        let mark = DatasetModel.marks[0]
+        let opening = try model.encode(String(decoding: first, as: UTF8.self), mark: mark).first
+        let closing = try model.encode(String(decoding: last, as: UTF8.self), mark: mark).last
+        return [opening, closing].contains { $0.map(model.isControl) == true }
     }
 
     /// A later piece starts with the BOS token, if the model uses one, and the previous piece's

@@ -2,15 +2,13 @@ public import Primitives
 
 /// Limits on a file of training data.
 extension Limits {
-    /// The maximum size of a file of training data. A larger one is rejected.
+    /// The maximum size of a file of plain text to train on. A larger one is rejected.
     public static let datasetByteCount = 256 << 20
     /// The maximum number of tokens in all the examples of a file, which take 8 bytes each. A file
     /// with more is rejected.
     public static let datasetTokenCount = 100_000_000
     /// The maximum number of examples from one file. A file with more is rejected.
     public static let datasetExampleCount = 5_000_000
-    /// The maximum size of one JSON record in a file of training data. A larger one is a bad line.
-    public static let datasetRecordByteCount = 16 << 20
     /// The maximum number of messages in a chat to train on. A chat with more is a bad line.
     public static let datasetMessageCount = 10_000
     /// The maximum number of a chat's responses for which the chat is rendered again, as it is for

@@ -1,4 +1,5 @@
 import JSON
+import Tables
 
 /// Reads OpenAI's and ShareGPT's messages into the form that the server gives a chat template.
 /// Each assistant message also gets a `weight`: 1 to learn it, or 0 if it is only context.
@@ -177,8 +178,8 @@ enum MessageReader {
 }
 
 extension JSONValue {
-    /// A string, or the digits of an integer, which is what tables make of a text such as "42".
+    /// A string, or the digits of a number, which is what tables make of a text such as "42".
     var asText: String? {
-        if case .integer(let value) = self { "\(value)" } else { string }
+        number?.isFinite == true ? JSONText.of(self) : string
     }
 }

@@ -1,4 +1,5 @@
 import JSON
+import Tables
 
 /// What one record holds, whatever its format.
 enum Sample {
@@ -22,9 +23,39 @@ struct RecordReader {
     static let responseNames = ["completion", "response", "output", "answer"]
     private static let chatNames = ["messages", "conversations", "conversation"]
 
+    static let knownNames = promptNames + responseNames + chatNames + ["instruction", "text"]
+    /// Fields that published data sets use for what a model should read or write.
+    private static let contentNames =
+        responseNames + [
+            "question", "input", "context", "contexts", "passage", "document", "article", "schema",
+            "choices", "options", "label", "summary", "target", "solution", "reasoning",
+            "rationale",
+            "explanation", "thinking",
+        ]
+
     private let record: JSONValue
     /// The fields that are not null and have not been read yet.
     private var fields: [(name: String, value: JSONValue)]
+
+    /// Reads only the named columns of a record, if any are named.
+    init(_ record: JSONValue, columns: [(field: String, column: String)]) throws(Problem) {
+        self.init(record)
+        guard !columns.isEmpty else { return }
+        let all = fields
+        fields = []
+        for (field, column) in columns {
+            if let found = all.first(where: { $0.name == column.lowercased() }) {
+                fields.append((field, found.value))
+            } else if record.object?.keys.contains(where: { $0.lowercased() == column.lowercased() }
+            )
+                != true
+            {
+                throw Problem(
+                    "The column \(quoted(column)) is missing.",
+                    "Give --column one of \(quoted(columns: record.object?.keys ?? [])).")
+            }
+        }
+    }
 
     init(_ record: JSONValue) {
         self.record = record
@@ -35,6 +66,18 @@ struct RecordReader {
 
     /// The fields that `read` did not use.
     var ignoredNames: [String] { fields.map(\.name) }
+
+    /// One of those that looks like content, by its name or as a long text. Data sets often add a
+    /// `text` or a `prompt` that repeats the other fields.
+    var ignoredContentName: String? {
+        fields.first { name, value in
+            guard name != "text", name != "prompt", value.string?.isBlank != true,
+                value != .array([]), value.number?.isNaN != true
+            else { return false }
+            return Self.contentNames.contains(name)
+                || value.string?.utf8.count(where: isSpace) ?? 0 >= 15
+        }?.name
+    }
 
     /// The format that the record's fields suggest. A `text` decides last, because data sets often
     /// add one that repeats the other fields.
@@ -72,6 +115,7 @@ struct RecordReader {
         if let tools = take(["tools", "functions"]) {
             chat.tools = try MessageReader.tools(tools.value)
         }
+        chat.removeNullPadding()
         chat.variables = take(["chat_template_kwargs"])?.value.object ?? JSONObject()
         return (format, .chat(chat))
     }
@@ -96,12 +140,22 @@ struct RecordReader {
     private mutating func completion() throws(Problem) -> Conversation {
         var messages = try history()
         var texts: [String] = []
+        // A CSV cell holds a list as text.
+        let start = field(Self.promptNames)?.value.string?.prefix(40).filter(\.isLetter) ?? ""
+        let areListsText =
+            field(Self.promptNames)?.value.string?.hasPrefix("[{") == true
+            && ["role", "content"].contains(where: start.hasPrefix)
         for (names, role) in [(Self.promptNames, "user"), (Self.responseNames, "assistant")] {
-            if field(names)?.value.array != nil, let list = take(names) {
+            let value = field(names)?.value
+            let isList = value?.array != nil || areListsText && value?.string?.first == "["
+            if isList, let list = take(names) {
                 messages += try MessageReader.messages(
                     list.value, named: list.name, areLearned: role == "assistant")
             } else {
-                let text = try text(names)
+                var text = try text(names)
+                if role == "user", let context = try optionalText(["context", "input"]) {
+                    text += "\n\n" + context
+                }
                 texts.append(text)
                 messages.append(MessageReader.message(role, text))
             }
@@ -157,7 +211,8 @@ struct RecordReader {
         return Problem(
             fields.isEmpty
                 ? "The example is empty." : "The fields \(names) match no known format.",
-            "Use 'messages', 'prompt' and 'completion', 'instruction' and 'output', or 'text'.")
+            "Use 'messages', 'prompt' and 'completion', 'instruction' and 'output', or 'text', or "
+                + "name others as in --column prompt=NAME --column response=NAME.")
     }
 
     private static func missing(_ name: String) -> Problem {

@@ -1,3 +1,5 @@
+import Tables
+
 /// Searches that compare bytes. Comparing characters would miss a text before a combining mark.
 extension String {
     /// What follows the first occurrence of a short text, or nil if there is none.
@@ -24,8 +26,3 @@ extension String {
 
     var isBlank: Bool { utf8.allSatisfy(isSpace) }
 }
-
-let lineFeed = UInt8(ascii: "\n")
-
-/// Whether a byte is whitespace in JSON.
-func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x0A || byte == 0x09 || byte == 0x0D }

@@ -22,6 +22,15 @@ public struct LossHistory: Hashable, Sendable {
         return recent.isEmpty ? nil : recent.reduce(0) { $0 + $1.loss } / Float(recent.count)
     }
 
+    /// The lowest held-out loss after any training.
+    public var best: Point? { heldOut.dropFirst().min { $0.loss < $1.loss } }
+
+    /// Whether the last held-out loss is far above the base model's, beyond usual overfitting.
+    public var hasEndedFarWorse: Bool {
+        guard let first = heldOut.first, let last = heldOut.last else { return false }
+        return last.loss > 2 * first.loss + 2
+    }
+
     /// Whether the loss has stayed well above the base model's for several rounds. Without held-out
     /// examples, that is known only from one batch, so the margin is wider.
     public var hasDiverged: Bool {

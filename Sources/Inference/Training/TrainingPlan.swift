@@ -57,6 +57,14 @@ public struct TrainingPlan: Sendable {
         heldOut = examples.indices.filter { isHeldOut[$0] }.map { examples[$0] }
     }
 
+    /// Plans a run whose held-out examples come from a file of their own.
+    public init(
+        _ settings: TrainingSettings, training: [TrainingExample], heldOut: [TrainingExample]
+    ) {
+        precondition(!training.isEmpty)
+        (self.settings, self.training, self.heldOut) = (settings, training, heldOut)
+    }
+
     /// A generator for one purpose: 0 is the initial adapter, 1 the split, and the rest the epochs.
     static func random(_ seed: UInt64, stream: Int) -> SeededRandom {
         var parent = SeededRandom(seed: seed)

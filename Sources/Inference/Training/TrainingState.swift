@@ -16,7 +16,9 @@ public struct TrainingState: Sendable {
 
     /// Starts a run as PEFT does: each A is uniform in ±1 / sqrt(inputs) and each B is zero, so the
     /// adapter has no effect yet.
-    public init(_ settings: TrainingSettings, shape: ModelShape) {
+    ///
+    /// - Parameter start: An adapter with the same layout, whose trained matrices are kept.
+    public init(_ settings: TrainingSettings, shape: ModelShape, from start: Adapter? = nil) {
         let layout = AdapterLayout(shape: shape, rank: settings.rank, targets: settings.targets)
         var random = TrainingPlan.random(settings.seed, stream: 0)
         var parameters = [Float](repeating: 0, count: layout.parameterCount)
@@ -25,6 +27,9 @@ public struct TrainingState: Sendable {
             for index in pair.a {
                 parameters[index] = Float(Int64(bitPattern: random.next()) >> 40) * unit
             }
+            guard let start, start.parameters[pair.a].contains(where: { $0 != 0 }) else { continue }
+            let both = pair.a.lowerBound..<pair.b.upperBound
+            parameters.replaceSubrange(both, with: start.parameters[both])
         }
         adapter = Adapter(layout: layout, alpha: settings.alpha, parameters: parameters)
         optimizer = AdamW(parameterCount: layout.parameterCount)

@@ -1,4 +1,4 @@
-// Decompression of whole buffers with zlib and libzstd, for HTTP request bodies.
+// Decompression with zlib and libzstd: of whole buffers for HTTP request bodies, and of files.
 //
 // Each library is loaded on first use (libraries.h). The functions may be called from any thread.
 #ifndef BORED_CDECOMPRESS_H
@@ -28,5 +28,17 @@ int64_t bored_gunzip(const uint8_t *input, uint32_t count, uint8_t *output, uint
 int64_t bored_inflate(const uint8_t *input, uint32_t count, uint8_t *output, uint32_t capacity);
 // Decompresses one or more Zstandard frames (RFC 8878).
 int64_t bored_unzstd(const uint8_t *input, uint32_t count, uint8_t *output, uint32_t capacity);
+
+// Decompresses gzip members or Zstandard frames part by part. One thread uses it at a time.
+typedef struct bored_decompressor bored_decompressor;
+
+// NULL if the library is not installed.
+bored_decompressor *bored_decompressor_open(bool is_zstd);
+void bored_decompressor_close(bored_decompressor *stream);
+// Takes some of the input, sets `count` to how much that was, and returns the size of the output.
+int64_t bored_decompressor_run(bored_decompressor *stream, const uint8_t *input, uint32_t *count,
+    uint8_t *output, uint32_t capacity);
+// Whether the input so far ends with a whole member or frame.
+bool bored_decompressor_is_whole(const bored_decompressor *stream);
 
 #endif

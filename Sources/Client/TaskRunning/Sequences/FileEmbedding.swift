@@ -1,23 +1,34 @@
-import Glibc
 import Identity
-import JSON
 import Platform
 public import Primitives
 public import Tasks
-import TextInput
+import Tables
+public import TextInput
 import Workloads
 
-/// Embeds every line of a file of any size.
+/// Embeds every line or row of a file of any size.
 ///
 /// It reads the input three times: to check it and count what is left, to compute the missing
 /// embeddings into an `EmbeddingJournal`, and to write the output file in order.
 public struct FileEmbedding {
-    /// A non-blank line of a file to embed.
+    /// A file of texts to embed.
+    public struct Input {
+        public let path: String
+        public var layout: TextRows.Layout
+        /// What is put before each text, as some models require.
+        public let prefix: String
+
+        public init(path: String, layout: TextRows.Layout, prefix: String) {
+            (self.path, self.layout, self.prefix) = (path, layout, prefix)
+        }
+
+        fileprivate func rows() throws -> TextRows { try TextRows(path: path, layout: layout) }
+    }
+
     private struct Line {
-        /// The line's position among the non-blank lines of the file to embed, starting at 0.
+        /// The position among the texts to embed, starting at 0.
         var index: Int
-        /// The line's number in the file to embed, starting at 1.
-        var number: Int
+        var row: TextRows.Row
         var text: String
         var hash: [UInt8]
     }
@@ -25,6 +36,8 @@ public struct FileEmbedding {
     /// What a run is doing. It is reported often enough for the caller to interrupt it by throwing.
     public enum Phase {
         case reading
+        /// The whole input has been checked. These are its columns, and this many rows are bad.
+        case checked(TextRows.Layout, skippedCount: Int)
         case computing(RunProgress)
         /// The output file is being written, and this fraction of it is complete.
         case writing(Double)
@@ -38,29 +51,34 @@ public struct FileEmbedding {
     public private(set) var truncatedCount = 0
     /// The number of lines that each worker computed.
     public private(set) var shares: [String: Int] = [:]
-    private let input: String
+    private let input: Input
     private let output: String
     private let model: OpenedSequenceModel
     private let journal: EmbeddingJournal
 
     /// Throws if the input has no text, or if the output exists and is not being resumed. Unlike
     /// the initializer, this needs no model.
-    public static func check(input: String, output: String) throws {
-        var lines = try FileLines(path: input)
-        guard try lines.next() != nil else {
-            throw DataError("\(input) is empty. Give one text per line.")
+    public static func check(_ input: Input, output: String) throws {
+        try EmbeddingFile.check(name: output)
+        guard Files.byteCount(input.path) != nil || Files.owner(of: input.path) == nil else {
+            throw DataError(
+                "\(input.path) is not a regular file. The input is read twice, so save it to a "
+                    + "file first.")
         }
-        guard
-            Files.byteCount(output) == nil
-                || Files.byteCount(EmbeddingJournal.path(for: output)) != nil
-        else {
+        var rows = try input.rows()
+        guard try rows.next() != nil else {
+            throw DataError("\(input.path) has no text. Give one text per line, or a table.")
+        }
+        guard Files.byteCount(EmbeddingJournal.path(for: output)) == nil else { return }
+        for path in [output, EmbeddingFile.linesPath(for: output)]
+        where Files.byteCount(path) != nil {
             throw OutputError.unusable(
-                "\(output) already exists. Delete it, or use a different --output.")
+                "\(path) already exists. Delete it, or use a different --output.")
         }
     }
 
     /// Opens and locks the progress file of `output`.
-    public init(input: String, output: String, model: OpenedSequenceModel) throws {
+    public init(_ input: Input, output: String, model: OpenedSequenceModel) throws {
         (self.input, self.output, self.model) = (input, output, model)
         journal = try EmbeddingJournal(
             for: output, model: model.program.digest, dimensionCount: model.weights.outputCount)
@@ -88,16 +106,17 @@ public struct FileEmbedding {
     /// Counts the lines of a file to embed, and those that an earlier run finished. Returns whether
     /// the others amount to more than one task.
     private mutating func survey(_ observer: Observer) throws -> Bool {
-        var lines = try FileLines(path: input)
+        var lines = try input.rows()
         var size = 0.0
         while let line = try next(of: &lines, at: lineCount, observer) {
             lineCount += 1
             if try journal.vector(at: line.index, text: line.hash) != nil {
                 resumedCount += 1
             } else if size <= 1 {
-                size += model.size(of: model.input(truncating: model.ids(of: line.text)))
+                size += model.size(of: model.input(truncating: model.ids(ofStartOf: line.text)))
             }
         }
+        try observer(.checked(lines.layout, skippedCount: lines.skippedCount))
         return size > 1
     }
 
@@ -105,7 +124,7 @@ public struct FileEmbedding {
     private mutating func compute(
         _ feed: SequenceFeed<(index: Int, hash: [UInt8])>, now: () -> Instant, _ observer: Observer
     ) throws {
-        var lines = try FileLines(path: input)
+        var lines = try input.rows()
         var progress = RunProgress(taskCount: lineCount, resumedCount: resumedCount, at: now())
         var (readCount, remainingCount) = (0, lineCount - resumedCount)
         while readCount < lineCount || !feed.isEmpty {
@@ -130,53 +149,43 @@ public struct FileEmbedding {
     }
 
     private mutating func tokens(of line: Line) throws -> TokenSequence {
-        let ids = model.ids(of: line.text)
+        let ids = model.ids(ofStartOf: line.text)
         guard !ids.isEmpty else {
-            throw DataError("Line \(line.number) of \(input) has no tokens. Remove it.")
+            throw DataError("Line \(line.row.line) of \(input.path) has no tokens. Remove it.")
         }
         let sequence = model.input(truncating: ids)
         if sequence.ids.count < ids.count { truncatedCount += 1 }
         return sequence
     }
 
-    /// Writes the finished embeddings as JSON lines under a temporary name, renames that file to
-    /// the output file, and deletes the progress file.
+    /// Writes the finished embeddings in order, and deletes the progress file.
     private func writeOutput(_ observer: Observer) throws {
-        let temporary = journal.path + ".new"
-        defer { try? Files.remove(temporary) }
         do {
-            let file = try File(temporary, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600)
-            var lines = try FileLines(path: input)
+            var file = try EmbeddingFile(
+                output, rowCount: lineCount, dimensionCount: model.weights.outputCount)
+            var lines = try input.rows()
             var count = 0
             while let line = try next(of: &lines, at: count, observer) {
                 guard let vector = try journal.vector(at: line.index, text: line.hash) else {
                     throw OutputError.inputChanged
                 }
-                var object = JSONLine()
-                object.add("line", line.number)
-                object.add("embedding", vector)
-                try file.append(object.text + "\n")
+                try file.append(vector, of: line.row)
                 count += 1
                 if count % 1_024 == 0 { try observer(.writing(Double(count) / Double(lineCount))) }
             }
             guard count == lineCount else { throw OutputError.inputChanged }
-            try file.synchronize()
-            try Files.rename(temporary, to: output)
+            try file.finish()
             try Files.remove(journal.path)
         } catch let error as SystemError {
             throw OutputError.writeInterrupted(output, error)
         }
     }
 
-    private func next(of lines: inout FileLines, at index: Int, _ observer: Observer) throws
-        -> Line?
+    private func next(of lines: inout TextRows, at index: Int, _ observer: Observer) throws -> Line?
     {
         if index % 1_024 == 0 { try observer(.reading) }
-        guard let line = try lines.next() else { return nil }
-        guard let text = String(validating: line.bytes, as: UTF8.self) else {
-            throw DataError(
-                "\(input) is not valid UTF-8 (line \(line.number)). Save it as UTF-8.")
-        }
-        return Line(index: index, number: line.number, text: text, hash: SHA256.hash(line.bytes))
+        guard let row = try lines.next() else { return nil }
+        let text = input.prefix + row.text
+        return Line(index: index, row: row, text: text, hash: SHA256.hash(Array(text.utf8)))
     }
 }

@@ -76,6 +76,19 @@ public final class OpenedSequenceModel: Sendable {
         tokenizer.encode(text, addSpecial: true, parseSpecial: true)
     }
 
+    /// Tokenizes as much of a text as fills the model's context, and somewhat more if it is longer.
+    public func ids(ofStartOf text: String) -> [Int] {
+        // Cutting a text changes only the tokens next to the cut.
+        let count = weights.tokenCountMaximum + 256
+        var byteCount = 16 * count
+        while byteCount < text.utf8.count {
+            let start = ids(of: String(decoding: text.utf8.prefix(byteCount), as: UTF8.self))
+            if start.count > count { return start }
+            byteCount *= 4
+        }
+        return ids(of: text)
+    }
+
     /// Truncates a tokenized text to an embedding model's context length, if it is longer.
     public func input(truncating ids: [Int]) -> TokenSequence {
         TokenSequence(ids: tokenizer.shortened(ids, to: weights.tokenCountMaximum))
@@ -87,14 +100,14 @@ public final class OpenedSequenceModel: Sendable {
             throw .tooManyDimensions(count, model: name, limit: weights.outputCount)
         }
         var inputs: [TokenSequence] = []
-        let limit = weights.tokenCountMaximum
+        let limit = min(weights.tokenCountMaximum, request.tokenLimit ?? .max)
         for (number, text) in request.texts.enumerated() {
-            let ids = ids(of: text)
+            let ids = request.cutsLongTexts ? ids(ofStartOf: text) : ids(of: text)
             guard !ids.isEmpty else { throw .emptyInput(index: number) }
             guard ids.count <= limit || request.cutsLongTexts else {
-                throw .invalid(.contextLengthExceeded(tokenCount: ids.count, limit: limit))
+                throw .inputTooLong(index: number, tokenCount: ids.count, model: name, limit: limit)
             }
-            inputs.append(input(truncating: ids))
+            inputs.append(TokenSequence(ids: tokenizer.shortened(ids, to: limit)))
         }
         return inputs
     }

@@ -19,6 +19,7 @@ public enum SequenceError: Error, Equatable, CustomStringConvertible {
     case unloadable(model: String, reason: String)
     case tooManyDimensions(Int, model: String, limit: Int)
     case emptyInput(index: Int)
+    case inputTooLong(index: Int, tokenCount: Int, model: String, limit: Int)
     case queryTooLong
     case documentTooLong(index: Int, tokenCount: Int, model: String, limit: Int)
     case unusableDocument(index: Int, reason: String)
@@ -44,6 +45,9 @@ public enum SequenceError: Error, Equatable, CustomStringConvertible {
             "'dimensions' is \(count), but the embeddings of \(model) have only \(limit). Ask for "
                 + "at most that many, or choose another model."
         case .emptyInput(let index): "Input \(index) has no tokens. Remove it."
+        case .inputTooLong(let index, let count, let model, let limit):
+            "Input \(index) has \(count) tokens, but \(model) accepts only \(limit). Shorten it, "
+                + "or allow truncation."
         case .queryTooLong:
             "The query and instruction exceed \(Limits.rerankQueryByteCount / 1_024) KiB. "
                 + "Shorten them."

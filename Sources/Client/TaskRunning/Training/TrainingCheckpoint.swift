@@ -33,7 +33,7 @@ public struct TrainingCheckpoint: Sendable {
     }
 
     public func decode(_ saved: consuming [UInt8]) throws(Problem) -> TrainingState {
-        var (bytes, state) = (saved, TrainingState(job.plan.settings, shape: job.shape))
+        var (bytes, state) = (saved, job.firstState)
         let hash = Array(bytes.suffix(32))
         bytes.removeLast(hash.count)
         var reader = ByteReader(bytes)

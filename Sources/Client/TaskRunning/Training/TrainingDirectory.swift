@@ -5,9 +5,13 @@ import Primitives
 public import Training
 import Wire
 
-/// The output directory of `bored train`: the finished adapter, the loss curve and the checkpoint.
-/// Every file is replaced atomically, and a run locks the directory.
+/// The output directory of `bored train`: the latest adapter and the best one, the loss curve and
+/// the checkpoint. Every file is replaced atomically, and a run locks the directory.
 public final class TrainingDirectory: TrainingStorage {
+    private static let adapterNames = [
+        AdapterExport.configurationName, AdapterExport.safetensorsName, AdapterExport.ggufName,
+    ]
+
     public let path: String
     private let job: TrainingJob
     private let format: TrainingCheckpoint
@@ -41,8 +45,9 @@ public final class TrainingDirectory: TrainingStorage {
             throw OutputError.unusable("Cannot read \(checkpoint): \(error.reason).")
         }
         guard let bytes = saved.take() else {
-            let names = [AdapterExport.safetensorsName, AdapterExport.ggufName]
-            guard names.contains(where: { Files.byteCount(file($0)) != nil }) else { return nil }
+            guard
+                Self.adapterNames.dropFirst().contains(where: { Files.byteCount(file($0)) != nil })
+            else { return nil }
             throw OutputError.unusable("\(path) already has an adapter. Use a different --output.")
         }
         var changed: [String]
@@ -61,7 +66,7 @@ public final class TrainingDirectory: TrainingStorage {
             changed.removeAll { $0 == "examples" }
         }
         let parts = changed.map {
-            $0 == "model" ? "another model" : $0 == "examples" ? "other examples" : $0
+            $0 == "model" ? "another model or --adapter" : $0 == "examples" ? "other examples" : $0
         }
         throw OutputError.unusable(
             "\(path) holds a different run, with \(parts.joined(separator: ", ")). Use a "
@@ -71,20 +76,30 @@ public final class TrainingDirectory: TrainingStorage {
     public func saveCheckpoint(_ state: TrainingState) throws(OutputError) {
         try write(format.encode(state), as: "checkpoint")
         try save(state.history)
+        try save(state.adapter)
+    }
+
+    /// The directory with the adapter that has had the lowest held-out loss.
+    public var bestPath: String { file("best") }
+
+    public func saveBest(_ state: TrainingState) throws(OutputError) {
+        try ResumableOutput(path: bestPath, command: "bored train").makeDirectory()
+        try save(state.adapter, in: "best/")
     }
 
     /// Frees the directory for a run with other settings.
     public func discardCheckpoint(keeping history: LossHistory) throws(OutputError) {
-        try? Files.remove(checkpoint)
+        for name in Self.adapterNames + ["checkpoint"] { try? Files.remove(file(name)) }
         try save(history)
     }
 
-    /// Writes the adapter of a complete run, and returns the SHA-256 of its safetensors file.
-    public func save(_ adapter: Adapter) throws(OutputError) -> String {
+    /// Writes an adapter, and returns the SHA-256 of its safetensors file.
+    @discardableResult
+    public func save(_ adapter: Adapter, in folder: String = "") throws(OutputError) -> String {
         var hash = ""
-        let export = AdapterExport(adapter, shape: job.shape, baseName: job.manifest.name)
+        let export = AdapterExport(adapter, shape: job.shape, baseName: job.baseName)
         for (name, bytes) in export.files() {
-            try write(bytes, as: name)
+            try write(bytes, as: folder + name)
             if name == AdapterExport.safetensorsName { hash = hexadecimal(SHA256.hash(bytes)) }
         }
         return hash

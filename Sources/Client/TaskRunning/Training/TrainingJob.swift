@@ -1,4 +1,4 @@
-import Adapters
+public import Adapters
 import Identity
 import Primitives
 public import Tasks
@@ -12,10 +12,16 @@ public struct TrainingJob: Sendable {
     public let manifest: ModelManifest
     public let shape: ModelShape
     public let plan: TrainingPlan
+    /// The adapter that the run continues from. The plan has its rank, alpha and targets.
+    public var start: Adapter?
+    /// What the adapter's files call the model.
+    public var baseName: String
 
     public init(_ manifest: ModelManifest, shape: ModelShape, plan: TrainingPlan) {
-        (self.manifest, self.shape, self.plan) = (manifest, shape, plan)
+        (self.manifest, self.shape, self.plan, baseName) = (manifest, shape, plan, manifest.name)
     }
+
+    var firstState: TrainingState { TrainingState(plan.settings, shape: shape, from: start) }
 
     public var program: TaskProgram {
         TaskProgram(kind: TrainingWorkload.kind, digest: manifest.digest)
@@ -26,8 +32,11 @@ public struct TrainingJob: Sendable {
         var writer = ByteWriter()
         for part in [plan.training, plan.heldOut] { TrainingTask.write(part, into: &writer) }
         let own = plan.settings
+        let startHash = start.map {
+            hexadecimal(SHA256.hash(AdapterExport($0, shape: shape, baseName: "").safetensors()))
+        }
         return [
-            ("model", manifest.digest.description), ("--seed", "\(own.seed)"),
+            ("model", manifest.digest.description + (startHash ?? "")), ("--seed", "\(own.seed)"),
             ("--held-out", "\(plan.heldOut.count)"),
             ("examples", hexadecimal(SHA256.hash(writer.bytes))), ("--steps", "\(plan.stepCount)"),
             ("--batch-size", "\(own.batchSize)"), ("--tasks", "\(own.taskCount)"),

@@ -18,6 +18,9 @@ public enum TrainingError: Error, Hashable, Sendable {
 public protocol TrainingStorage {
     func saveCheckpoint(_ state: TrainingState) throws
 
+    /// Keeps the adapter that has the lowest held-out loss so far.
+    func saveBest(_ state: TrainingState) throws
+
     /// Deletes the checkpoint of a run that has diverged, and keeps the record of its losses.
     func discardCheckpoint(keeping history: LossHistory) throws
 }
@@ -44,7 +47,7 @@ public struct TrainingRun {
     /// Prepares to run a job from a checkpoint's state or, without one, from its start.
     public init(_ job: TrainingJob, resuming saved: TrainingState? = nil) {
         (self.job, plan) = (job, job.plan)
-        state = saved ?? TrainingState(job.plan.settings, shape: job.shape)
+        state = saved ?? job.firstState
     }
 
     public var isComplete: Bool { state.step == plan.stepCount && !state.needsHeldOutLoss(plan) }
@@ -61,8 +64,10 @@ public struct TrainingRun {
         var checkpointTime = now() + Self.checkpointInterval
         do {
             while !isComplete {
-                try runRound(on: workers, report: report)
-                guard !state.history.hasDiverged, !hasCollapsed else {
+                try runRound(on: workers, storage: storage, report: report)
+                guard !state.history.hasDiverged, !hasCollapsed,
+                    !isComplete || !state.history.hasEndedFarWorse
+                else {
                     throw TrainingError.diverged
                 }
                 let start = now()
@@ -83,7 +88,8 @@ public struct TrainingRun {
 
     /// Computes the next step, and beside it the held-out loss if that is due.
     private mutating func runRound(
-        on workers: TrainingWorkers, report: (Event, TrainingState) throws -> Void
+        on workers: TrainingWorkers, storage: some TrainingStorage,
+        report: (Event, TrainingState) throws -> Void
     ) throws {
         let tasks = state.step < plan.stepCount ? plan.tasks(ofRoundAt: state.step) : []
         let heldOut = state.needsHeldOutLoss(plan) ? plan.heldOutTasks : []
@@ -93,6 +99,7 @@ public struct TrainingRun {
         let results = finished.map(\.result)
         if !heldOut.isEmpty {
             state.recordHeldOut(Array(results[tasks.count...]), plan)
+            if state.history.best?.step == state.step { try storage.saveBest(state) }
             try report(.measuredHeldOutLoss, state)
         }
         guard !tasks.isEmpty else { return }

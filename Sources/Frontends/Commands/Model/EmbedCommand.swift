@@ -4,9 +4,11 @@ import JSON
 import Platform
 import Primitives
 import Store
+import Tables
 import TaskRunning
 import Tensors
 import TextGeneration
+import TextInput
 import Tokenizers
 import Transformers
 import Wire
@@ -15,16 +17,18 @@ import Workloads
 /// `bored embed`: computes the embedding of a text, or of every line of a file.
 enum EmbedCommand: Command {
     static let specification = CommandSpecification(
-        "embed", "compute embeddings of a text or of a file's lines", operands: "SOURCE",
+        "embed", "compute embeddings of a text or of a file's rows", operands: "SOURCE",
         operandCount: 1...1,
         options: OptionSpecification.joined(
             ModelSource.textOptions,
             [
                 .init(
                     "output", .value("FILE"),
-                    "embed each line of --file, and write the results to FILE as JSON lines"),
+                    "embed each line or row of --file, and write the results to FILE: JSON lines, "
+                        + "or a NumPy array if it ends in .npy"),
+                .init("prefix", .value("TEXT"), "put TEXT before each text, such as 'passage: '"),
                 .init("peers-only", .flag, "with --output, leave the computing to other nodes"),
-            ], SequenceClient.options, [.json]),
+            ], TextRows.Layout.options, SequenceClient.options, [.json]),
         notes: [
             ModelSource.note,
             "With --output, a large file is spread over the nodes of your mesh that have the",
@@ -37,13 +41,23 @@ enum EmbedCommand: Command {
             try embedFile(settings, output: output)
             return 0
         }
+        let layout = try TextRows.Layout(settings)
+        if let path = settings.string("file"), layout.format != .plain,
+            TableFormat(fileName: path) != nil || path.hasSuffix(".parquet")
+                || !layout.textColumns.isEmpty
+        {
+            throw CommandError(
+                "\(path) is a table. To embed its rows, add --output FILE. To embed it as one "
+                    + "text, add --format plain.")
+        }
         try settings.copyFromFleet(settings.operands[0]) { $0.kind == .embedding }
         let source = try ModelSource.open(settings.operands[0], settings)
         let kernels = try settings.kernels()
         let encoder = try source.encoder(kernels)
         let tokenizer = try Tokenizer(try source.tokenizerModel())
         var ids = try tokenizer.encodeWhole(
-            settings.text(), addSpecial: true, parseSpecial: true)
+            (settings.string("prefix") ?? "") + settings.text(), addSpecial: true,
+            parseSpecial: true)
         guard !ids.isEmpty else {
             throw CommandError("The text has no tokens for \(source.name). Try a different text.")
         }
@@ -70,17 +84,20 @@ enum EmbedCommand: Command {
     }
 
     private static func embedFile(_ settings: Settings, output: String) throws {
-        guard let input = settings.string("file"), settings.string("text") == nil, input != "-",
+        guard let path = settings.string("file"), settings.string("text") == nil, path != "-",
             !output.isEmpty, output != "-"
         else {
             throw UsageError(
                 "--output needs the name of a file, and --file with the name of a file that has "
                     + "one text per line. To use standard input, save it to a file first.")
         }
-        try FileEmbedding.check(input: input, output: output)
+        let input = FileEmbedding.Input(
+            path: path, layout: try TextRows.Layout(settings),
+            prefix: settings.string("prefix") ?? "")
+        try FileEmbedding.check(input, output: output)
         let client = try SequenceClient(settings, for: .embedding)
         defer { client.leave() }
-        var embedding = try FileEmbedding(input: input, output: output, model: client.model)
+        var embedding = try FileEmbedding(input, output: output, model: client.model)
         let signals = try SignalPipe()
         var reporter = ProgressReporter(.everyMinute)
         defer { reporter.clear() }
@@ -93,6 +110,7 @@ enum EmbedCommand: Command {
             }
             switch phase {
             case .reading: break
+            case .checked(let layout, let count): layout.report(skippedCount: count)
             case .computing(let progress):
                 reporter.show(
                     progress.share, progress.words(at: SystemClock.now(), showsRate: false))

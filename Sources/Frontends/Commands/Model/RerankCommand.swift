@@ -2,6 +2,7 @@ import Chats
 import JSON
 import Platform
 import Primitives
+import Tables
 import TaskRunning
 import TextInput
 import Workloads
@@ -16,12 +17,12 @@ enum RerankCommand: Command {
                 .init("query", .value("TEXT"), "the query to compare the documents with"),
                 .init(
                     "file", .value("FILE"),
-                    "read the documents from FILE, one per line; - for standard input"),
+                    "read the documents from FILE's lines or rows; - for standard input"),
                 .init("top", .value("N"), "print only the N most relevant documents"),
                 .init(
                     "instruction", .value("TEXT"),
                     "what counts as relevant, for a reranker that takes instructions"),
-            ], SequenceClient.options, [.json]),
+            ], TextRows.Layout.options, SequenceClient.options, [.json]),
         notes: [
             "SOURCE is a stored reranker, or a GGUF file or safetensors directory to import.",
             "Each line of output has a score from 0 to 1 and a document, the most relevant first.",
@@ -32,7 +33,8 @@ enum RerankCommand: Command {
             throw UsageError("bored rerank needs --query TEXT.")
         }
         let count = try settings.integer("top", in: 1...1_000_000_000) ?? .max
-        var request = RerankRequest(model: "", query: query, documents: try documents(settings))
+        let (typed, rows) = (Array(settings.operands.dropFirst()), try rows(settings))
+        var request = RerankRequest(model: "", query: query, documents: typed + rows.map(\.text))
         request.instruction = settings.string("instruction")
         let client = try SequenceClient(settings, for: .reranking)
         defer { client.leave() }
@@ -40,10 +42,16 @@ enum RerankCommand: Command {
         for entry in ranking.entries.prefix(count) {
             let document = request.documents[entry.index]
             var line = entry.fields
+            var cells = [decimal(entry.score, 6)]
+            if !rows.isEmpty { line.add("line", rows[entry.index].line) }
+            if let id = rows.isEmpty ? nil : rows[entry.index].id {
+                line.add("id", raw: JSONText.of(id))
+                cells.append(id.string ?? JSONText.of(id))
+            }
             line.add("document", document)
+            cells.append(rows.isEmpty ? document : document.replacing("\n", with: " "))
             Console.line(
-                settings.wantsJSON
-                    ? line.text : decimal(entry.score, 6) + "\t" + TerminalText.shown(document))
+                settings.wantsJSON ? line.text : TerminalText.shown(cells.joined(separator: "\t")))
         }
         return 0
     }
@@ -63,21 +71,28 @@ enum RerankCommand: Command {
         return model.ranking(of: inputs, outputs)
     }
 
-    /// The documents to rerank: the command's operands, or the non-blank lines of `--file`.
-    private static func documents(_ settings: Settings) throws -> [String] {
-        let typed = Array(settings.operands.dropFirst())
+    /// The rows of `--file`, or none if the documents are the command's operands.
+    private static func rows(_ settings: Settings) throws -> [TextRows.Row] {
         guard let path = settings.string("file") else {
-            guard typed.isEmpty else { return typed }
+            guard settings.operands.count == 1 else { return [] }
             throw UsageError("bored rerank needs documents: as arguments, or with --file FILE.")
         }
-        guard typed.isEmpty else {
+        guard settings.operands.count == 1 else {
             throw UsageError("bored rerank takes documents as arguments or with --file, not both.")
         }
-        let lines = ByteLines.nonBlank(in: try TextFile.read(path))
-        guard !lines.isEmpty else {
-            throw CommandError(
-                "\(path == "-" ? "Standard input" : path) is empty. Give one document per line.")
+        var file = try TextRows(path: path, layout: try TextRows.Layout(settings))
+        var (rows, byteCount) = ([TextRows.Row](), 0)
+        while let row = try file.next() {
+            rows.append(row)
+            byteCount += 1 + row.text.utf8.count
+            guard byteCount <= Limits.textFileByteCount else {
+                throw CommandError("\(file.name) has over 64 MiB of text. Rerank it in parts.")
+            }
         }
-        return lines
+        guard !rows.isEmpty else {
+            throw CommandError("\(file.name) is empty. Give one document per line.")
+        }
+        file.layout.report(skippedCount: file.skippedCount)
+        return rows
     }
 }

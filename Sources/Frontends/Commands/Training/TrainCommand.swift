@@ -18,7 +18,16 @@ enum TrainCommand: Command {
     private static let dataOptions: [OptionSpecification] = [
         .init(
             "examples", .value("FILE"),
-            "chats, instructions or texts to learn, as JSON lines, JSON or plain text"),
+            "chats, instructions or texts to learn, as JSON lines, JSON, CSV, TSV, Parquet or "
+                + "plain text"),
+        .init(
+            "validation", .value("FILE"),
+            "examples that only measure progress, instead of --held-out"),
+        .init(
+            "column", .list("FIELD=NAME"),
+            "read the column NAME as " + Dataset.Options.fields.joined(separator: ", ")
+                + ", and no others"),
+        .init("dry-run", .flag, "check the examples, show what would be learned, and stop"),
         .init("output", .value("DIR"), "write the adapter, its loss curve and checkpoints to DIR"),
         .init(
             "format", .value("NAME"),
@@ -41,6 +50,7 @@ enum TrainCommand: Command {
         .init(
             "learning-rate", .value("RATE"), "peak learning rate", standard: "\(usual.learningRate)"
         ),
+        .init("adapter", .value("PATH"), "continue from this adapter, with its rank and targets"),
         .init("rank", .value("N"), "rank of the adapter's matrices", standard: "\(usual.rank)"),
         .init("alpha", .value("N"), "LoRA's alpha (default: twice the rank)"),
         .init(
@@ -76,8 +86,9 @@ enum TrainCommand: Command {
     }
 
     private static func train(_ settings: Settings) throws -> Int32 {
-        guard let examples = settings.string("examples"), let output = settings.string("output"),
-            !examples.isEmpty, !output.isEmpty
+        let (output, isDryRun) = (settings.string("output") ?? "", settings.flag("dry-run"))
+        guard let examples = settings.string("examples"), !examples.isEmpty,
+            !output.isEmpty || isDryRun
         else { throw UsageError("bored train needs --examples FILE and --output DIR.") }
         let wanted = try settings.training()
         _ = try settings.check()
@@ -85,6 +96,10 @@ enum TrainCommand: Command {
         let pools = TaskPools(local)
         _ = try settings.isPeersOnly(pools)
         let job = try TrainingJob(settings, wanted, examples: examples, local: local)
+        guard !isDryRun else {
+            Console.note("(would take \(counted(job.plan.stepCount, "step")); nothing was trained)")
+            return 0
+        }
         let directory = try TrainingDirectory(output, for: job)
         let status = JobStatusFile(in: try settings.dataDirectory())
         var run = TrainingRun(job, resuming: try directory.savedState())
@@ -102,7 +117,8 @@ enum TrainCommand: Command {
                 throw CommandError(error, of: job, run.state, usedPeers: printer.hasUsedPeers)
             }
         }
-        printer.finish(run.state, hash: try directory.save(run.state.adapter))
+        printer.finish(
+            run.state, hash: try directory.save(run.state.adapter), bestPath: directory.bestPath)
         return 0
     }
 
@@ -167,6 +183,9 @@ extension Settings {
         own.rank = try integer("rank", in: 1...Limits.loraRank) ?? own.rank
         own.alpha = try number("alpha", in: 0.01...4_096).map { Float($0) } ?? Float(2 * own.rank)
         own.heldOutCount = try integer("held-out", in: 0...Limits.heldOutExampleCount)
+        guard own.heldOutCount == nil || string("validation") == nil else {
+            throw UsageError("bored train takes --validation or --held-out, not both.")
+        }
         own.seed = try seed("seed") ?? own.seed
         own.targets = try targets() ?? own.targets
         return own

@@ -22,10 +22,13 @@ extension CommandError {
             return "\(job.manifest.name) computes infinities on these examples before any "
                 + "training. Try another file of the model."
         }
-        let cause =
-            state.history.hasDiverged
-            ? "the loss rose from \(lossText(first.loss)) to \(lossText(last.loss))"
-            : "the activations or gradients overflow"
+        var cause = "the activations or gradients overflow"
+        if state.history.hasDiverged {
+            cause = "the loss rose from \(lossText(first.loss)) to \(lossText(last.loss))"
+        } else if state.history.hasEndedFarWorse, state.step == job.plan.stepCount {
+            let losses = state.history.heldOut.map { lossText($0.loss) }
+            cause = "the held-out loss rose from \(losses[0]) to \(losses[losses.count - 1])"
+        }
         let rate = min(job.plan.settings.learningRate / 4, TrainingSettings().learningRate)
         return "Training diverged at step \(state.step): \(cause). Start again with a lower rate, "
             + "such as --learning-rate \(rate)."

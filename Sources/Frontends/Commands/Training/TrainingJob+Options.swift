@@ -1,7 +1,6 @@
 import Adapters
+import Checkpoints
 import Circle
-import Datasets
-import Glibc
 import Identity
 import MeshSession
 import Platform
@@ -9,6 +8,7 @@ import Primitives
 import Store
 import TaskRunning
 import TextGeneration
+import Tokenizers
 import Training
 import Transformers
 import Wire
@@ -25,6 +25,12 @@ extension TrainingJob {
         if EmbeddedModel.isMeant(by: word), try local.store.model(named: word) == nil {
             try EmbeddedModel.add(to: local.store, keys: local.storeKeys)
         }
+        // Files are checked first, since importing them takes minutes and space.
+        if try local.store.model(named: word) == nil, let files = try? ModelFiles.open(word),
+            let shape = try? ModelShape(files)
+        {
+            try Self.requireTrainable(shape, named: word)
+        }
         let name = try local.store.nameOfModel(word, keys: local.storeKeys)
         guard let stored = try local.store.model(named: name) else {
             throw CommandError(
@@ -33,72 +39,60 @@ extension TrainingJob {
         }
         let manifest = stored.manifest
         let shape = try ModelShape(decoding: manifest.shape)
-        if let obstacle = TrainableModel.obstacle(in: shape) {
-            throw CommandError(
-                "Cannot train \(manifest.name), because \(obstacle). Use a dense Llama, Mistral, "
-                    + "Qwen2, Qwen3 or SmolLM model.")
-        }
+        try Self.requireTrainable(shape, named: manifest.name)
         guard stored.isComplete[...manifest.layerCount].allSatisfy({ $0 }) else {
             throw CommandError(
                 "The store has only some layers of \(manifest.name). Add the rest with bored model "
                     + "get or bored model import.")
         }
         let model = try TextModel(manifest, store: local.store)
-        let dataset = try Self.dataset(at: examples, for: model, settings)
-        let plan = TrainingPlan(wanted, examples: dataset.examples, groups: dataset.groups)
+        var wanted = wanted
+        let start = try Self.start(settings, for: model, adapting: &wanted)
+        let plan = try ExampleReader(settings, for: model).plan(wanted, examples: examples)
         self.init(manifest, shape: shape, plan: plan)
+        self.start = start
+        baseName = local.store.repository(of: manifest.digest) ?? manifest.name
         try checkLimits()
     }
 
-    private static func dataset(at path: String, for model: TextModel, _ settings: Settings) throws
-        -> Dataset
-    {
-        let most = min(Limits.exampleTokenCount, model.ends.shape.contextLength)
-        let length = try settings.integer("max-length", in: 2...max(2, most)) ?? min(2_048, most)
-        let format = try settings.string("format").map { name throws(UsageError) in
-            guard let format = DatasetFormat(rawValue: name) else {
-                let names = DatasetFormat.allCases.map(\.rawValue).joined(separator: ", ")
-                throw UsageError("--format takes one of \(names), not '\(name)'.")
-            }
-            return format
-        }
-        let dataset: Dataset
-        do {
-            dataset = try Dataset(
-                try read(path), name: path, model: DatasetModel(model), maximumLength: length,
-                format: format)
-        } catch let error as DatasetError {
-            throw CommandError(TerminalText.shown(error.description))
-        }
-        for line in dataset.badLines { Console.note(TerminalText.shown(line.description)) }
-        let bad = counted(dataset.badLineCount, "line")
-        guard dataset.badLineCount == 0 || settings.flag("skip-bad-lines") else {
-            throw CommandError(
-                "\(bad) of \(path) can't be used. Correct the file, or add --skip-bad-lines.")
-        }
-        if dataset.badLineCount > 0 { Console.note("(skipping \(bad))") }
-        for note in dataset.notes { Console.note(TerminalText.shown(note)) }
-        Console.note("(read \(counted(dataset.examples.count, "example")): \(dataset.format))")
-        return dataset
+    private static func requireTrainable(_ shape: ModelShape, named name: String) throws {
+        guard let obstacle = TrainableModel.obstacle(in: shape) else { return }
+        throw CommandError(
+            "Cannot train \(name), because \(obstacle). Use a dense Llama, Mistral, Qwen2, Qwen3 "
+                + "or SmolLM model.")
     }
 
-    private static func read(_ path: String) throws(CommandError) -> [UInt8] {
-        guard !Files.isDirectory(path) else {
-            throw CommandError("\(path) is a directory, but --examples takes one file.")
+    /// Loads the adapter that `--adapter` names, and gives the run its rank, alpha and targets.
+    private static func start(
+        _ settings: Settings, for model: TextModel, adapting wanted: inout TrainingSettings
+    ) throws -> Adapter? {
+        guard settings.typedNames.contains("adapter"), let path = settings.string("adapter") else {
+            return nil
         }
-        let bytes: [UInt8]?
+        let file = try AdapterFiles.open(path)
+        let adapter: Adapter
         do {
-            bytes = try Files.read(
-                path == "-" ? "/dev/stdin" : path, limit: Limits.datasetByteCount)
-        } catch  where error.code == EFBIG {
-            throw CommandError(
-                "\(path) is larger than \(size(UInt64(Limits.datasetByteCount))). Use a part of it."
-            )
+            adapter = try Adapter(file, for: model.ends.shape, tokenizer: model.tokenizer.model)
         } catch {
-            throw CommandError("Cannot read \(path): \(error.reason).")
+            throw CommandError("Cannot continue from \(path). \(error)")
         }
-        guard let bytes else { throw CommandError("No such file: \(path)") }
-        return bytes
+        let layout = adapter.layout
+        guard layout.rank <= Limits.loraRank, (0.01...4_096).contains(adapter.alpha) else {
+            throw CommandError(
+                "Cannot continue from \(path), because its rank is above \(Limits.loraRank) or its "
+                    + "alpha is out of range. Merge it with bored model import --adapter, and "
+                    + "train the merged model.")
+        }
+        let agreements = [
+            ("rank", wanted.rank == layout.rank), ("alpha", wanted.alpha == adapter.alpha),
+            ("targets", wanted.targets == Set(layout.targets)),
+        ]
+        for (name, agrees) in agreements where !agrees && settings.isSet(name) {
+            throw UsageError("--\(name) differs from that of \(path). Leave it out.")
+        }
+        (wanted.rank, wanted.alpha) = (layout.rank, adapter.alpha)
+        wanted.targets = Set(layout.targets)
+        return adapter
     }
 
     private func checkLimits() throws(CommandError) {

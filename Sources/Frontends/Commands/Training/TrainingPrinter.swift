@@ -113,7 +113,7 @@ struct TrainingPrinter {
     /// Prints the summary of a complete run, and advice if its held-out loss calls for some.
     ///
     /// - Parameter hash: The SHA-256 of the adapter's safetensors file.
-    mutating func finish(_ state: TrainingState, hash: String) {
+    mutating func finish(_ state: TrainingState, hash: String, bestPath: String) {
         let heldOut = state.history.heldOut
         if let rate = tokensPerSecond {
             let seconds = Int(SystemClock.now().since(start).seconds.rounded(.up))
@@ -121,6 +121,11 @@ struct TrainingPrinter {
             reporter.note(
                 "(took \(durationText(seconds: seconds)) at \(decimal(rate, 0)) tokens/s; tasks: "
                     + "\(parts.joined(separator: ", ")))")
+        }
+        if let best = state.history.best, best.step < state.step, Files.isDirectory(bestPath) {
+            reporter.note(
+                "(the adapter of step \(best.step), with a lower held-out loss, is in \(bestPath))"
+            )
         }
         if let last = heldOut.last, let best = heldOut.min(by: { $0.loss < $1.loss }),
             last.loss > best.loss * 1.1 + 0.02
@@ -140,6 +145,7 @@ struct TrainingPrinter {
         line.add("heldOutLoss", raw: heldOut.last.map { "\($0.loss)" } ?? "null")
         line.add("tokensPerSecond", raw: tokensPerSecond.map { decimal($0, 1) } ?? "null")
         line.add("sha256", hash)
+        if let best = state.history.best { line.add("bestStep", best.step) }
         emit(line)
     }
 

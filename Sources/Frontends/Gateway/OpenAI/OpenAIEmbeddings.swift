@@ -6,9 +6,18 @@ import Primitives
 extension OpenAI {
     static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
-        let request = EmbeddingRequest(
+        var request = EmbeddingRequest(
             model: try fields.string("model") ?? "", texts: try texts(fields),
             dimensionCount: try fields.integer("dimensions", in: 1 ... .max))
+        // Frameworks cut documents into chunks for larger models, and drop a batch that fails.
+        if let word = try? fields.string("truncate") {
+            request.cutsLongTexts = word.uppercased() != "NONE"
+        } else {
+            request.cutsLongTexts = try fields.bool("truncate") ?? true
+        }
+        if let count = try fields.integer("truncate_prompt_tokens", in: -1 ... .max) {
+            (request.cutsLongTexts, request.tokenLimit) = (true, count > 0 ? count : nil)
+        }
         let format = try fields.string("encoding_format") ?? "float"
         guard format == "float" || format == "base64" else {
             throw fields.wrong(

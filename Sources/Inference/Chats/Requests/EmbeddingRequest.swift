@@ -6,6 +6,8 @@ public struct EmbeddingRequest: Hashable, Sendable {
     public var dimensionCount: Int?
     /// Whether an input that exceeds the model's context is truncated instead of rejected.
     public var cutsLongTexts: Bool
+    /// The most tokens of an input, if that is to be fewer than the model's context.
+    public var tokenLimit: Int?
 
     public init(
         model: String, texts: [String], dimensionCount: Int? = nil, cutsLongTexts: Bool = false

@@ -5,12 +5,12 @@ enum SyntaxProblem {
     /// - Parameters:
     ///   - line: The line on which the record starts.
     ///   - column: The number of bytes before the record on that line.
-    static func of(_ error: JSONError, in record: [UInt8], line: Int, column: Int) -> Problem {
+    static func of(_ error: JSONError, in record: [UInt8], line: Int, column: Int) -> RowProblem {
         guard String(validating: record, as: UTF8.self) != nil else { return .notUTF8 }
         guard record.first == UInt8(ascii: "{") || record.first == UInt8(ascii: "[") else {
-            return Problem(
+            return RowProblem(
                 "The text \(quoted(String(decoding: record, as: UTF8.self))) is not a JSON object.",
-                "Remove it, or use --format plain if the file is prose.")
+                "Remove it.")
         }
         let before = record.prefix(error.offset)
         let start = before.lastIndex(of: lineFeed).map { $0 + 1 }
@@ -20,7 +20,7 @@ enum SyntaxProblem {
         let lastLine = line + record.count { $0 == lineFeed }
         let extent = lastLine == line ? "" : " of lines \(line) to \(lastLine)"
         let (reason, remedy) = diagnosis(error, before: before, rest: record[before.endIndex...])
-        return Problem("The JSON\(extent) is invalid at \(place): \(reason).", remedy)
+        return RowProblem("The JSON\(extent) is invalid at \(place): \(reason).", remedy)
     }
 
     private static func diagnosis(
@@ -30,7 +30,7 @@ enum SyntaxProblem {
         if rest.isEmpty {
             return (
                 "it ends too early",
-                #"Complete the example, and write line breaks in strings as \n."#
+                #"Complete the row, and write line breaks in strings as \n."#
             )
         }
         if follows("'", "True", "False", "None") || follows("one") && before.last == 0x4E {
@@ -43,13 +43,13 @@ enum SyntaxProblem {
         if follows("]", "}"), before.last(where: { !isSpace($0) }) == UInt8(ascii: ",") {
             return ("it has a trailing comma", "Remove the comma.")
         }
-        if error.expected.holds("control character") {
+        if error.expected.contains("control character") {
             return (
                 "a string has a line break or another control character",
                 #"Write line breaks as \n and tabs as \t."#
             )
         }
-        if error.expected.holds("surrogate") {
+        if error.expected.contains("surrogate") {
             return ("it has half of a character, such as an emoji", #"Remove the \u escape."#)
         }
         return (

@@ -3,20 +3,13 @@ import Primitives
 
 /// Finds the records in JSON Lines, a JSON array or concatenated JSON objects, and continues after
 /// a damaged one.
-struct RecordScanner {
-    struct Record {
-        var line: Int
-        /// The record's number in the file, or nil if it starts its line.
-        var item: Int?
-        var value: Result<JSONValue, Problem>
-        /// Whether the record is damaged so that those after it can't be found.
-        var hidesOthers = false
-    }
-
-    private let text: [UInt8]
-    private var index = 0
+struct JSONScanner: RowScanner {
+    var index = 0
+    var isShort = false
+    private let startsRow: (JSONValue) -> Bool
     private var line = 1
-    private var lineStart = 0
+    /// The number of bytes before `index` on its line, and of those that are its indentation.
+    private var (column, indentation) = (0, 0)
     /// Whether only separators precede `index` on its line.
     private var isFirstOnLine = true
     private var count = 0
@@ -24,77 +17,81 @@ struct RecordScanner {
     /// Whether `[` may open an array of records, which it can't among JSON Lines.
     private var mayOpenArray = true
 
-    init(_ text: [UInt8]) { self.text = text }
+    init(startsRow: @escaping (JSONValue) -> Bool) { self.startsRow = startsRow }
 
-    mutating func next() -> Record? {
-        skipSeparators()
+    mutating func next(in text: [UInt8]) -> TableRow? {
+        skipSeparators(in: text)
         guard index < text.count else {
-            guard isInArray else { return nil }
-            isInArray = false
-            let problem = Problem(
+            isShort = true
+            guard exchange(&isInArray, with: false) else { return nil }
+            let problem = RowProblem(
                 "The file ends before the ] that closes its array.",
                 "Check that the file is complete.")
-            return Record(line: text.last == lineFeed ? line - 1 : line, value: .failure(problem))
+            return TableRow(line: column == 0 ? line - 1 : line, value: .failure(problem))
         }
         count += 1
         if isOpening(text[index]) { mayOpenArray = false }
-        let balanced = isOpening(text[index]) ? endOfValue(at: index) : nil
-        let end = balanced ?? endOfDamage()
-        var record = Record(line: line, item: isFirstOnLine ? nil : count, value: parse(upTo: end))
-        record.hidesOthers = balanced == nil && isInArray && !startsLine
-        advance(to: end)
+        let isDelimited = isOpening(text[index]) || isInArray
+        let balanced = isDelimited ? endOfValue(at: index, in: text) : nil
+        let end = balanced ?? endOfDamage(in: text)
+        var row = TableRow(
+            line: line, item: isFirstOnLine ? nil : count, value: parse(text[index..<end]))
+        row.hidesOthers = balanced == nil && isInArray && column > indentation
+        advance(to: end, in: text)
         isFirstOnLine = false
-        return record
+        return row
     }
 
-    private var startsLine: Bool { text[lineStart..<index].reversed().allSatisfy(isSpace) }
-
-    private mutating func advance(to end: Int) {
+    private mutating func advance(to end: Int, in text: [UInt8]) {
         while let found = text[index..<end].firstIndex(of: lineFeed) {
-            (line, lineStart, index, isFirstOnLine) = (line + 1, found + 1, found + 1, true)
+            (line, index, isFirstOnLine) = (line + 1, found + 1, true)
+            (column, indentation) = (0, 0)
         }
-        index = end
+        if column == indentation { indentation += text[index..<end].prefix(while: isSpace).count }
+        (column, index) = (column + end - index, end)
     }
 
-    private mutating func skipSeparators() {
+    private mutating func skipSeparators(in text: [UInt8]) {
         while index < text.count {
             let byte = text[index]
-            if byte == UInt8(ascii: "["), mayOpenArray, opensArrayOfRecords {
+            if byte == UInt8(ascii: "["), mayOpenArray, opensArrayOfRecords(in: text) {
                 (isInArray, mayOpenArray) = (true, false)
             } else if byte == UInt8(ascii: "]"), isInArray {
                 (isInArray, mayOpenArray) = (false, true)
-            } else if text[index...].starts(with: TextEncoding.utf8.mark) {
+            } else if byte == 0xEF, text[index...].starts(with: TextEncoding.utf8.mark) {
                 // Concatenated files keep their marks.
-                index += TextEncoding.utf8.mark.count - 1
+                index += TextEncoding.utf8.mark.count
+                continue
             } else if !isSpace(byte), byte != UInt8(ascii: ",") {
                 return
             }
-            advance(to: index + 1)
+            advance(to: index + 1, in: text)
         }
     }
 
-    /// Whether the `[` at `index` encloses records. Otherwise it starts one, a list of messages.
-    private var opensArrayOfRecords: Bool {
-        guard let first = text[(index + 1)...].firstIndex(where: { !isSpace($0) }) else {
-            return true
-        }
-        guard text[first] == UInt8(ascii: "{") else { return "[]".utf8.contains(text[first]) }
-        guard let end = endOfValue(at: first), end - first <= Limits.datasetRecordByteCount,
-            let value = try? JSONValue(parsing: Array(text[first..<end]))
+    /// Whether the `[` at `index` encloses records. Otherwise it starts one.
+    private mutating func opensArrayOfRecords(in text: [UInt8]) -> Bool {
+        guard let first = text[(index + 1)...].firstIndex(where: { !isSpace($0) }),
+            text[first] == UInt8(ascii: "{"), let end = endOfValue(at: first, in: text),
+            case .success(let value) = parse(text[first..<end])
         else { return true }
-        return !MessageReader.isMessage(value)
+        return !startsRow(value)
     }
 
     private func isOpening(_ byte: UInt8) -> Bool {
         byte == UInt8(ascii: "{") || byte == UInt8(ascii: "[")
     }
 
-    /// The index after the bracket that closes the one at `start`, or nil if they don't balance.
+    /// The index after the value at `start`, or nil if its brackets or quotes don't balance.
     ///
     /// Every unclosed record adds a level of nesting, so the limit on that also bounds how often a
     /// byte is scanned.
-    private func endOfValue(at start: Int) -> Int? {
-        let text = text.span
+    private mutating func endOfValue(at start: Int, in text: [UInt8]) -> Int? {
+        if !isOpening(text[start]), text[start] != UInt8(ascii: "\"") {
+            let end = text[start...].firstIndex { ",]\n".utf8.contains($0) }
+            isShort = isShort || end == nil
+            return end
+        }
         var closers: [UInt8] = []
         var (index, previous) = (start, UInt8(ascii: ":"))
         while index < text.count {
@@ -104,10 +101,11 @@ struct RecordScanner {
             case UInt8(ascii: "\""):
                 while index < text.count, text[index] != byte {
                     if text[index] == UInt8(ascii: "\\") { index += 1 }
-                    guard index < text.count, text[index] != lineFeed else { return nil }
+                    if index < text.count, text[index] == lineFeed { return nil }
                     index += 1
                 }
                 index += 1
+                if closers.isEmpty, index <= text.count { return index }
             case UInt8(ascii: "{"), UInt8(ascii: "["):
                 let isElement =
                     closers.last == UInt8(ascii: "]")
@@ -123,13 +121,13 @@ struct RecordScanner {
             }
             previous = byte
         }
+        isShort = true
         return nil
     }
 
     /// Where a damaged record ends: before the next line that opens a record, or closes the array,
     /// and is indented no further. Text that is no record at all ends with its line.
-    private func endOfDamage() -> Int {
-        let indentation = text[lineStart...].prefix(while: isSpace).count
+    private mutating func endOfDamage(in text: [UInt8]) -> Int {
         var end = text[index...].firstIndex(of: lineFeed) ?? text.count
         while isOpening(text[index]), end < text.count {
             let next = text[(end + 1)...].prefix { $0 != lineFeed }
@@ -141,21 +139,18 @@ struct RecordScanner {
             if isBoundary, first - next.startIndex <= indentation { break }
             end = next.endIndex
         }
+        isShort = isShort || end == text.count
         while isSpace(text[end - 1]) { end -= 1 }
         return end
     }
 
-    private func parse(upTo end: Int) -> Result<JSONValue, Problem> {
-        guard end - index <= Limits.datasetRecordByteCount else {
-            return .failure(
-                Problem(
-                    "The example is larger than \(Limits.datasetRecordByteCount >> 20) MiB.",
-                    "Split it, and write one example per line."))
+    private func parse(_ record: ArraySlice<UInt8>) -> Result<JSONValue, RowProblem> {
+        guard record.count <= Limits.tableRowByteCount else {
+            return .failure(.tooLarge(Limits.tableRowByteCount))
         }
-        let bytes = Array(text[index..<end])
+        let bytes = Array(record)
         do { return .success(try JSONValue(parsing: bytes)) } catch {
-            return .failure(
-                SyntaxProblem.of(error, in: bytes, line: line, column: index - lineStart))
+            return .failure(SyntaxProblem.of(error, in: bytes, line: line, column: column))
         }
     }
 }

@@ -1,0 +1,144 @@
+import JSON
+import Primitives
+
+/// Finds the rows of CSV or TSV.
+///
+/// Some programs quote TSV as they do CSV, and others write quotes as they come. In TSV, a cell
+/// therefore counts as quoted only if it ends with its closing quote and does not span rows.
+struct DelimitedScanner: RowScanner {
+    private static let quote = UInt8(ascii: "\"")
+
+    var index = 0
+    var isShort = false
+    private var line = 1
+    private var separator: UInt8 = 0x09
+    private let isTSV: Bool
+    private let hasHeader: Bool
+    /// The columns' names, once the first row has been read.
+    private var names: [String]?
+
+    /// - Parameter start: The start of the file, whose first line shows the separator of CSV.
+    init(start: [UInt8], isTSV: Bool, hasHeader: Bool) {
+        (self.isTSV, self.hasHeader) = (isTSV, hasHeader)
+        guard !isTSV else { return }
+        // Excel reads and writes such a line.
+        if start.starts(with: "sep=".utf8), start.count > 5, start[5] == lineFeed {
+            (separator, index, line) = (start[4], 6, 2)
+            return
+        }
+        let first = start.drop { $0 == lineFeed }.prefix { $0 != lineFeed }
+        let unquoted = first.split(separator: Self.quote, omittingEmptySubsequences: false)
+            .enumerated().flatMap { $0 % 2 == 0 ? $1 : [] }
+        let counts = ",;\t|".utf8.map { byte in (byte, unquoted.count { $0 == byte }) }
+        separator = counts.max { $0.1 < $1.1 }?.0 ?? UInt8(ascii: ",")
+    }
+
+    mutating func next(in text: [UInt8]) -> TableRow? {
+        while index < text.count {
+            let (start, first) = (index, line)
+            var row = TableRow(line: first, value: .success(.null))
+            do throws(RowProblem) {
+                row.hidesOthers = true
+                let cells = try cells(in: text)
+                if cells.allSatisfy({ $0.allSatisfy(isSpace) }) { continue }
+                row.hidesOthers = names == nil
+                guard index - start <= Limits.tableRowByteCount else {
+                    throw .tooLarge(Limits.tableRowByteCount)
+                }
+                let strings = cells.compactMap { String(validating: $0, as: UTF8.self) }
+                guard strings.count == cells.count else { throw .notUTF8 }
+                if names == nil {
+                    names = try Self.names(hasHeader ? cells : cells.map { _ in [] })
+                    if hasHeader { continue }
+                }
+                row.hidesOthers = false
+                // Concatenated files repeat their header.
+                if hasHeader, names?.count ?? 0 > 1, strings == names { continue }
+                row.value = .success(try object(of: strings))
+            } catch {
+                row.value = .failure(error)
+            }
+            return row
+        }
+        isShort = true
+        return nil
+    }
+
+    /// A column without a name, such as the index that pandas writes, is called by its number.
+    private static func names(_ cells: [ArraySlice<UInt8>]) throws(RowProblem) -> [String] {
+        let names = cells.map(trimmed).enumerated().map {
+            $1.isEmpty ? "\($0 + 1)" : String(decoding: $1, as: UTF8.self)
+        }
+        let sorted = names.sorted()
+        guard let (twin, _) = zip(sorted, sorted.dropFirst()).first(where: ==) else { return names }
+        throw RowProblem(
+            "Two columns are called \(quoted(twin)).",
+            "Start the file with a row that gives each column a name of its own.")
+    }
+
+    private func object(of cells: [String]) throws(RowProblem) -> JSONValue {
+        let names = names ?? []
+        guard cells.count >= names.count, cells[names.count...].allSatisfy(\.isEmpty) else {
+            throw RowProblem(
+                "The row has \(cells.count) cells, and the first has \(names.count).",
+                "Put double quotes around a cell that has a separator or a line break.")
+        }
+        var object = JSONObject()
+        for (name, cell) in zip(names, cells) {
+            object.add(cell.isEmpty ? .null : .string(cell), for: name)
+        }
+        return .object(object)
+    }
+
+    /// Reads the cells of the row at `index`, and moves past it.
+    private mutating func cells(in text: [UInt8]) throws(RowProblem) -> [ArraySlice<UInt8>] {
+        var cells: [ArraySlice<UInt8>] = []
+        while cells.count < Limits.tableColumnCount {
+            if let cell = try quotedCell(in: text) {
+                cells.append(cell)
+            } else {
+                let cell = text[index...].prefix { $0 != separator && $0 != lineFeed }
+                cells.append(cell)
+                index = cell.endIndex
+            }
+            guard index < text.count else {
+                isShort = true
+                return cells
+            }
+            index += 1
+            guard text[index - 1] == lineFeed else { continue }
+            line += 1
+            return cells
+        }
+        throw RowProblem("The row has over \(Limits.tableColumnCount) cells.", "Remove some.")
+    }
+
+    /// Reads the cell at `index` if it is quoted. People also write a space after a comma.
+    private mutating func quotedCell(in text: [UInt8]) throws(RowProblem) -> ArraySlice<UInt8>? {
+        let start = isTSV ? index : text[index...].drop { $0 == 0x20 }.startIndex
+        guard start < text.count, text[start] == Self.quote else { return nil }
+        var (cell, end, isClosed) = (ArraySlice<UInt8>(), start + 1, false)
+        while !isClosed {
+            let part = text[end...].prefix { $0 != Self.quote }
+            cell += part
+            if isTSV, part.contains(lineFeed), cell.contains(separator) { return nil }
+            isShort = isShort || part.endIndex + 1 >= text.count
+            guard part.endIndex < text.count else { break }
+            end = part.endIndex + 1
+            isClosed = end == text.count || text[end] != Self.quote
+            guard !isClosed else { break }
+            cell.append(Self.quote)
+            end += 1
+        }
+        if !isTSV { end = text[end...].drop { $0 == 0x20 }.startIndex }
+        guard isClosed, end == text.count || text[end] == separator || text[end] == lineFeed else {
+            if isTSV { return nil }
+            throw RowProblem(
+                isClosed
+                    ? "A quoted cell goes on after its closing quote." : "A quote is not closed.",
+                #"Write a quote inside a quoted cell as "", and check that the file is complete."#)
+        }
+        (index, line) = (end, line + cell.count { $0 == lineFeed })
+        return cell
+    }
+}

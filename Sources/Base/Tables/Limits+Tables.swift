@@ -1,0 +1,10 @@
+public import Primitives
+
+/// Limits on tables. Their number of rows has none.
+extension Limits {
+    /// The size of one row of JSON, CSV or TSV.
+    public static let tableRowByteCount = 16 << 20
+    /// The size of a line of plain text, and how far the end of any row is looked for.
+    public static let tableLineByteCount = 64 << 20
+    static let tableColumnCount = 65_536
+}

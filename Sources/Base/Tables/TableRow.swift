@@ -1,0 +1,56 @@
+public import JSON
+
+/// A row of a table, or the reason why it can't be read.
+public struct TableRow: Sendable {
+    /// The line on which the row starts, counted from 1.
+    public var line: Int
+    /// The row's number in the file, or nil if it starts its line.
+    public var item: Int?
+    /// Any value of a JSON file, an object of strings and nulls for a row of CSV or TSV, or a
+    /// string for a line of plain text.
+    public var value: Result<JSONValue, RowProblem>
+    /// Whether the row is damaged so that those after it can't be found.
+    public var hidesOthers = false
+}
+
+/// What is wrong with a row, as one sentence for the cause and one for the remedy.
+public struct RowProblem: Error, Hashable, Sendable {
+    public var cause: String
+    public var remedy: String
+
+    public init(_ cause: String, _ remedy: String) { (self.cause, self.remedy) = (cause, remedy) }
+
+    public static let notUTF8 = RowProblem(
+        "The text is not valid UTF-8.", "Save the file as UTF-8.")
+
+    static func tooLarge(_ limit: Int) -> RowProblem {
+        RowProblem("The row is larger than \(limit >> 20) MiB.", "Split it into several.")
+    }
+}
+
+/// Why a whole file can't be read as a table: its name, the cause and the remedy, in sentences.
+public struct TableError: Error, Hashable, Sendable, CustomStringConvertible {
+    public let description: String
+
+    public init(_ description: String) { self.description = description }
+}
+
+/// Quotes text from the user's file for a message: shortened, and without control characters.
+public func quoted(_ text: String) -> String {
+    let scalars = text.unicodeScalars.prefix(40).map { scalar in
+        scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value) ? " " : scalar
+    }
+    return "'" + String(String.UnicodeScalarView(scalars)) + "'"
+}
+
+/// Lists the names of some columns for a message.
+public func quoted(columns: [String]) -> String {
+    columns.prefix(12).map(quoted).joined(separator: ", ") + (columns.count > 12 ? " and more" : "")
+}
+
+@inlinable package var lineFeed: UInt8 { 0x0A }
+
+/// Whether a byte is whitespace in JSON.
+@inlinable package func isSpace(_ byte: UInt8) -> Bool {
+    byte == 0x20 || byte == 0x0A || byte == 0x09 || byte == 0x0D
+}

@@ -1,0 +1,103 @@
+import JSON
+import Primitives
+import Tables
+import TestVectors
+import Testing
+
+/// Tests the reader on what other programs write, and on what goes wrong with it.
+struct TableTests {
+    private struct Vectors: Decodable {
+        let rows: [[String: String]]
+        let files: [String: String]
+    }
+
+    /// Each row as its line and JSON, or its line and problem.
+    private func read(_ text: String, as name: String, partSize: Int = 1 << 16) throws -> [String] {
+        try rows(Array(text.utf8), as: name, partSize: partSize).map { row in
+            switch row.value {
+            case .success(let value): "\(row.line) " + JSONText.of(value)
+            case .failure(let problem):
+                "\(row.line) " + problem.cause + (row.hidesOthers ? "!" : "")
+            }
+        }
+    }
+
+    private func rows(_ bytes: [UInt8], as name: String, partSize: Int) throws -> [TableRow] {
+        var (rest, hints) = (bytes[...], TableReader.Hints())
+        hints.knownColumns = ["text"]
+        var table = try TableReader(name, hints: hints) {
+            defer { rest = rest.dropFirst(partSize) }
+            return Array(rest.prefix(partSize))
+        }
+        var rows: [TableRow] = []
+        while let row = try table.next() { rows.append(row) }
+        return rows
+    }
+
+    @Test(arguments: [1, 7, 1 << 16])
+    func `Python's files give its rows, wherever the window ends`(partSize: Int) throws {
+        let vectors = try VectorFiles.load(Vectors.self, "tables.json")
+        for (name, text) in vectors.files {
+            // Blank lines use up the start of the file, which is read at once.
+            let mark = text.unicodeScalars.first == "\u{FEFF}" ? 3 : 0
+            let cut = name.hasSuffix("sv") ? Array(text.utf8).firstIndex(of: 0x0A) ?? 0 : mark
+            var bytes = Array(text.utf8)
+            bytes.insert(contentsOf: repeatElement(0x0A, count: 65_500), at: cut)
+            let found = try rows(bytes, as: name, partSize: partSize).map { row in
+                let object = try #require(try row.value.get().object)
+                return Dictionary(
+                    uniqueKeysWithValues: zip(object.keys, object.values.map { $0.string ?? "" }))
+            }
+            #expect(found == vectors.rows, "\(name)")
+        }
+    }
+
+    @Test func `lines end in any way, and keep their numbers`() throws {
+        #expect(try read(" a \r\n\r\nb\rc\n\n", as: "x.txt") == [#"1 "a""#, #"3 "b""#, #"4 "c""#])
+    }
+
+    @Test func `tables are read as people and spreadsheets write them`() throws {
+        let expected = #"{"id":"1","text":"a, b"}"#
+        let files = [
+            ("x.csv", "sep=;\nid;text\n1;a, b\n;\n"),
+            ("x.CSV.gz", "id, text\n1, \"a, b\" ,\nid,text\n"),
+            ("x.txt", "id\ttext\n1\ta, b"), ("x", "id,text\n1,\"a, b\""),
+        ]
+        for (name, text) in files {
+            #expect(try read(text, as: name).map { $0.dropFirst(2) } == [expected[...]], "\(text)")
+        }
+        #expect(try read(",text\n0,\n", as: "x.csv") == [#"2 {"1":"0","text":null}"#])
+        #expect(try read("[\"a,]\", 1,\nnull]", as: "x.json") == [#"1 "a,]""#, "1 1", "2 null"])
+        #expect(try read("Well, text\nis prose", as: "x").count == 1)
+        #expect(try read("Plain text, really\nis prose", as: "x").count == 2)
+    }
+
+    @Test func `quotes in TSV that was not quoted stay text`() throws {
+        let rows = try read("id\ttext\n1\t\"Hi\" she said\n2\t\"open\n3\tshut\"\n", as: "x.tsv")
+        #expect(rows.count == 3 && rows[0].contains(#"\"Hi\" she"#) && rows[1].contains(#"\"open"#))
+    }
+
+    @Test func `a damaged row is named, and never read as something else`() throws {
+        #expect(
+            try read("a,b\n1,2,3\n1\n\"x\ny\",2\n\"open,2\n3,4\n", as: "x.csv") == [
+                "2 The row has 3 cells, and the first has 2.",
+                "3 The row has 1 cells, and the first has 2.", #"4 {"a":"x\ny","b":"2"}"#,
+                "6 A quote is not closed.!",
+            ])
+        #expect(try read("a,a\n1,2\n", as: "x.csv") == ["1 Two columns are called 'a'.!"])
+    }
+
+    @Test func `a row without an end is refused once it passes the limit`() throws {
+        var readCount = 0
+        var table = try TableReader("x.csv", hints: TableReader.Hints()) {
+            readCount += 1 << 20
+            return Array("a\n\"".utf8.prefix(readCount == 1 << 20 ? 3 : 0))
+                + repeatElement(0x61, count: 1 << 20)
+        }
+        let row = try #require(try table.next())
+        #expect(throws: RowProblem("The row is larger than 16 MiB.", "Split it into several.")) {
+            try row.value.get()
+        }
+        #expect(try table.next() == nil && readCount < 3 * Limits.tableLineByteCount)
+    }
+}
