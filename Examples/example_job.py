@@ -50,6 +50,7 @@ def build(source: Path, module: Path) -> None:
     """Compiles a C program to WebAssembly, or exits with advice."""
     sdk = os.environ.get("WASI_SDK_PATH")
     command = [f"{sdk}/bin/clang" if sdk else "clang", "--target=wasm32-wasi", *OPTIMIZATION]
+    command += ["-Wl,-z,stack-size=8388608", "-Wl,--stack-first"]
     command += ["-Wno-deprecated", "-Wl,--strip-all", str(source), "-o", str(module)]
     builtins = sorted(Path("/usr/lib").glob("llvm-*/lib/clang/*/lib/wasi/*builtins-wasm32.a"))
     if builtins and not sdk:

@@ -118,7 +118,8 @@ struct JobProcessTests {
         let source = try write("int main() {}", to: folder + "/echo.c")
         let base = ["job", "run", "--alone", "--data", folder, "--output", output]
         let mistakes: [([String], Int32, String)] = [
-            ([source, "--each", "0"], 1, "WebAssembly"), ([module], 64, "--each"),
+            ([source, "--each", "0"], 1, "WebAssembly"),
+            ([module, "--each", "0", ":::", "a"], 64, "--each"),
             ([module, "--each", "0", "--steps", "2"], 64, "--each"),
             ([module, "--each", "0", "--max-memory", "9G"], 64, "--max-memory"),
             ([module, "--each", "0", "--input", folder + "/absent"], 1, "does not exist"),

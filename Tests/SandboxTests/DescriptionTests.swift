@@ -18,6 +18,18 @@ struct DescriptionTests {
         #expect(decoded.module == task.module && decoded.input == task.input)
     }
 
+    @Test func `the second profile adds variables, an index and flags`() throws {
+        var task = WebAssemblyTask(module: vector.module, arguments: ["ab"], limits: vector.limits)
+        (task.variables, task.index) = (["A=b"], 258)
+        (task.ownFiles, task.keepsOwnFiles) = (Blob([]), true)
+        let bundle = try task.bundle()
+        #expect(bundle.description.program.kind == TaskKind(6) && bundle.inputs.count == 2)
+        #expect(
+            hexadecimal(bundle.description.parameters)
+                == "a08d0680804010010261620103413d6202010000000000000c")
+        #expect(try WebAssemblyTask(bundle)?.bundle().description == bundle.description)
+    }
+
     @Test(arguments: [
         ("", "is empty"), ("7f454c4602", "native executable"), ("0061736d0d000100", "component"),
         ("286d6f64756c6529", "not a WebAssembly module"),

@@ -25,7 +25,9 @@ private final class WatchedTask: @unchecked Sendable {
         let (program, link) = ("/bored-sandbox", directory.path + "/bored-sandbox")
         try #require(unsafe symlink(Guests.runtimeDirectory + program, link) == 0)
         let workload = workload(SandboxRuntime(directory: directory.path))
-        _ = try WebAssemblyVector.task.result(on: workload)
+        // From here on, the only sandbox is the one that runs the program.
+        looping.limits.fuel = 1
+        _ = try looping.result(on: workload)
         self.directory = directory
         try PlainThread(name: "watched") {
             let outcome = workload.run(bundle, control: self.control)
@@ -146,6 +148,22 @@ private func hasEnded(_ process: pid_t) -> Bool {
         for _ in 0..<2 { #expect(try vector.result(on: workload) == WebAssemblyVector.result) }
     }
 
+    @Test func `a module is compiled once, however many tasks start at once`() throws {
+        let directory = try TemporaryDirectory(prefix: "bored-sandbox")
+        let (path, real) = (directory.path, Guests.runtimeDirectory)
+        let script = "#!/bin/sh\necho started >> \(path)/starts; exec \(real)/bored-sandbox serve\n"
+        try TestProcess.shell(
+            "printf %s \"$0\" > $1 && chmod +x $1", [script, path + "/bored-sandbox"])
+        let (workload, empty) = (workload(SandboxRuntime(directory: path)), try task(""))
+        _ = try WebAssemblyVector.task.result(on: workload)
+        try Files.remove(path + "/starts")
+        let threads = try (0..<5).map { _ in
+            try PlainThread(name: "task") { _ = try? empty.outcome(on: workload) }
+        }
+        for thread in threads { thread.join() }
+        #expect(Files.text(path + "/starts")?.split(separator: "\n").count == 1 + 5)
+    }
+
     @Test func `the seccomp filter kills a process for system calls outside its list`() throws {
         let check = try TestProcess.run(Guests.runtimeDirectory + "/bored-sandbox", ["check"])
         #expect(check.code == 0)
@@ -156,8 +174,8 @@ private func hasEnded(_ process: pid_t) -> Bool {
     @Test func `a runtime that counts fuel differently is not used`() throws {
         let directory = try TemporaryDirectory(prefix: "bored-sandbox")
         var reply = ByteWriter()
-        reply.write("bored-j1".utf8)
-        for number: UInt64 in [0, 11_931, 0, 16] { reply.write(number) }
+        reply.write("bored-j2".utf8)
+        for number: UInt64 in [0, 0, 0, 16] { reply.write(number) }
         reply.write(WebAssemblyVector.result.output)
         try Files.write(reply.bytes, to: directory.path + "/reply", isDurable: false)
         // A script that this process wrote could be busy in another thread's child, and not start.

@@ -41,7 +41,8 @@ func task(bytes: [UInt8]) -> WebAssemblyTask {
     WebAssemblyTask(
         module: Blob(bytes),
         limits: WebAssemblyLimits(
-            fuel: 10_000_000, memoryByteCount: 16 << 20, outputByteCount: 1 << 20))
+            fuel: 10_000_000, memoryByteCount: 16 << 20, outputByteCount: 1 << 20),
+        profile: .wasm1)
 }
 
 /// Instructions that write the first bytes of the memory to a descriptor.
@@ -50,6 +51,10 @@ func write(_ count: Int, to descriptor: Int = 1) -> String {
     (i32.store (i32.const 65528) (i32.const 0)) (i32.store (i32.const 65532) (i32.const \(count)))
     (drop (call $write (i32.const \(descriptor)) (i32.const 65528) (i32.const 1) (i32.const 65524)))
     """
+}
+
+extension WebAssemblyResult {
+    init(_ result: TaskResult) { self.init(result, profile: .wasm1) }
 }
 
 extension WebAssemblyTask {

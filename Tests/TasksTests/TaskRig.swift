@@ -217,6 +217,10 @@ final class TaskRig {
             member.served.append(token.client)
         case .setPaused(let isPaused, _):
             for index in member.running.indices { member.running[index].isPaused = isPaused }
+        case .setSuspended(let token, let isSuspended):
+            for index in member.running.indices where member.running[index].token == token {
+                member.running[index].isPaused = isSuspended
+            }
         case .stop(let token):
             member.running.removeAll { $0.token == token }
             member.core.end(token, .stopped, at: now)

@@ -103,6 +103,35 @@ import Testing
         for client in clients { #expect(rig.workers[0].served.count { $0 == client.id } >= 9) }
     }
 
+    @Test func `a small job does not wait for a large one's task, which then goes on`() {
+        let rig = TaskRig(workerCount: 1)
+        rig.workers[0].taskTime = .seconds(300)
+        let large = rig.start(taskCount: 2)
+        rig.run(for: .seconds(20))
+        rig.workers[0].taskTime = .seconds(1)
+        let small = rig.start(taskCount: 4, from: rig.addClient())
+        for _ in 0..<80 {
+            rig.run(for: .milliseconds(100))
+            #expect(rig.workers[0].running.count { !$0.isPaused } == 1)
+        }
+        #expect(small.isRight && large.results.isEmpty)
+        rig.run(for: .seconds(290))
+        #expect(large.isRight && rig.workers[0].served.count == 6)
+    }
+
+    @Test func `ever new clients hold up a task for about a minute`() {
+        let rig = TaskRig(workerCount: 1)
+        rig.workers[0].taskTime = .seconds(30)
+        let first = rig.start(taskCount: 1)
+        rig.run(for: .seconds(10))
+        rig.workers[0].taskTime = .seconds(10)
+        for _ in 0..<12 {
+            _ = rig.start(taskCount: 1, from: rig.addClient())
+            rig.run(for: .seconds(9))
+        }
+        #expect(first.isRight)
+    }
+
     @Test func `a task fails with the reason after three workers have given up`() {
         let rig = TaskRig(workerCount: 4)
         for worker in rig.workers { worker.compute = { _ in .gaveUp("out of stack") } }

@@ -269,6 +269,16 @@ public struct GatewayServer: ~Copyable {
         case .earnings:
             try report(LocalReports(settings).earnings, for: id, of: client)
         case .jobs: try report(LocalReports(settings).jobs, for: id, of: client)
+        case .cancelJob:
+            guard call.body.count <= Limits.briefBodyByteCount,
+                let job = try? JSONValue(parsing: call.body)["id"]?.integer, job > 0
+            else {
+                throw GatewayError(
+                    .invalidRequest, "Give a job's ID from /mesh/jobs.", parameter: "id")
+            }
+            try report(
+                { [reports = LocalReports(settings)] in try reports.cancelJob(job) }, for: id,
+                of: client)
         }
     }
 

@@ -32,5 +32,11 @@ struct LocalReports: Sendable {
     }
 
     /// The progress of the jobs that this computer has submitted, as JSON.
-    func jobs() -> String { JobStatusFile.report(in: data) }
+    func jobs() -> String { JobList(in: data).report }
+
+    /// Asks one of those jobs to stop, unless it has ended. Returns the same as `jobs`.
+    func cancelJob(_ id: Int) throws -> String {
+        if let job = JobList(in: data)[id], job.isRunning { try job.cancel() }
+        return jobs()
+    }
 }

@@ -33,6 +33,7 @@ public enum Gateway {
         Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/earnings", builtin: .earnings, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/jobs", builtin: .jobs, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/jobs/cancel", builtin: .cancelJob, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/fetch", builtin: .fetch, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/load", builtin: .load, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/unload", builtin: .unload, needsKey: true, allowsHead: false),
@@ -119,7 +120,7 @@ public enum Gateway {
         /// The route that serves the local node's work, energy and pay of the last 30 days.
         case earnings
         /// The route that serves the progress of the `bored job run` commands on this computer.
-        case jobs
+        case jobs, cancelJob
 
         /// Whether a built-in route accepts a customer's API key. The mesh status does because the
         /// web UI polls it, but tells customers nothing.
@@ -131,7 +132,7 @@ public enum Gateway {
             switch self {
             case .home, .asset, .health, .metrics, .mesh: false
             case .action, .fetch, .load, .unload, .cancel, .delete, .ollamaDelete, .pause, .resume,
-                .share, .unshare, .earnings, .jobs:
+                .share, .unshare, .earnings, .jobs, .cancelJob:
                 true
             }
         }

@@ -17,6 +17,10 @@ final class TaskEngine: Sendable {
 
     private struct State {
         var running: [TaskToken: (control: TaskControl, thread: PlainThread)] = [:]
+        /// The tasks that have given their cores to others.
+        var suspended: Set<TaskToken> = []
+        /// While tasks are paused for interactive requests, the one client whose tasks are not.
+        var pausedExcept: NodeID?
         /// When to free the models that tasks have loaded.
         var releaseAt = Instant.never
     }
@@ -55,10 +59,22 @@ final class TaskEngine: Sendable {
             let limit = isLent ? Int(clamping: spareMemory(task.description.program.digest)) : nil
             run(task, token, TaskControl(memoryByteLimit: limit))
         case .setPaused(let isPaused, let exempt):
-            for (token, task) in state.withLock({ $0.running }) where token.client != exempt {
-                task.control.give(isPaused ? .pause : .run)
+            giveOrders { $0.pausedExcept = isPaused ? exempt : nil }
+        case .setSuspended(let token, let isSuspended):
+            giveOrders {
+                $0.suspended = $0.suspended.subtracting([token]).union(isSuspended ? [token] : [])
             }
         case .stop(let token): state.withLock { $0.running[token]?.control.give(.stop) }
+        }
+    }
+
+    private func giveOrders(after change: (inout State) -> Void) {
+        state.withLock { state in
+            change(&state)
+            for (token, task) in state.running {
+                let yields = state.pausedExcept.map { $0 != token.client } ?? false
+                task.control.give(yields || state.suspended.contains(token) ? .pause : .run)
+            }
         }
     }
 
@@ -67,7 +83,11 @@ final class TaskEngine: Sendable {
             let thread = try PlainThread(name: "bored-task", isBackground: isBackground) { [self] in
                 answers.require(.ended(token, TaskEnding(workloads.run(task, control: control))))
             }
-            state.withLock { ($0.running[token], $0.releaseAt) = ((control, thread), .never) }
+            state.withLock { state in
+                (state.running[token], state.releaseAt) = ((control, thread), .never)
+                // The end of a pause is not announced if it finds no task of another node.
+                if state.pausedExcept != token.client { state.pausedExcept = nil }
+            }
         } catch {
             answers.require(.ended(token, .gaveUp("\(error)")))
         }
@@ -79,6 +99,7 @@ final class TaskEngine: Sendable {
         guard case .ended(let token, let ending) = answer else { return answer }
         state.withLock { state in
             state.running.removeValue(forKey: token)?.thread.join()
+            state.suspended.remove(token)
             guard state.running.isEmpty else { return }
             // An owner who has returned gets the memory back at once.
             let isStopped = if case .stopped = ending { true } else { false }

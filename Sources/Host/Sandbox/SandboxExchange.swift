@@ -1,25 +1,32 @@
 import Platform
-public import Primitives
+import Primitives
 
-/// A WebAssembly module for the sandbox to run, with its inputs and limits.
+/// A compiled module for the sandbox to run, with its inputs and limits.
 public struct SandboxRequest: Sendable {
-    public var module: [UInt8]
+    /// The output of `SandboxRuntime.compile`.
+    public var code: [UInt8]
+    /// The number of the profile in docs/specs.
+    public var profile: Int
     public var input: [UInt8] = []
     /// The guest's arguments, starting with the program's name.
     public var arguments: [String] = []
+    public var variables: [String] = []
+    public var sharedFiles: [UInt8] = []
+    public var ownFiles: [UInt8] = []
+    public var keepsOwnFiles = false
     /// The first state of the generator behind the guest's random bytes.
-    public var seed: Digest
+    public var seed = [UInt8](repeating: 0, count: 32)
+    /// The guest's real time at its start, in nanoseconds since 1970.
+    public var startTime: UInt64 = 0
     public var fuel: UInt64 = 0
     public var memoryByteCount = 0
     public var outputByteCount = 0
+    fileprivate var isCompilation = false
 
-    public init(module: [UInt8], seed: Digest) {
-        self.module = module
-        self.seed = seed
-    }
+    public init(code: [UInt8], profile: Int) { (self.code, self.profile) = (code, profile) }
 }
 
-/// What a guest did in the sandbox. The status is that of the profile in docs/specs/wasm-1.md.
+/// What a guest did in the sandbox. The status is that of the request's profile.
 public struct SandboxReply: Sendable {
     public let status: UInt32
     public let fuel: UInt64
@@ -32,6 +39,11 @@ public enum SandboxFailure: Error, Sendable {
     case stopped
     /// This computer could not run the task. The text says why.
     case gaveUp(String)
+
+    /// Whether the code was compiled by another version of the sandbox.
+    public var isOfStaleCode: Bool {
+        if case .gaveUp("Wasmtime cannot load the compiled module") = self { true } else { false }
+    }
 }
 
 /// What the owner of a sandboxed task wants it to do at the moment.
@@ -40,10 +52,25 @@ public enum SandboxOrder: Sendable {
 }
 
 extension SandboxRuntime {
+    /// Compiles a module in a new sandbox process. With status 0, the output is its machine code.
+    public func compile(_ module: [UInt8], profile: Int, order: @escaping () -> SandboxOrder)
+        throws(SandboxFailure) -> SandboxReply
+    {
+        var request = SandboxRequest(code: module, profile: profile)
+        request.isCompilation = true
+        return try serve(request, cpuTime: compileTime * (1 + module.count >> 22), order: order)
+    }
+
     /// Runs a module in a new sandbox process and waits for its reply. It asks for an order every
     /// 10 ms.
-    public func run(
-        _ request: SandboxRequest, order: @escaping () -> SandboxOrder
+    public func run(_ request: SandboxRequest, order: @escaping () -> SandboxOrder)
+        throws(SandboxFailure) -> SandboxReply
+    {
+        try serve(request, cpuTime: cpuTime(forFuel: request.fuel), order: order)
+    }
+
+    private func serve(
+        _ request: SandboxRequest, cpuTime: Interval, order: @escaping () -> SandboxOrder
     ) throws(SandboxFailure) -> SandboxReply {
         let connection: SandboxConnection
         do {
@@ -51,19 +78,19 @@ extension SandboxRuntime {
         } catch {
             throw .gaveUp("the sandbox cannot be started: \(error.reason)")
         }
-        let cpuTime = cpuTime(forFuel: request.fuel)
         var exchange = SandboxExchange(
             connection: connection, order: order, timeLeft: .hours(1) + cpuTime * 10)
-        try exchange.send(request, cpuTime: cpuTime, compileTime: compileTime)
+        try exchange.send(request, cpuTime: cpuTime)
         return try exchange.receiveReply(to: request)
     }
 }
 
 /// One request to a `bored-sandbox` process and its reply, laid out as in that program's sandbox.h.
 private struct SandboxExchange: ~Copyable {
-    private static let version = Array("bored-j1".utf8)
+    private static let version = Array("bored-j2".utf8)
     private static let gaveUpStatus: UInt64 = 0xFF00
     private static let logByteCount = 8 * 1_024
+    private static let (outputByteCount, codeByteCount) = (64 << 20, 512 << 20)
 
     let connection: SandboxConnection
     let order: () -> SandboxOrder
@@ -72,20 +99,22 @@ private struct SandboxExchange: ~Copyable {
     var lastCheck = SystemClock.now()
     var isPaused = false
 
-    mutating func send(
-        _ request: SandboxRequest, cpuTime: Interval, compileTime: Interval
-    ) throws(SandboxFailure) {
-        let arguments = Array(request.arguments.map { $0 + "\0" }.joined().utf8)
+    mutating func send(_ request: SandboxRequest, cpuTime: Interval) throws(SandboxFailure) {
+        let strings = [request.arguments, request.variables].map { texts in
+            Array(texts.map { $0 + "\0" }.joined().utf8)
+        }
+        let parts =
+            [request.code, request.input] + strings + [request.sharedFiles, request.ownFiles]
         let numbers = [
+            UInt64(request.profile), request.isCompilation ? 1 : 0, cpuTime.milliseconds,
             request.fuel, UInt64(request.memoryByteCount), UInt64(request.outputByteCount),
-            cpuTime.milliseconds, compileTime.milliseconds, UInt64(request.module.count),
-            UInt64(request.input.count), UInt64(arguments.count),
+            request.keepsOwnFiles ? 1 : 0, request.startTime,
         ]
         var header = ByteWriter()
         header.write(Self.version)
-        for number in numbers { header.write(number) }
+        for number in numbers + parts.map({ UInt64($0.count) }) { header.write(number) }
         header.write(request.seed)
-        for part in [header.bytes, request.module, request.input, arguments] {
+        for part in [header.bytes] + parts {
             var rest = part[...]
             while !rest.isEmpty {
                 guard order() != .stop else { throw .stopped }
@@ -106,7 +135,7 @@ private struct SandboxExchange: ~Copyable {
         guard let status = try? header.readUInt64(), let fuel = try? header.readUInt64(),
             let logCount = try? header.readUInt64(), let outputCount = try? header.readUInt64(),
             status <= UInt32.max, fuel <= request.fuel, logCount <= Self.logByteCount,
-            outputCount <= request.outputByteCount
+            outputCount <= (request.isCompilation ? Self.codeByteCount : Self.outputByteCount)
         else { throw .gaveUp("the sandbox sent a malformed reply") }
         let log = try receive(Int(logCount))
         guard status != Self.gaveUpStatus else {

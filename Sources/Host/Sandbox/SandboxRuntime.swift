@@ -10,7 +10,7 @@ public struct SandboxRuntime: Sendable {
     /// A Unix socket on which systemd starts a sandbox for each connection. If the socket is
     /// missing or closed to this user, the sandbox runs as a child process.
     public var socketPath: String?
-    /// The CPU time that a task's module may take to compile.
+    /// The CPU time that a task's module may take to compile, for each 4 MiB that it starts.
     public var compileTime = Interval.seconds(60)
     /// The CPU time that a task may take, however much fuel it has.
     public var cpuTimeMaximum = Interval.minutes(30)

@@ -16,7 +16,8 @@ public enum WebAssemblyVector {
 
     public static let task = WebAssemblyTask(
         module: Blob(bytes(hexadecimal: module) ?? []),
-        limits: WebAssemblyLimits(fuel: 100_000, memoryByteCount: 1 << 20, outputByteCount: 16))
+        limits: WebAssemblyLimits(fuel: 100_000, memoryByteCount: 1 << 20, outputByteCount: 16),
+        profile: .wasm1)
 
     public static let result = TaskResult(
         work: 11_930 * WebAssemblyResult.workPerFuel,

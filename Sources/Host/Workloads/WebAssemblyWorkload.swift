@@ -4,9 +4,10 @@ public import Sandbox
 import Synchronization
 public import Tasks
 
-/// Runs WebAssembly programs under the "wasm-1" profile, each in a sandbox process of its own.
+/// Runs WebAssembly programs under either profile, each in a sandbox process of its own.
 public final class WebAssemblyWorkload: Workload {
-    public static let kind = TaskKind(3)
+    public static let kind = WebAssemblyProfile.wasm2.kind
+    public static let olderKinds = [WebAssemblyProfile.wasm1.kind]
 
     /// What to install so that this computer can run WebAssembly jobs, or nil if it can.
     public static var missingRuntime: String? { SandboxRuntime.find() == nil ? advice : nil }
@@ -30,6 +31,7 @@ public final class WebAssemblyWorkload: Workload {
     /// The sum of the memory limits of the WebAssembly tasks that are running.
     private let reservedByteCount = Mutex(0)
     private let releases = Wakeup()
+    private let modules = CompiledModules()
 
     public convenience init(_ context: WorkloadContext) {
         self.init(jobs: context.jobs) { SandboxRuntime.find() }
@@ -60,7 +62,7 @@ public final class WebAssemblyWorkload: Workload {
                 reservedByteCount.withLock { $0 -= task.limits.memoryByteCount }
                 releases.signal()
             }
-            return .finished(try execute(task, seed: bundle.description.id, runtime, control))
+            return .finished(try execute(task, runtime, control))
         } catch {
             switch error {
             case .stopped: return .stopped
@@ -69,21 +71,21 @@ public final class WebAssemblyWorkload: Workload {
         }
     }
 
-    public func releaseMemory() {}
+    public func releaseMemory() { modules.removeAll() }
 
     /// Runs the profile's test vector in the sandbox, unless it has passed before.
     private func testOnce(_ runtime: SandboxRuntime, _ control: TaskControl) throws(SandboxFailure)
     {
         guard selfTest.withLock({ $0 }) != .passed else { return }
-        let vector = WebAssemblyVector.task
         do throws(SandboxFailure) {
-            let result = try execute(vector, seed: vector.program.digest, runtime, control)
+            let result = try execute(WebAssemblyVector.task, runtime, control)
             guard result == WebAssemblyVector.result else {
                 throw .gaveUp("this Wasmtime computes or counts fuel differently from other nodes")
             }
             selfTest.withLock { $0 = .passed }
         } catch {
             guard case .gaveUp(let reason) = error else { throw error }
+            modules.removeAll()
             selfTest.withLock { $0 = .failed(retryAt: SystemClock.now() + Self.retryDelay) }
             throw .gaveUp("the job sandbox failed its self-test: \(reason)")
         }
@@ -111,25 +113,29 @@ public final class WebAssemblyWorkload: Workload {
         }
     }
 
-    private func execute(
-        _ task: WebAssemblyTask, seed: Digest, _ runtime: SandboxRuntime, _ control: TaskControl
-    ) throws(SandboxFailure) -> TaskResult {
+    private func execute(_ task: WebAssemblyTask, _ runtime: SandboxRuntime, _ control: TaskControl)
+        throws(SandboxFailure) -> TaskResult
+    {
         guard control.waitWhilePaused() else { throw .stopped }
-        var request = SandboxRequest(module: task.module.bytes, seed: seed)
-        request.input = task.input?.bytes ?? []
-        request.arguments = ["job"] + task.arguments
-        request.fuel = task.limits.fuel
-        request.memoryByteCount = task.limits.memoryByteCount
-        request.outputByteCount = task.limits.outputByteCount
-        let reply = try runtime.run(request) {
+        let order: () -> SandboxOrder = {
             switch control.order {
             case .run: .run
             case .pause: .pause
             case .stop: .stop
             }
         }
+        var reply = try modules.reply(for: task.program, control: control) {
+            () throws(SandboxFailure) in
+            try runtime.compile(task.module.bytes, profile: task.profile.rawValue, order: order)
+        }
+        if reply.status == 0 {
+            do { reply = try runtime.run(task.request(code: reply.output), order: order) } catch {
+                if error.isOfStaleCode { modules.removeAll() }
+                throw error
+            }
+        }
         return TaskResult(
             status: reply.status, work: reply.fuel * WebAssemblyResult.workPerFuel, log: reply.log,
-            output: reply.output)
+            output: reply.status == 0 ? reply.output : [])
     }
 }

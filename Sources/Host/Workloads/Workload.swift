@@ -6,6 +6,8 @@ public import Tensors
 /// type to `Workloads.kinds`.
 public protocol Workload: Sendable {
     static var kind: TaskKind { get }
+    /// Earlier versions of that kind, which older clients still send.
+    static var olderKinds: [TaskKind] { get }
 
     /// Prepares to run tasks of one kind. This must be cheap, because most nodes never get any.
     init(_ context: WorkloadContext)
@@ -19,6 +21,10 @@ public protocol Workload: Sendable {
 
     /// Frees what the workload keeps between tasks, such as a loaded model.
     func releaseMemory()
+}
+
+extension Workload {
+    public static var olderKinds: [TaskKind] { [] }
 }
 
 /// What a computer offers to the code that runs its tasks.

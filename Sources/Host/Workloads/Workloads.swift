@@ -16,7 +16,9 @@ public struct Workloads: Sendable {
     public init(_ context: WorkloadContext) { workloads = Self.kinds.map { $0.init(context) } }
 
     private func workload(for program: TaskProgram) -> (any Workload)? {
-        workloads.first { type(of: $0).kind == program.kind }
+        workloads.first {
+            type(of: $0).kind == program.kind || type(of: $0).olderKinds.contains(program.kind)
+        }
     }
 
     /// Why this computer would not run a program's tasks for a client, or nil if it would.

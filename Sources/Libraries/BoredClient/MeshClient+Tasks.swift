@@ -40,8 +40,15 @@ extension MeshClient {
         onOutput: @escaping @Sendable (MeshJob.TaskOutput) -> Void
     ) async throws {
         try await onThread { [session = service.session] isCanceled in
-            let task = WebAssemblyTask(
+            var task = WebAssemblyTask(
                 module: Blob(job.module), arguments: job.arguments, input: job.input.map(Blob.init))
+            let entries = try job.files.map { path, bytes in
+                guard let entry = FileArchive.Entry(path: path, bytes: bytes[...]) else {
+                    throw BoredError("'\(path)' is not a relative path that a task can have.")
+                }
+                return entry
+            }
+            task.sharedFiles = FileArchive(entries).canonical.map { Blob($0.encoded) }
             let pool = try TaskPools(sharing: session).open(for: task)
             defer { pool.close() }
             var run = JobRun(task, indexes: indexes, isSequence: false)
@@ -94,11 +101,16 @@ private final class Cancellation: Sendable {
 extension MeshJob.TaskOutput {
     fileprivate init?(_ event: JobRun.Event) {
         switch event {
-        case .started, .waiting: return nil
+        case .started, .waiting, .stalled: return nil
         case .succeeded(let index, let result, _):
-            self.init(index: index, result: .success(result.output))
+            self.init(index: index, result: .success(Array(result.output)))
+            for entry in result.files.entries where !entry.isDirectory {
+                files[entry.path] = Array(entry.bytes)
+            }
+            standardError = Array(result.errorOutput)
         case .failed(let index, let failure, _):
             self.init(index: index, result: .failure(BoredError("Task \(index) \(failure).")))
+            if case .program(let result) = failure { standardError = Array(result.errorOutput) }
         }
     }
 }

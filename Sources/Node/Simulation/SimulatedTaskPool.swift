@@ -101,7 +101,7 @@ extension World {
                 after: time(of: task))
         case .stop(let token):
             add(.taskEnded(token, .stopped), for: index, after: .milliseconds(50))
-        case .setPaused: break
+        case .setPaused, .setSuspended: break
         }
     }
 }

@@ -45,6 +45,8 @@ struct FuzzBench {
         // Each module takes a process, so a short run has only a few.
         let moduleCount = caseCount / (caseCount < 1_000_000 ? 5_000 : 200)
         bench.faults += ModuleFuzz.run(caseCount: moduleCount, seed: seed)
+        bench.faults += FileSystemFuzz.run(caseCount: moduleCount / 2, seed: seed)
+        bench.faults += TableFuzz.run(caseCount: caseCount / 200, seed: seed)
         bench.faults += ImageFuzz.run(caseCount: caseCount / 50, seed: seed)
         bench.tell(caseCount, seed, time)
         return bench.faults.isEmpty ? 0 : 1

@@ -15,8 +15,10 @@ struct ModuleFuzz {
 
     /// Fuzzes the WebAssembly sandbox if it is installed, and returns the faults that it finds.
     static func run(caseCount: Int, seed: UInt64) -> [String] {
-        var task = WebAssemblyVector.task
-        task.arguments = ["one", "two"]
+        let vector = WebAssemblyVector.task
+        var task = WebAssemblyTask(
+            module: vector.module, arguments: ["one", "two"], limits: vector.limits)
+        task.variables = ["A=b"]
         guard WebAssemblyWorkload.missingRuntime == nil, let sample = try? task.bundle() else {
             report("modules", "none, because the job sandbox is not set up: make jobs")
             return []
@@ -61,7 +63,7 @@ struct ModuleFuzz {
             if !isExpected { faults.append("\(outcome): \(name)") }
             return
         }
-        _ = WebAssemblyResult(result).reason
+        _ = WebAssemblyResult(result, profile: .wasm2).reason
         guard result.work > 0 else { return }
         startedCount += 1
         if workload.run(task, control: TaskControl()) != outcome {

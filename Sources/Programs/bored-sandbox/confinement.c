@@ -77,9 +77,10 @@ bool confine(uint64_t memory_size) {
     // A process that is not dumpable leaves no core file with the task's input.
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || prctl(PR_SET_DUMPABLE, 0) != 0
         || syscall(SYS_capset, &header, none) != 0 || !lower_limit(RLIMIT_STACK, 8 << 20)
-        || !lower_limit(RLIMIT_DATA, memory_size + runtime_memory_size)
-        // Wasmtime reserves a little over 4 GiB of addresses for the guest's memory.
-        || !lower_limit(RLIMIT_AS, UINT64_C(6) << 30))
+        || !lower_limit(RLIMIT_DATA, memory_size)
+        // Wasmtime reserves a little over 4 GiB of addresses for the guest's memory, and again for
+        // its exceptions.
+        || !lower_limit(RLIMIT_AS, UINT64_C(12) << 30))
         return false;
     apply_landlock();
     return apply_seccomp();
@@ -89,7 +90,7 @@ bool confine(uint64_t memory_size) {
 static bool is_fatal(long number, long first, long second, long third) {
     pid_t child = fork();
     if (child == 0) {
-        if (confine(0)) syscall(number, first, second, third, 0, 0, 0);
+        if (confine(runtime_memory_size)) syscall(number, first, second, third, 0, 0, 0);
         _exit(0);
     }
     int status = 0;

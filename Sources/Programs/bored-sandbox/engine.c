@@ -1,5 +1,6 @@
-// Compiles and runs a task's module with Wasmtime, in the confined child process.
-#include "sandbox.h"
+// Compiles or runs a task's module with Wasmtime, in the confined child process.
+#include "descriptors.h"
+#include "wasi.h"
 #include "wasmtime.h"
 
 #include <dlfcn.h>
@@ -13,24 +14,26 @@
 WASMTIME_FUNCTIONS(DECLARE)
 
 enum { stack_size = 4 << 20, table_count = 4, table_size = 1 << 20 };
+enum { section_memory = 5, section_start = 8, section_code = 10 };
+enum { optimized_size_maximum = 1400 << 10, exception_heap_size_maximum = 256 << 20 };
 
 static const char wasi_module[] = "wasi_snapshot_preview1";
-static const char out_of_memory[] = "the computer is out of memory";
 static void *library, *store_context;
+static bool is_instantiated;
 
-// The settings that make Wasmtime implement the profile, whatever its defaults are.
+// The settings that make Wasmtime implement both profiles, whatever its defaults are.
 static const struct {
     const char *name;
     bool value;
 } settings[] = {
     {"consume_fuel", true}, {"cranelift_nan_canonicalization", true},
     {"parallel_compilation", false}, {"memory_init_cow", false}, {"memory_may_move", false},
-    {"native_unwind_info", false}, {"gc_support", false},
+    {"native_unwind_info", false},
     {"wasm_simd", true}, {"wasm_bulk_memory", true}, {"wasm_multi_value", true},
     {"wasm_reference_types", true}, {"wasm_tail_call", true},
     {"wasm_threads", false}, {"wasm_relaxed_simd", false}, {"wasm_multi_memory", false},
     {"wasm_memory64", false}, {"wasm_function_references", false}, {"wasm_gc", false},
-    {"wasm_exceptions", false}, {"wasm_wide_arithmetic", false}, {"wasm_custom_page_sizes", false},
+    {"wasm_wide_arithmetic", false}, {"wasm_custom_page_sizes", false},
     {"wasm_stack_switching", false}, {"wasm_compact_imports", false},
     {"wasm_component_model", false},
 };
@@ -54,44 +57,64 @@ static void load_library(void) {
 }
 
 // The sandbox allocates the guest's memory itself, to tell the task's limit, which is the same on
-// every computer, from a shortage on this one.
+// every computer, from a shortage on this one. For a module that throws exceptions, Wasmtime first
+// asks for another memory to keep them in, whose size is no part of the result.
+typedef struct {
+    uint8_t *bytes;
+    size_t size, capacity;
+} region;
+
 static uint8_t *get_memory(void *context, size_t *size, size_t *capacity) {
-    *size = task.memory_size;
-    *capacity = (size_t)context;
-    return task.memory;
+    const region *own = context;
+    *size = own->size;
+    *capacity = own->capacity;
+    return own->bytes;
 }
 
 static void *grow_memory(void *context, size_t size) {
-    if (size > task.request.memory_size) {
+    region *own = context;
+    bool is_guests = own->bytes == task.memory;
+    if (is_guests && size > task.request.memory_size) {
         task.denied |= denied_memory;
         return wasmtime_error_new("over the limit of the task");
     }
-    if (size > (size_t)context || mprotect(task.memory, size, PROT_READ | PROT_WRITE) != 0)
+    if (!is_guests && size > exception_heap_size_maximum)
+        give_up("the program holds too many exceptions");
+    if (size > own->capacity || mprotect(own->bytes, size, PROT_READ | PROT_WRITE) != 0)
         give_up(out_of_memory);
-    task.memory_size = size;
+    own->size = size;
+    if (is_guests) task.memory_size = size;
     return NULL;
 }
 
 static void *create_memory(void *context, const memory_request *request, linear_memory *memory) {
     (void)context;
+    if (is_instantiated) give_up("the WebAssembly runtime failed");
     // Compiled code has no bounds checks. It relies on everything past the memory's end faulting.
     size_t guard = request->guard_size, reserved = request->reserved_size;
-    uint8_t *region =
+    uint8_t *start =
         mmap(NULL, guard + reserved + guard, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (region == MAP_FAILED) give_up(out_of_memory);
-    task.memory = region + guard;
-    *memory = (linear_memory){(void *)reserved, get_memory, grow_memory, NULL};
-    if (grow_memory(memory->context, request->minimum)) finish(ending_module_too_large);
+    if (start == MAP_FAILED) give_up(out_of_memory);
+    region *own = reallocate(NULL, sizeof *own);
+    *own = (region){task.memory = start + guard, 0, reserved};
+    *memory = (linear_memory){own, get_memory, grow_memory, NULL};
+    if (grow_memory(own, request->minimum)) finish(ending_module_too_large);
     return NULL;
 }
 
-static void *make_engine(void) {
+static void configure(void *config, const char *setting, bool value) {
+    char name[80];
+    snprintf(name, sizeof name, "wasmtime_config_%s_set", setting);
+    ((void (*)(void *, bool))symbol(name))(config, value);
+}
+
+static void *make_engine(bool optimizes) {
     void *config = wasm_config_new();
-    for (size_t index = 0; index < sizeof settings / sizeof *settings; index++) {
-        char name[80];
-        snprintf(name, sizeof name, "wasmtime_config_%s_set", settings[index].name);
-        ((void (*)(void *, bool))symbol(name))(config, settings[index].value);
-    }
+    for (size_t index = 0; index < sizeof settings / sizeof *settings; index++)
+        configure(config, settings[index].name, settings[index].value);
+    configure(config, "gc_support", task.request.profile > 1);
+    configure(config, "wasm_exceptions", task.request.profile > 1);
+    if (!optimizes) wasmtime_config_cranelift_opt_level_set(config, optimization_none);
     wasmtime_config_max_wasm_stack_set(config, stack_size);
     // Wasmtime requires this to be the larger of the two, although no such stack is ever made.
     wasmtime_config_async_stack_size_set(config, 2 * stack_size);
@@ -139,6 +162,25 @@ static bool is_named(const vector *name, const char *text) {
     return name->size == strlen(text) && memcmp(name->data, text, name->size) == 0;
 }
 
+static bool mentions(const vector *message, const char *text) {
+    return memmem(message->data, message->size, text, strlen(text));
+}
+
+// The lists of the WASI functions in the task's profile, followed by NULL.
+static const wasi_function *const *profile_functions(void) {
+    static const wasi_function *const first[] = {wasi_1, wasi_common, NULL};
+    static const wasi_function *const second[] = {
+        wasi_common, wasi_clocks, wasi_descriptors, wasi_paths, NULL};
+    return task.request.profile == 1 ? first : second;
+}
+
+static bool is_wasi_function(const vector *name) {
+    for (const wasi_function *const *list = profile_functions(); *list; list++)
+        for (const wasi_function *function = *list; function->name; function++)
+            if (is_named(name, function->name)) return true;
+    return false;
+}
+
 // Ends the task if the module imports anything that WASI preview 1 lacks, and logs its name.
 static void check_imports(const void *module) {
     vector imports;
@@ -146,46 +188,89 @@ static void check_imports(const void *module) {
     for (size_t index = 0; index < imports.size; index++) {
         const vector *source = wasm_importtype_module(((void **)imports.data)[index]);
         const vector *name = wasm_importtype_name(((void **)imports.data)[index]);
-        const wasi_function *function = wasi_functions;
-        while (function->name && !is_named(name, function->name)) function++;
-        if (function->name && is_named(source, wasi_module)) continue;
-        append_log(source->data, source->size);
-        append_log(".", 1);
-        append_log(name->data, name->size);
+        if (is_wasi_function(name) && is_named(source, wasi_module)) continue;
+        append_error(source->data, source->size);
+        append_error(".", 1);
+        append_error(name->data, name->size);
         finish(ending_unknown_import);
     }
 }
 
-// Whether the task's module, which is valid, has a start function that runs at instantiation.
-static bool has_start_section(void) {
-    for (size_t at = 8; at < task.request.module_size;) {
-        if (task.module[at++] == 8) return true;
-        size_t size = 0;
-        for (int shift = 0, more = 1; more; shift += 7) {
-            size |= (size_t)(task.module[at] & 0x7F) << shift;
-            more = task.module[at++] & 0x80;
-        }
-        at += size;
+static size_t read_number(span module, size_t *at) {
+    size_t number = 0;
+    for (int shift = 0, more = 1; more && shift < 35 && *at < module.size; shift += 7) {
+        number |= (size_t)(module.bytes[*at] & 0x7F) << shift;
+        more = module.bytes[(*at)++] & 0x80;
     }
-    return false;
+    return number;
 }
 
-// Compiles the task's module and links it with WASI. Returns a wasmtime_instance_pre_t.
-static void *compile(void *engine) {
-    size_t size = task.request.module_size;
-    if (wasmtime_module_validate(engine, task.module, size) || has_start_section())
-        finish(ending_invalid_module);
-    void *module, *linked, *linker = wasmtime_linker_new(engine);
-    if (wasmtime_module_new(engine, task.module, size, &module))
+// The contents of a module's section, which are empty if it has none.
+static span find_section(span module, uint8_t kind) {
+    for (size_t at = 8; at < module.size;) {
+        bool is_wanted = module.bytes[at++] == kind;
+        size_t size = read_number(module, &at);
+        if (is_wanted && size <= module.size - at) return (span){module.bytes + at, size};
+        at += size;
+    }
+    return (span){0};
+}
+
+// Whether a module's code is small enough to optimize. With fuel, the optimizer takes about a
+// minute for the smallest Go program.
+static bool is_worth_optimizing(span module) {
+    return find_section(module, section_code).size <= optimized_size_maximum;
+}
+
+// Ends the task for an invalid module. Under wasm-2, the log names a feature that it lacks.
+static _Noreturn void refuse_module(const void *error) {
+    static const char *const features[][2] = {
+        {"legacy", "legacy exceptions"}, {"threads", "threads"}, {"relaxed SIMD", "relaxed SIMD"},
+        {"memory64", "64-bit memory"}, {"multiple memories", "multiple memories"},
+        {"gc ", "garbage collection"}, {"function references", "typed function references"}};
+    const char *feature = error ? "" : "a start section";
+    vector message = {0};
+    if (error) wasmtime_error_message(error, &message);
+    for (size_t index = sizeof features / sizeof *features; error && index-- > 0;)
+        if (mentions(&message, features[index][0])) feature = features[index][1];
+    if (task.request.profile > 1) append_error(feature, strlen(feature));
+    finish(ending_invalid_module);
+}
+
+// Compiles the request's module, and ends with the machine code as the output.
+static _Noreturn void compile(void *engine) {
+    span source = task.parts[part_code];
+    void *module, *error = wasmtime_module_validate(engine, source.bytes, source.size);
+    if (error || find_section(source, section_start).size) refuse_module(error);
+    if (wasmtime_module_new(engine, source.bytes, source.size, &module))
         give_up("Wasmtime cannot compile the module, or may not create executable memory");
     check_imports(module);
-    for (const wasi_function *function = wasi_functions; function->name; function++) {
-        vector parameters = value_types(function->parameters);
-        vector results = value_types(strcmp(function->name, "proc_exit") == 0 ? "" : "i");
-        if (wasmtime_linker_define_func_unchecked(linker, wasi_module, strlen(wasi_module),
-                function->name, strlen(function->name), wasm_functype_new(&parameters, &results),
-                call_wasi, (void *)function, NULL))
-            give_up("Wasmtime cannot define a WASI function");
+    span memories = find_section(source, section_memory);
+    if (task.request.profile > 1 && read_number(memories, &(size_t){0}) == 0)
+        finish(ending_no_entry_point);
+    vector code;
+    if (wasmtime_module_serialize(module, &code) || code.size > task.output_capacity)
+        give_up("the compiled module is too large");
+    memcpy(task.result->output, code.data, code.size);
+    task.result->output_size = code.size;
+    finish(0);
+}
+
+// Loads the request's machine code and links it with WASI. Returns a wasmtime_instance_pre_t.
+static void *load(void *engine) {
+    span code = task.parts[part_code];
+    void *module, *linked, *linker = wasmtime_linker_new(engine);
+    if (wasmtime_module_deserialize(engine, code.bytes, code.size, &module))
+        give_up("Wasmtime cannot load the compiled module");
+    for (const wasi_function *const *list = profile_functions(); *list; list++) {
+        for (const wasi_function *function = *list; function->name; function++) {
+            vector parameters = value_types(function->parameters);
+            vector results = value_types(strcmp(function->name, "proc_exit") == 0 ? "" : "i");
+            if (wasmtime_linker_define_func_unchecked(linker, wasi_module, strlen(wasi_module),
+                    function->name, strlen(function->name),
+                    wasm_functype_new(&parameters, &results), call_wasi, (void *)function, NULL))
+                give_up("Wasmtime cannot define a WASI function");
+        }
     }
     if (wasmtime_linker_instantiate_pre(linker, module, &linked)) finish(ending_unknown_import);
     return linked;
@@ -195,7 +280,7 @@ static _Noreturn void end_with_trap(const void *trap) {
     // The profile numbers traps from 1, in this order.
     static const uint8_t traps[] = {trap_unreachable, trap_memory_out_of_bounds,
         trap_table_out_of_bounds, trap_null_call, trap_bad_signature, trap_integer_overflow,
-        trap_division_by_zero, trap_bad_conversion};
+        trap_division_by_zero, trap_bad_conversion, trap_null_reference};
     uint8_t code;
     if (!wasmtime_trap_code(trap, &code)) give_up("the WebAssembly runtime failed");
     if (code == trap_stack_overflow) give_up("the program overflowed its stack");
@@ -226,20 +311,15 @@ static instance instantiate(void *engine, const void *linked) {
     // Wasmtime has no code for the error of exceeding the limits on tables.
     vector message;
     wasmtime_error_message(error, &message);
-    if (memmem(message.data, message.size, "table minimum size", 18)
-        || memmem(message.data, message.size, "table count", 11))
+    if (mentions(&message, "table minimum size") || mentions(&message, "table count"))
         finish(ending_module_too_large);
     give_up("Wasmtime cannot instantiate the module");
 }
 
-void run_task(void) {
-    load_library();
-    void *engine = make_engine();
-    if (!confine(task.request.memory_size))
-        give_up("the kernel does not allow a seccomp filter, without which no job runs");
-    void *linked = compile(engine), *trap = NULL;
-    task.result->is_compiled = true;
-    instance guest = instantiate(engine, linked);
+static _Noreturn void run(void *engine) {
+    void *trap = NULL;
+    instance guest = instantiate(engine, load(engine));
+    is_instantiated = true;
     external start;
     if (!wasmtime_instance_export_get(store_context, &guest, "_start", 6, &start)
         || start.kind != kind_function)
@@ -247,10 +327,27 @@ void run_task(void) {
     const void *type = wasmtime_func_type(store_context, start.item);
     if (wasm_functype_params(type)->size + wasm_functype_results(type)->size > 0)
         finish(ending_no_entry_point);
+    if (task.request.profile > 1) open_first_descriptors();
     set_fuel(task.request.fuel);
-    if (wasmtime_func_call(store_context, start.item, NULL, 0, NULL, 0, &trap))
-        give_up("the WebAssembly runtime failed");
+    void *error = wasmtime_func_call(store_context, start.item, NULL, 0, NULL, 0, &trap);
+    if (task.request.profile > 1 && wasmtime_context_has_exception(store_context))
+        finish(ending_uncaught_exception);
+    if (error) give_up("the WebAssembly runtime failed");
     if (trap) end_with_trap(trap);
     count_fuel();
     finish(ending_exited);
+}
+
+void serve_request(void) {
+    const request *wanted = &task.request;
+    load_library();
+    void *engine =
+        make_engine(!wanted->is_compilation || is_worth_optimizing(task.parts[part_code]));
+    // The request's parts are in memory already, and loading copies the code.
+    uint64_t memory_size = wanted->is_compilation ? compiler_memory_size : runtime_memory_size;
+    for (int part = 0; part < part_count; part++) memory_size += 2 * wanted->sizes[part];
+    if (!confine(memory_size + wanted->memory_size))
+        give_up("the kernel does not allow a seccomp filter, without which no job runs");
+    if (wanted->is_compilation) compile(engine);
+    run(engine);
 }

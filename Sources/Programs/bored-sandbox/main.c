@@ -55,19 +55,21 @@ static void read_request(void) {
     if (header->version != EXCHANGE_VERSION)
         refuse("bored and its job sandbox are of different versions");
     receive((uint8_t *)header + sizeof header->version, sizeof *header - sizeof header->version);
-    if (header->module_size > blob_size_maximum || header->input_size > blob_size_maximum
-        || header->arguments_size > blob_size_maximum || header->output_size > blob_size_maximum
-        || header->memory_size > UINT32_MAX)
-        refuse("the task is too large for the sandbox");
-    size_t size = header->module_size + header->input_size + header->arguments_size;
+    size_t size = 0;
+    for (int part = 0; part < part_count; part++) {
+        if (header->sizes[part] > (part == part_code ? code_size_maximum : blob_size_maximum)
+            || header->output_size > blob_size_maximum || header->memory_size > UINT32_MAX)
+            refuse("the task is too large for the sandbox");
+        size += header->sizes[part];
+    }
+    task.output_capacity = header->is_compilation ? code_size_maximum : blob_size_maximum;
     uint8_t *bytes = malloc(size + 1);
-    task.result = mmap(NULL, sizeof(shared_result) + header->output_size, PROT_READ | PROT_WRITE,
-        MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (!bytes || task.result == MAP_FAILED) refuse("the computer is out of memory");
+    task.result = mmap(NULL, sizeof(shared_result) + task.output_capacity, PROT_READ | PROT_WRITE,
+        MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (!bytes || task.result == MAP_FAILED) refuse(out_of_memory);
     receive(bytes, size);
-    task.module = bytes;
-    task.input = task.module + header->module_size;
-    task.arguments = task.input + header->input_size;
+    for (int part = 0; part < part_count; bytes += header->sizes[part++])
+        task.parts[part] = (span){bytes, header->sizes[part]};
 }
 
 static _Noreturn void become_child(pid_t supervisor) {
@@ -76,7 +78,7 @@ static _Noreturn void become_child(pid_t supervisor) {
     int score = open("/proc/self/oom_score_adj", O_WRONLY);
     if (score >= 0) (void)!write(score, "1000", 4);
     close_from(0);
-    run_task();
+    serve_request();
 }
 
 // Why the child has to be killed for its use of CPU time, or NULL.
@@ -85,10 +87,9 @@ static const char *overrun(pid_t child) {
     struct timespec used;
     if (clock_getcpuclockid(child, &clock) != 0 || clock_gettime(clock, &used) != 0) return NULL;
     uint64_t milliseconds = (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
-    if (!task.result->is_compiled && milliseconds > task.request.compile_milliseconds)
-        return "the module took too long to compile";
-    return milliseconds > task.request.cpu_milliseconds
-        ? "the program used too much CPU time" : NULL;
+    if (milliseconds <= task.request.cpu_milliseconds) return NULL;
+    return task.request.is_compilation ? "the module took too long to compile"
+        : "the program used too much CPU time";
 }
 
 static void end_child(pid_t child) {
@@ -128,15 +129,14 @@ static void send_result(int status) {
         refuse("the sandbox ended the program for a forbidden system call");
     if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)
         refuse("the program was killed, probably because the computer is out of memory");
-    if (status != 0 || !result->is_finished || result->output_size > task.request.output_size)
-        refuse(result->is_compiled ? "the WebAssembly runtime crashed"
-            : "the WebAssembly compiler crashed or ran out of memory");
-    size_t kept = result->logged_size < log_size ? result->logged_size : log_size;
-    size_t start = (result->logged_size - kept) % log_size;
-    reply header = {EXCHANGE_VERSION, result->status, result->fuel, kept, result->output_size};
+    if (status != 0 || !result->is_finished || result->output_size > task.output_capacity
+        || result->log_size > log_size)
+        refuse(task.request.is_compilation ? "the WebAssembly compiler crashed or ran out of memory"
+            : "the WebAssembly runtime crashed");
+    reply header = {
+        EXCHANGE_VERSION, result->status, result->fuel, result->log_size, result->output_size};
     transmit(&header, sizeof header);
-    transmit(result->log + start, kept - start);
-    transmit(result->log, start);
+    transmit(result->log, result->log_size);
     transmit(result->output, result->output_size);
 }
 

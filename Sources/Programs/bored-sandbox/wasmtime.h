@@ -55,7 +55,7 @@ typedef struct {
 // wasmtime_func_unchecked_callback_t.
 typedef void *host_function(void *context, void *caller, raw_value *values, size_t count);
 
-enum { kind_i32 = 0, kind_i64 = 1, kind_function = 0 };
+enum { kind_i32 = 0, kind_i64 = 1, kind_function = 0, optimization_none = 0 };
 
 // wasmtime_trap_code_t.
 enum {
@@ -69,6 +69,7 @@ enum {
     trap_bad_conversion = 8,
     trap_unreachable = 9,
     trap_out_of_fuel = 11,
+    trap_null_reference = 13,
 };
 
 // Each function's result, name and parameters. Opaque objects are `void *`. A function that can
@@ -78,11 +79,14 @@ enum {
     F(void, wasmtime_config_max_wasm_stack_set, void *, size_t) \
     F(void, wasmtime_config_async_stack_size_set, void *, size_t) \
     F(void, wasmtime_config_host_memory_creator_set, void *, memory_creator *) \
+    F(void, wasmtime_config_cranelift_opt_level_set, void *, uint8_t) \
     F(void *, wasm_engine_new_with_config, void *) \
     F(void *, wasmtime_error_new, const char *) \
     F(void, wasmtime_error_message, const void *, vector *) \
     F(void *, wasmtime_module_validate, void *, const uint8_t *, size_t) \
     F(void *, wasmtime_module_new, void *, const uint8_t *, size_t, void **) \
+    F(void *, wasmtime_module_serialize, void *, vector *) \
+    F(void *, wasmtime_module_deserialize, void *, const uint8_t *, size_t, void **) \
     F(void, wasmtime_module_imports, const void *, vector *) \
     F(const vector *, wasm_importtype_module, const void *) \
     F(const vector *, wasm_importtype_name, const void *) \
@@ -101,6 +105,7 @@ enum {
     F(void, wasmtime_store_limiter, void *, int64_t, int64_t, int64_t, int64_t, int64_t) \
     F(void *, wasmtime_context_set_fuel, void *, uint64_t) \
     F(void *, wasmtime_context_get_fuel, const void *, uint64_t *) \
+    F(bool, wasmtime_context_has_exception, void *) \
     F(bool, wasmtime_instance_export_get, void *, const instance *, const char *, size_t, \
         external *) \
     F(void *, wasmtime_func_type, const void *, const void *) \

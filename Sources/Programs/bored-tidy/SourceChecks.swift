@@ -68,7 +68,7 @@ let cores: Set<String> = [
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
     "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images", "Vision", "Adapters",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway", "Training",
-    "Datasets", "Chats", "Groups",
+    "Datasets", "Chats", "Groups", "Tables",
 ]
 
 /// The Swift constructs that the sans-I/O cores must not use, such as clocks and tasks, each with
@@ -119,7 +119,7 @@ private let wrappers: [String: Set<String>] = [
     "CLinux": ["Mailboxes", "Platform", "Networking", "Engine", "Runtime"],
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
     "CPage": ["Gateway"], "CMulticast": ["Networking"], "CRouter": ["Networking"],
-    "CQRCode": ["Commands"], "CDecompress": ["HTTP"], "CSQLite": ["Database"],
+    "CQRCode": ["Commands"], "CDecompress": ["HTTP", "TextInput"], "CSQLite": ["Database"],
     "CImage": ["ImageDecoding"], "CResample": ["Images"],
 ]
 

@@ -19,6 +19,8 @@ public enum TaskWork: Sendable {
     case run(TaskToken, TaskBundle)
     /// Pause or resume all running tasks, except those of one client.
     case setPaused(Bool, except: NodeID)
+    /// Suspend one task so that another can have its core, or end that.
+    case setSuspended(TaskToken, Bool)
     case stop(TaskToken)
 }
 

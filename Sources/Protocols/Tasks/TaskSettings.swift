@@ -21,6 +21,11 @@ enum TaskSettings {
     static let restTimes = (busy: Interval.seconds(2), other: Interval.seconds(8))
     /// How long a worker keeps tasks paused for interactive requests before it hands them back.
     static let pauseTime = Interval.seconds(60)
+    /// The time on a worker up to which a job counts as small, and for which one task may be
+    /// suspended for small jobs.
+    static let smallJobTime = Interval.seconds(60)
+    /// How much more time a client must have had than another for its task to be suspended.
+    static let preemptionLead = Interval.seconds(5)
     /// The age at which a task counts as a straggler while no task of its job has finished yet.
     static let firstStragglerAge = Interval.seconds(30)
     /// The number of workers that run a straggling task at once.

@@ -45,11 +45,8 @@ struct TaskWorker: Sendable {
     private var tasks = OrderedTable<TaskToken, HeldTask>()
     private var inputs: [Input] = []
     private var forwarder = BlobForwarder()
-    /// The tasks that occupy a core, including dropped ones whose end has yet to be reported.
-    private var running: [(token: TaskToken, party: Party)] = []
+    private var cores = CoreSharing()
     private var offerCount = 0
-    /// The clients with tasks, in the order in which they last had one started.
-    private var turns: [NodeID] = []
     /// Since when interactive requests have needed this computer's cores, if they do.
     private var pausedSince: Instant?
     private(set) var nextDeadline = Instant.never
@@ -64,7 +61,7 @@ struct TaskWorker: Sendable {
     /// The nodes for which, or to which, this worker may forward inputs.
     var forwardingParties: [NodeID] { forwarder.parties }
     var inputByteCount: Int { inputs.reduce(0) { $0 + $1.blob.bytes.count } }
-    var isWorkingForOthers: Bool { running.contains { $0.token.client != keys.id } }
+    var isWorkingForOthers: Bool { cores.hasTask(ofOtherThan: keys.id) }
     var isPaused: Bool { pausedSince != nil }
 
     // MARK: admission
@@ -98,9 +95,7 @@ struct TaskWorker: Sendable {
     ) {
         let party = peer.party
         let token = TaskToken(client: party.peer, ticket: ticket)
-        guard !tasks.contains(token), !running.contains(where: { $0.token == token }) else {
-            return
-        }
+        guard !tasks.contains(token), !cores.contains(token) else { return }
         // A client that has left the circle has to ask again.
         let isGranted = grants.contains { client, inquiry in
             client == party.peer && inquiry.program == description.program
@@ -195,26 +190,11 @@ struct TaskWorker: Sendable {
                 $0.download = InputDownload(reference, for: token, at: now, &out)
             }
         }
-        while running.count < slotCount, resultByteCount < Limits.heldBlobByteCount,
-            let index = ready.indices.min(by: {
-                load(of: ready[$0].party) < load(of: ready[$1].party)
-            })
-        {
-            let (token, party, bundle) = ready.remove(at: index)
+        cores.count(at: now)
+        if resultByteCount >= Limits.heldBlobByteCount { ready = [] }
+        for token in cores.fill(slotCount, from: ready, &out) {
             tasks.update(token) { $0.phase = .running }
-            running.append((token, party))
-            turns = turns.filter { $0 != token.client && clients.contains($0) } + [token.client]
-            out.emit(.work(.run(token, bundle)))
         }
-    }
-
-    /// Orders clients for the next free core: by the cores that their network has, then by their
-    /// own, and then by whose turn it is.
-    private func load(of party: Party) -> (Int, Int, Int) {
-        (
-            running.count { $0.party.network == party.network },
-            running.count { $0.party == party }, turns.firstIndex(of: party.peer) ?? -1
-        )
     }
 
     private func input(matching reference: BlobReference, of client: NodeID) -> Blob? {
@@ -224,7 +204,8 @@ struct TaskWorker: Sendable {
     mutating func end(
         _ token: TaskToken, _ ending: TaskEnding, at now: Instant, _ out: inout TaskOutput
     ) {
-        running.removeAll { $0.token == token }
+        cores.count(at: now)
+        cores.remove(token)
         defer { advance(at: now, &out) }
         guard let task = tasks[token], task.isRunning else { return }
         switch ending {
@@ -246,7 +227,7 @@ struct TaskWorker: Sendable {
         _ token: TaskToken, status: TaskMessage.Status?, _ out: inout TaskOutput
     ) {
         guard tasks.remove(token) != nil else { return }
-        if running.contains(where: { $0.token == token }) {
+        if cores.contains(token) {
             out.counters.stopped += 1
             out.emit(.work(.stop(token)))
         }

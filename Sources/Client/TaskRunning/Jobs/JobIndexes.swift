@@ -37,6 +37,18 @@ public struct JobIndexes: Hashable, Sendable {
         return nil
     }
 
+    public var last: Int { ranges[ranges.count - 1].upperBound }
+
+    /// Up to `limit` task numbers that are spread evenly, from the last one down.
+    public func spread(_ limit: Int) -> [Int] {
+        let taken = min(limit, count)
+        return (0..<taken).map { number in
+            let position = count - 1 - number * count / taken
+            let range = offsets.lastIndex { $0 <= position } ?? 0
+            return ranges[range].lowerBound + position - offsets[range]
+        }
+    }
+
     /// Task numbers in the notation of `--each`, such as `1,5,10-20`.
     public var text: String {
         ranges.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }

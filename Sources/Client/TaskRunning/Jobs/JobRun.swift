@@ -9,7 +9,9 @@ public struct JobRun {
         case started(index: Int)
         /// The job is about to wait for a result, which it does for a tenth of a second at most.
         case waiting
-        case succeeded(index: Int, TaskResult, worker: String)
+        /// No node has taken a task for a while, and the job goes on waiting.
+        case stalled(JobError)
+        case succeeded(index: Int, WebAssemblyResult, worker: String)
         case failed(index: Int, Failure, worker: String)
     }
 
@@ -33,23 +35,43 @@ public struct JobRun {
     /// How a job has ended, whether or not some of its tasks failed.
     public enum Ending: Hashable, Sendable {
         case completed
-        /// No more tasks were submitted, because a step failed or because the first tasks all did.
+        /// No more tasks were submitted, because a step failed, the first tasks all did, or the
+        /// module can't run.
         case abandoned
         case interrupted
     }
 
+    /// When a job waits for nodes beyond its pool's patience.
+    public enum Patience: Sendable {
+        case never
+        /// Once it has a result, or if the nodes say that they are busy.
+        case onceStarted
+        /// Unless the nodes refuse the job from the start.
+        case always
+    }
+
+    public var patience = Patience.never
+    /// Makes the task with an index from what all tasks share.
+    public var makeTask: (Int, WebAssemblyTask) throws -> WebAssemblyTask
+    /// The indexes to try if the first tasks all fail, before giving up.
+    public var samples: [Int] = []
     private var task: WebAssemblyTask
     private let isSequence: Bool
     private var upcoming: any IteratorProtocol<Int>
     private var hasResult: Bool
     private var failedCount = 0
+    private var hasEndedTask = false
+    private var isModuleUnusable = false
+    /// The indexes that were started before the first result.
+    private var tried: Set<Int> = []
+    private var openByteCount = 0
 
     /// Prepares to run the tasks that a job still lacks.
     ///
     /// - Parameters:
-    ///   - task: What all tasks share. In a sequence, its input is that of the first step to run.
+    ///   - task: What all tasks share. In a sequence, it has the inputs of the first step to run.
     ///   - isSequence: Whether each task reads the output of the one before it. If not, each gets
-    ///     its index as its last argument.
+    ///     its index as its last argument, unless `makeTask` is replaced.
     ///   - isResumed: Whether an earlier run has left results.
     public init(
         _ task: WebAssemblyTask, indexes: some Sequence<Int>, isSequence: Bool,
@@ -57,11 +79,36 @@ public struct JobRun {
     ) {
         (self.task, self.isSequence, hasResult) = (task, isSequence, isResumed)
         upcoming = indexes.makeIterator()
+        makeTask = { index, shared in
+            var task = shared
+            if !isSequence { task.arguments.append(String(index)) }
+            return task
+        }
     }
 
     /// A slower task that is still running can revive a hopeless job by succeeding.
     private var isHopeless: Bool {
         isSequence ? failedCount > 0 : !hasResult && failedCount >= Limits.jobFailuresBeforeStop
+    }
+
+    private mutating func nextIndex() -> Int? {
+        while !isModuleUnusable, let index = isHopeless ? samples.popLast() : upcoming.next() {
+            guard !tried.contains(index) else { continue }
+            if !hasResult { tried.insert(index) }
+            return index
+        }
+        return nil
+    }
+
+    private mutating func work(_ index: Int) throws -> Work {
+        var own = try makeTask(index, task)
+        own.index = UInt64(truncatingIfNeeded: index)
+        let blobs = [own.ownFiles, own.input == task.input ? nil : own.input]
+        let byteCount = blobs.reduce(0) { $0 + ($1?.bytes.count ?? 0) }
+        openByteCount += byteCount
+        do throws(WebAssemblyError) { return (index, try own.bundle(), byteCount) } catch {
+            throw JobError.invalid(error)
+        }
     }
 
     /// Runs the job until no task is left or it is interrupted. Throws a `JobError` if none of its
@@ -70,46 +117,76 @@ public struct JobRun {
         on pool: any TaskPool, isInterrupted: () -> Bool = { false },
         report: (Event) throws -> Void
     ) throws -> Ending {
-        var feed = Feed(pool, retry: .never) { $1.status == 0 ? $1 : nil }
+        var feed = Feed(pool, retry: .never) { [profile = task.profile] in
+            WebAssemblyResult($1, profile: profile)
+        }
         while true {
-            while isSequence ? feed.isEmpty : feed.hasRoom, !isHopeless, let index = upcoming.next()
+            while isSequence ? feed.isEmpty : feed.hasRoom,
+                openByteCount < Limits.openJobInputByteCount, let index = nextIndex()
             {
-                feed.add(try task.bundle(index: isSequence ? nil : index), for: index)
+                let work = try work(index)
+                feed.add(work.bundle, for: work)
                 try report(.started(index: index))
             }
             guard !feed.isEmpty else { return isHopeless ? .abandoned : .completed }
             try report(.waiting)
             var ended = feed.next(within: .milliseconds(100))
             guard isInterrupted() else {
-                if let ended { try report(try take(ended)) }
+                guard let ended else { continue }
+                let event = try take(ended)
+                if case .stalled = event { feed.add(ended.work.bundle, for: ended.work) }
+                try report(event)
+                guard !isModuleUnusable else { return .abandoned }
                 continue
             }
             // Results that have arrived are kept. Failures may be due to the interruption.
             while let task = ended.take() ?? feed.next(within: .zero) {
-                if case .done = task.outcome { try report(try take(task)) }
+                if case .done(let result) = task.outcome, result.succeeded {
+                    try report(try take(task))
+                }
             }
             return .interrupted
         }
     }
 
-    private typealias Feed = TaskFeed<Int, TaskResult>
+    private typealias Work = (index: Int, bundle: TaskBundle, byteCount: Int)
+    private typealias Feed = TaskFeed<Work, WebAssemblyResult>
 
     private mutating func take(_ ended: Feed.Ended) throws(JobError) -> Event {
         let failure: Failure
         switch ended.outcome {
-        case .done(let result):
-            hasResult = true
-            if isSequence { task.input = Blob(result.output) }
-            return .succeeded(index: ended.work, result, worker: ended.worker)
-        case .failed(.unusable(let result)): failure = .program(WebAssemblyResult(result))
+        case .done(let result): failure = .program(result)
         case .failed(.failed(.gaveUp(let reason))): failure = .gaveUp(reason)
         case .failed(.failed(.noAgreement)): failure = .noAgreement
-        case .failed(.failed(.noWorker(let refusal))): throw .noWorker(refusal)
-        case .failed(.failed(.noSecondWorker)): throw .noSecondWorker
-        case .retryLocally: preconditionFailure("a job's feed retries nothing")
+        case .failed(.failed(.noWorker(let refusal))): return try stall(.noWorker(refusal))
+        case .failed(.failed(.noSecondWorker)): return try stall(.noSecondWorker)
+        case .failed(.unusable), .retryLocally: preconditionFailure("every result is decoded")
+        }
+        (hasEndedTask, openByteCount) = (true, openByteCount - ended.work.byteCount)
+        if case .program(let result) = failure, result.succeeded {
+            hasResult = true
+            if isSequence { continueSequence(with: result) }
+            return .succeeded(index: ended.work.index, result, worker: ended.worker)
+        }
+        if case .program(let result) = failure {
+            isModuleUnusable = result.isOfUnusableModule && !hasResult
         }
         failedCount += 1
-        return .failed(index: ended.work, failure, worker: ended.worker)
+        return .failed(index: ended.work.index, failure, worker: ended.worker)
+    }
+
+    private mutating func continueSequence(with result: WebAssemblyResult) {
+        task.input = Blob(Array(result.output))
+        task.ownFiles = result.files.canonical.map { Blob($0.encoded) }
+    }
+
+    private func stall(_ cause: JobError) throws(JobError) -> Event {
+        let isTemporary = hasEndedTask || cause == .noWorker(.busy)
+        let isUnanswered = cause == .noWorker(nil) || cause == .noSecondWorker
+        guard patience != .never, isTemporary || patience == .always && isUnanswered else {
+            throw cause
+        }
+        return .stalled(cause)
     }
 }
 
@@ -120,18 +197,4 @@ public enum JobError: Error, Hashable, Sendable {
     case noWorker(TaskRefusal?)
     /// A result has to be confirmed, but no independent node took its task in time.
     case noSecondWorker
-}
-
-extension WebAssemblyTask {
-    /// Builds one task of a job, with its index, if it has one, as the program's last argument.
-    public func bundle(index: Int?) throws(JobError) -> TaskBundle {
-        var task = self
-        if let index { task.arguments.append(String(index)) }
-        do throws(WebAssemblyError) { return try task.bundle() } catch { throw .invalid(error) }
-    }
-}
-
-extension Limits {
-    /// The number of failed tasks after which a job without any result submits no more tasks.
-    static let jobFailuresBeforeStop = 8
 }

@@ -21,7 +21,8 @@ struct HelpTopic {
             name: "tasks",
             summary: "prompts, coding agents, embeddings, fine-tuning, jobs, the APIs",
             commands: [
-                "chat", "prompt", "launch", "batch", "embed", "rerank", "train", "job run", "serve",
+                "chat", "prompt", "launch", "batch", "embed", "rerank", "train", "job run",
+                "job list", "job follow", "job cancel", "serve",
             ]),
         HelpTopic(
             name: "computer", summary: "this computer's limits, and finding faults",

@@ -14,9 +14,9 @@ extension CommandError {
     /// The error for a job that can't go on, with the cause and what to do.
     ///
     /// - Parameter peers: Nil if the job runs on this computer.
-    init(_ error: JobError, of job: JobPlan, peers: JobPeers?) {
+    init(_ error: JobError, module: String, peers: JobPeers?) {
         switch error {
-        case .invalid(let reason): self.init("Cannot run \(job.name): \(reason).")
+        case .invalid(let reason): self.init("Cannot run \(module): \(reason).")
         case .noSecondWorker:
             self.init(
                 "No second node was available to confirm a result. Start another with --jobs, or "
@@ -30,6 +30,14 @@ extension CommandError {
     }
 }
 
+extension JobError {
+    /// Why a job that goes on has no node at the moment.
+    var clause: String {
+        self == .noSecondWorker
+            ? "no second node is free to confirm a result" : "no node is free to run the job"
+    }
+}
+
 extension JobPeers {
     fileprivate func reason(for refusal: TaskRefusal?) -> String {
         let allow =
@@ -39,15 +47,16 @@ extension JobPeers {
         return switch refusal {
         case .forbidden: "No node allows this job. " + allow
         case .unsupported, .missingModel:
-            "No node can run this job. A node needs the package bored-jobs, and has to be "
-                + "started with --jobs."
+            "No node can run this job. A node needs the package bored-jobs and a release as new as "
+                + "this one, and has to be started with --jobs."
         case .busy:
             "Every node that would run this job is busy or in use. Try again later, or raise "
                 + "--wait."
         case .notAsked, nil:
             bootstrap.silence() == .notRunning
                 ? CommandError(noResponseFrom: bootstrap).description
-                : "No node of swarm '\(bootstrap.swarm)' took this job. " + allow
+                : "No node of swarm '\(bootstrap.swarm)' took this job. If they are in use, "
+                    + "--detach waits for them. " + allow
         }
     }
 }

@@ -8,22 +8,57 @@ import Workloads
 
 /// Reports how a job is going: a progress bar or log lines, failed tasks, and a summary.
 struct JobPrinter {
-    private let noun: String
+    private let job: JobPlan
     private let wantsJSON: Bool
     private let start = SystemClock.now()
     var reporter = ProgressReporter(.growing)
     /// The numbers of the first few of a job's tasks that failed.
     private var failed: [Int] = []
 
-    init(noun: String, wantsJSON: Bool) { (self.noun, self.wantsJSON) = (noun, wantsJSON) }
+    /// How many of the tasks that succeeded have written files, and to their standard error.
+    private var counts = (all: 0, withFiles: 0, withErrors: 0)
+    /// The hash of the tasks' results, for as long as they all have the same.
+    private var commonResult: Int?
 
-    /// With `--json`, prints the line for a task whose result has been saved.
-    mutating func succeeded(_ index: Int, _ result: TaskResult, on worker: String) {
-        guard wantsJSON else { return }
-        var line = Self.line(for: index, on: worker)
+    init(_ job: JobPlan, wantsJSON: Bool) { (self.job, self.wantsJSON) = (job, wantsJSON) }
+
+    private var noun: String { job.noun }
+
+    /// Reports a task whose result has been saved: with a line of JSON, or else with its standard
+    /// error if it is the first to have any.
+    mutating func succeeded(_ index: Int, _ result: WebAssemblyResult, on worker: String) {
+        if counts.all == 0 || commonResult != nil {
+            let hash = [AnyHashable(result.output), AnyHashable(result.files)].hashValue
+            commonResult = counts.all == 0 || commonResult == hash ? hash : nil
+        }
+        let (log, files) = (result.standardError, result.files.entries.map(\.path))
+        counts.all += 1
+        counts.withFiles += files.isEmpty ? 0 : 1
+        counts.withErrors += log.isEmpty ? 0 : 1
+        guard wantsJSON else {
+            if !log.isEmpty, counts.withErrors == 1 {
+                show("\(label(index)) succeeded, and wrote:", log: log, lineCount: 10)
+            }
+            return
+        }
+        var line = line(for: index, on: worker)
         line.add("bytes", result.output.count)
-        line.add("fuel", Int(clamping: WebAssemblyResult(result).fuel))
+        line.add("fuel", Int(clamping: result.fuel))
+        if !files.isEmpty { line.add("files", files) }
+        if !log.isEmpty { line.add("stderr", log) }
         reporter.emit(line)
+    }
+
+    private func label(_ index: Int) -> String {
+        let values = job.listedValues(of: index).joined(separator: " ").prefix(100)
+        return "\(noun) \(index)" + (values.isEmpty ? "" : " (\(values))")
+    }
+
+    private mutating func show(_ heading: String, log: String, lineCount: Int) {
+        let lines = TerminalText.shown(log).split(separator: "\n").suffix(lineCount).map {
+            "  | " + $0
+        }
+        reporter.note(TerminalText.shown(([heading] + lines).joined(separator: "\n")))
     }
 
     /// Reports a task that has no result. Without `--json`, only the first few are shown.
@@ -33,7 +68,7 @@ struct JobPrinter {
         let reason = guest?.advice ?? failure.description
         let log = guest?.standardError ?? ""
         if wantsJSON {
-            var line = Self.line(for: index, on: worker)
+            var line = line(for: index, on: worker)
             line.add("error", reason)
             if let code = guest?.exitCode { line.add("exitCode", code) }
             line.add("stderr", log)
@@ -41,15 +76,14 @@ struct JobPrinter {
         }
         guard failed.count < Limits.shownProblemCount else { return }
         failed.append(index)
-        var lines = ["\(noun) \(index) \(reason)"]
-        if failed.count <= Limits.shownJobLogCount {
-            lines += TerminalText.shown(log).split(separator: "\n").map { "  | " + $0 }
-        }
-        reporter.note(TerminalText.shown(lines.joined(separator: "\n")))
+        show(
+            "\(label(index)) \(reason)", log: log,
+            lineCount: failed.count <= Limits.shownJobLogCount ? .max : 0)
     }
 
     /// Prints how many of a job's tasks have a result in the output directory, and how many failed.
-    mutating func finish(_ progress: RunProgress, output: String) {
+    mutating func finish(_ progress: RunProgress, in directory: JobDirectory) {
+        let output = directory.path
         let seconds = SystemClock.now().since(start).seconds
         if wantsJSON {
             var line = JSONLine()
@@ -71,12 +105,28 @@ struct JobPrinter {
             text += "; took \(durationText(seconds: Int(seconds.rounded(.up))))"
         }
         reporter.note("(\(text)\(progress.doneCount > 0 ? "; results are in \(output)" : ""))")
+        if counts.withFiles > 0 {
+            reporter.note(
+                "(\(counted(counts.withFiles, noun)) wrote files, which are in \(output)/*.files)")
+        }
+        if counts.withErrors > 0 {
+            reporter.note(
+                "(\(counted(counts.withErrors, noun)) succeeded with something on standard error, "
+                    + "which is in \(directory.errorDirectory))")
+        }
+        if counts.all > 2, commonResult != nil {
+            reporter.note(
+                "Warning: all \(counts.all) results are the same. Does the program use its "
+                    + "arguments, and seed its random numbers?")
+        }
     }
 
-    private static func line(for index: Int, on worker: String) -> JSONLine {
+    private func line(for index: Int, on worker: String) -> JSONLine {
         var line = JSONLine()
         line.add("index", index)
         line.add("worker", worker)
+        let values = job.listedValues(of: index)
+        if !values.isEmpty { line.add("values", values) }
         return line
     }
 }
@@ -88,7 +138,9 @@ extension WebAssemblyResult {
         switch ending {
         case .outOfFuel: return reason + " (see --max-fuel)"
         case .outputTooLong: return reason + " (see --max-output)"
-        default: return reason
+        default:
+            guard let path = missingPaths.first else { return reason }
+            return reason + "; it had looked for \(path) (see --file)"
         }
     }
 }

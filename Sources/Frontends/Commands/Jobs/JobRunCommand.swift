@@ -2,6 +2,7 @@ import Identity
 import JSON
 import MeshNode
 import MeshSession
+import Platform
 import Primitives
 import Runtime
 import Store
@@ -13,41 +14,55 @@ import Workloads
 enum JobRunCommand: Command {
     static let specification = CommandSpecification(
         "job run", "run a WebAssembly program many times on idle computers",
-        operands: "MODULE [ARGS]", operandCount: 1...Int.max,
+        operands: "MODULE [ARGS] [::: VALUES]...", operandCount: 1...Int.max,
         options: OptionSpecification.joined(
             [
                 .init(
                     "each", .value("LIST"),
-                    "run one task for each index, such as 0-255 or 1,5,10-20; the index is the "
-                        + "program's last argument"),
+                    "run one task for each index, such as 0-255 or 1,5,10-20"),
                 .init(
                     "steps", .value("N"),
-                    "run N tasks in sequence; each one's output is the next one's input"),
+                    "run N tasks in sequence; each one's output and files are the next one's inputs"
+                ),
                 .init(
                     "input", .value("FILE"),
                     "standard input of every task, or of the first step; - reads it from a pipe"),
-                .init("output", .value("DIR"), "write each task's standard output to DIR/INDEX"),
+                .init("file", .list("[NAME=]PATH"), "a file or directory that the tasks can read"),
+                .init("env", .list("NAME[=VALUE]"), "an environment variable for the tasks"),
+                .init(
+                    "output", .value("DIR"),
+                    "write each task's standard output to DIR/INDEX, and its files to "
+                        + "DIR/INDEX.files"),
+                .init("detach", .flag, "run in the background; see bored job list"),
                 .init(
                     "max-fuel", .value("N"),
                     "limit on a task's work, in WebAssembly instructions (default: 500e9)"),
                 .init("max-memory", .value("SIZE"), "limit on a task's memory (default: 256M)"),
-                .init("max-output", .value("SIZE"), "limit on a task's output (default: 64M)"),
+                .init(
+                    "max-output", .value("SIZE"),
+                    "limit on a task's output and files (default: 64M)"),
                 .init("alone", .flag, "run every task on this computer, without a mesh"),
                 .init(
                     "threads", .value("N"),
                     "tasks to run at once on this computer (default: one for each CPU)"),
                 .peers, .swarm, .data,
                 .init(
-                    "wait", .value("SECONDS"), "how long to wait while no node takes a task",
+                    "wait", .value("SECONDS"),
+                    "how long to wait while no node takes a task; unless given, a job "
+                        + "that has started waits without limit",
                     standard: "15"),
             ], OptionSpecification.trusting.filter { !$0.name.hasPrefix("private") },
             [.json, .config]),
         notes: [
-            "MODULE is a program built for wasm32-wasi. It runs in a sandbox, without files or a",
-            "network, and receives the ARGS that follow --. A job stays on this computer",
-            "until you choose a mesh, where nodes started with --jobs run it. To resume after an",
-            "interruption, run the same command again.",
+            "MODULE is a program built for wasm32-wasi. It runs in a sandbox without a network,",
+            "and receives the ARGS that follow --. As in GNU parallel, ::: starts a list of",
+            "values, :::: names a file or table of them, and each combination is a task. Its",
+            "values or its index follow ARGS, or replace {}, {2} and {COLUMN} in ARGS, --input,",
+            "--file and --env.",
+            "A job stays on this computer until you choose a mesh, where nodes started with --jobs",
+            "run it. To resume after an interruption, run the same command again.",
             "example: bored job run render.wasm --each 0-255 --output tiles -- 1920 1080",
+            "example: bored job run count.wasm --file {} --output counts ::: *.csv",
             "exit codes: 0 all succeeded, 1 some failed, 64 usage error, 130 interrupted.",
         ])
 
@@ -60,7 +75,12 @@ enum JobRunCommand: Command {
             throw UsageError("bored job run needs --output DIR.")
         }
         _ = try settings.check()
-        let job = try JobPlan(settings)
+        let isDetached = settings.flag("detach")
+        guard !isDetached || Detaching.isSecondProcess else {
+            return try Detaching.start(
+                among: JobList(in: try settings.dataDirectory()), wantsJSON: settings.wantsJSON)
+        }
+        let job = try JobPlan(settings, output: path)
         var runner = try JobRunner(
             job, in: try JobDirectory(path, identity: job.identity), wantsJSON: settings.wantsJSON)
         guard !runner.isComplete else { return runner.finish() }
@@ -78,11 +98,33 @@ enum JobRunCommand: Command {
         if peers == nil { try checkRunsHere(isAlone: session.isAlone) }
         let pool = try pools.open(for: job.base)
         defer { pool.close() }
-        do {
-            return try runner.run(on: pool, status: JobStatusFile(in: try settings.dataDirectory()))
-        } catch let error as JobError {
-            throw CommandError(error, of: job, peers: peers)
+        let (module, status) = (
+            Files.name(of: settings.operands[0]), JobStatusFile(in: try settings.dataDirectory())
+        )
+        status?.describe(module: module, output: Files.realPath(path), isDetached: isDetached)
+        if isDetached {
+            guard let status else {
+                throw CommandError(
+                    "Cannot detach the job: too many are running, or the data directory is not "
+                        + "writable.")
+            }
+            try Detaching.leaveTerminal(log: status.logPath)
         }
+        let patience: JobRun.Patience =
+            settings.isSet("wait") ? .never : isDetached ? .always : .onceStarted
+        var code: Int32 = 1
+        defer {
+            Console.flush()
+            status?.end(exitCode: code)
+        }
+        do { code = try runner.run(on: pool, patience: patience, status: status) } catch {
+            let shown =
+                (error as? JobError).map { CommandError($0, module: module, peers: peers) } ?? error
+            // Whoever follows the job stops reading its log once the status says that it has ended.
+            guard isDetached else { throw shown }
+            Console.fail(shown)
+        }
+        return code
     }
 
     private static func bootstrapPeers(_ settings: Settings) throws -> BootstrapPeers {

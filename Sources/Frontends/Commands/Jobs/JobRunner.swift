@@ -11,8 +11,10 @@ struct JobRunner {
     private var printer: JobPrinter
     private var progress: RunProgress
     private var map: JobMap
-    private let remaining: JobRun
+    private var remaining: JobRun
     private var statusTime = Instant.origin
+    /// Why the job has no node at the moment, if it has none.
+    private var stall: String?
 
     /// Prepares to run a job, after finding out what earlier runs left in its output directory.
     init(_ job: JobPlan, in directory: JobDirectory, wantsJSON: Bool) throws {
@@ -23,8 +25,11 @@ struct JobRunner {
                 if $0 <= job.indexes.count { resumedCount = max(resumedCount, $0) }
             }
             map.addResumed(first: resumedCount)
-            var first = job.base
-            if resumedCount > 0 { first.input = try JobPlan.read(directory.file(resumedCount)) }
+            let first =
+                resumedCount == 0
+                ? job.base
+                : try job.task(
+                    after: directory.file(resumedCount), files: directory.files(resumedCount))
             remaining = JobRun(
                 first, indexes: resumedCount + 1..<job.indexes.count + 1, isSequence: true)
         } else {
@@ -36,23 +41,33 @@ struct JobRunner {
             let missing = job.indexes.ranges.joined().lazy.filter { !directory.hasResult($0) }
             remaining = JobRun(
                 job.base, indexes: missing, isSequence: false, isResumed: resumedCount > 0)
+            remaining.samples = job.indexes.spread(Limits.jobSampleCount)
         }
+        remaining.makeTask = job.task
         (self.job, self.directory, self.map) = (job, directory, map)
-        printer = JobPrinter(noun: job.noun, wantsJSON: wantsJSON)
+        printer = JobPrinter(job, wantsJSON: wantsJSON)
         progress = RunProgress(
             taskCount: job.indexes.count, resumedCount: resumedCount, at: SystemClock.now())
     }
 
     var isComplete: Bool { progress.doneCount == progress.taskCount }
 
-    /// Runs a job until no task is left or a signal arrives, and returns the exit code.
-    mutating func run(on pool: any TaskPool, status: JobStatusFile?) throws -> Int32 {
+    /// Runs a job until no task is left, a signal arrives or it is canceled. Returns the exit code.
+    mutating func run(on pool: any TaskPool, patience: JobRun.Patience, status: JobStatusFile?)
+        throws -> Int32
+    {
         let signals = try SignalPipe()
-        defer { printer.reporter.clear() }
-        var run = remaining
-        let ending = try run.run(on: pool, isInterrupted: { signals.take() != nil }) { event in
-            try take(event, status: status)
+        // The job may have left its terminal.
+        printer.reporter = ProgressReporter(.growing)
+        defer {
+            printer.reporter.clear()
+            status?.write(progress, map, stall: nil, at: SystemClock.now())
         }
+        var run = remaining
+        run.patience = patience
+        let ending = try run.run(
+            on: pool, isInterrupted: { signals.take() != nil || status?.isCanceled == true }
+        ) { event in try take(event, status: status) }
         if ending == .abandoned, !job.isSequence, progress.failedCount < progress.taskCount {
             printer.reporter.note("(stopped early, because every task so far has failed)")
         }
@@ -64,28 +79,55 @@ struct JobRunner {
 
     /// Prints a job's summary, and returns the exit code.
     mutating func finish() -> Int32 {
-        printer.finish(progress, output: directory.path)
+        printer.finish(progress, in: directory)
         return progress.failedCount == 0 ? 0 : 1
     }
 
-    private mutating func take(_ event: JobRun.Event, status: JobStatusFile?) throws(OutputError) {
+    private mutating func take(_ event: JobRun.Event, status: JobStatusFile?) throws {
         switch event {
         case .started(let index): map.start(index)
+        case .stalled(let cause):
+            if stall == nil { printer.reporter.note("(waiting, because \(cause.clause))") }
+            stall = cause.clause
         case .waiting:
             let now = SystemClock.now()
-            printer.reporter.show(progress.share, progress.words(at: now))
+            printer.reporter.show(
+                progress.share, stall == nil ? progress.words(at: now) : "waiting for a node")
             guard now >= statusTime else { return }
-            status?.write(module: job.name, output: directory.path, progress, map, at: now)
+            status?.write(progress, map, stall: stall, at: now)
             statusTime = now + .milliseconds(500)
         case .succeeded(let index, let result, let worker):
-            try directory.save(result.output, as: index)
+            try requireFiles(of: result, index: index)
+            try directory.save(result, as: index, values: job.listedValues(of: index))
             progress.add(succeeded: true, at: SystemClock.now())
             map.finish(index, by: worker)
             printer.succeeded(index, result, on: worker)
+            stall = nil
         case .failed(let index, let failure, let worker):
             progress.add(succeeded: false, at: SystemClock.now())
             map.fail(index)
             printer.failed(index, failure, on: worker)
+            stall = nil
+            guard case .program(let result) = failure, !result.isOfUnusableModule else { return }
+            try requireFiles(of: result, index: index)
+            try directory.saveErrorOutput(of: result, as: index)
         }
+    }
+
+    /// Many programs carry on without a file, so their results would look right.
+    private func requireFiles(of result: WebAssemblyResult, index: Int) throws(CommandError) {
+        guard let path = job.forgottenFile(of: result, index: index) else { return }
+        let isOwn = job.values(of: index) == [path]
+        throw CommandError(
+            TerminalText.shown(
+                "The program looked for \(path), which is here, but was not given to its "
+                    + "\(job.noun). Add --file \(isOwn ? "{}" : TargetDirectory.quoted(path))"))
+    }
+}
+
+extension JobPlan {
+    /// A task's values if they came from lists, so that its number does not show them.
+    func listedValues(of index: Int) -> [String] {
+        if case .values = mode { values(of: index) } else { [] }
     }
 }

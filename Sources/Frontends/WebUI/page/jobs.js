@@ -1,8 +1,8 @@
-// The owner's running jobs: a grid of tasks for each `bored job run`, and a loss curve for each
+// The owner's jobs: a grid of tasks for each `bored job run`, and a loss curve for each
 // `bored train`.
 
 import { call } from "./gateway.js";
-import { $, isolated, make, many } from "./nodes.js";
+import { $, isolated, keyed, make, many, patch } from "./nodes.js";
 
 const busyMilliseconds = 1000, idleMilliseconds = 3000;
 let token = "", timer, drawn = "";
@@ -29,7 +29,7 @@ export async function refresh() {
   if (JSON.stringify(jobs) === drawn) return;
   drawn = JSON.stringify(jobs);
   $("jobs").hidden = $("show-jobs").hidden = !jobs.length;
-  $("jobs-list").replaceChildren(...jobs.map(job => job.kind === "training" ? trainingCard(job) : card(job)));
+  patch($("jobs-list"), ...jobs.map(job => job.kind === "training" ? trainingCard(job) : card(job)));
 }
 document.addEventListener("visibilitychange", refresh);
 
@@ -38,6 +38,22 @@ const states = {
   "*": ["others", "Other nodes"], "=": ["earlier", "Done earlier"], ">": ["running", "In progress"],
   "!": ["failed", "Failed"], ".": ["waiting", "Waiting"],
 };
+
+const endings = { done: "Done", failed: "Failed", interrupted: "Interrupted. The same command resumes it." };
+
+function cancelButton(job) {
+  const button = make("button", "", "Cancel");
+  button.ariaLabel = `Cancel job ${job.id}, ${job.module}`;
+  button.onclick = async event => {
+    const target = event.currentTarget;
+    const headers = { "X-Owner-Token": token, "Content-Type": "application/json" };
+    try {
+      await call("mesh/jobs/cancel", { method: "POST", headers, body: JSON.stringify({ id: job.id }) });
+      refresh();
+    } catch (error) { target.after(make("p", "hush", error.message)); }
+  };
+  return button;
+}
 
 function duration(seconds) {
   if (seconds < 120) return `${seconds} s`;
@@ -53,7 +69,8 @@ function rate(perMinute) {
 function card(job) {
   const done = `${job.doneCount.toLocaleString("en")} of ${many(job.taskCount, "task")}`;
   const failed = job.failedCount ? `, ${job.failedCount.toLocaleString("en")} failed` : "";
-  const pace = job.tasksPerMinute === null ? "Starting…" : `${rate(job.tasksPerMinute)}, ${duration(job.secondsLeft)} left`;
+  const pace = endings[job.state] ?? (job.reason ? `Waiting, because ${job.reason}`
+    : job.tasksPerMinute === null ? "Starting…" : `${rate(job.tasksPerMinute)}, ${duration(job.secondsLeft)} left`);
   const grid = make("div", "tasks", ...[...job.cells].map(cell => make("i", states[cell]?.[0] ?? `worker${cell}`)));
   grid.style.setProperty("--columns", job.cells.length > 256 ? 32 : 16);
   grid.setAttribute("role", "img");
@@ -62,10 +79,11 @@ function card(job) {
   const legend = make("div", "legend",
     ...job.workers.map(({ name, doneCount }, place) => key(`worker${place}`, `${isolated(name)}: ${doneCount.toLocaleString("en")}`)),
     ...Object.entries(states).filter(([cell]) => job.cells.includes(cell)).map(([, state]) => key(...state)));
-  return make("div", "card",
+  return keyed(`${job.id} ${job.processID}`, make("div", "card",
     make("h3", "", job.module), make("p", "hush output", `Results in ${job.output}`),
     make("div", "figures", make("span", "", done + failed), make("span", "", pace)),
-    grid, legend, job.tasksPerCell > 1 ? make("p", "hush", `Each square stands for ${many(job.tasksPerCell, "task")}.`) : null);
+    grid, legend, job.tasksPerCell > 1 ? make("p", "hush", `Each square stands for ${many(job.tasksPerCell, "task")}.`) : null,
+    job.state in endings ? null : cancelButton(job)));
 }
 
 function trainingCard(run) {

@@ -1,0 +1,126 @@
+import JSON
+public import Platform
+import Primitives
+import Tables
+import TextInput
+
+/// The values that a job's tasks get, as GNU parallel takes them: every combination of one row from
+/// each source.
+public struct JobParameters: Sendable {
+    /// A list of values, or several that are linked, or a table.
+    private struct Source {
+        /// The names of a table's columns, and nil for each other list.
+        var names: [String?]
+        var rows: [[String]]
+    }
+
+    /// The words that start a list of values or of files. Those with a plus link it to the last.
+    public static let separators = [":::", ":::+", "::::", "::::+"]
+
+    private var sources: [Source] = []
+    public private(set) var count = 1
+
+    /// Reads the words of a command line from its first separator on.
+    public init(_ words: ArraySlice<String>) throws(DataError) {
+        var rest = words
+        while let separator = rest.popFirst() {
+            let items = rest.prefix { !Self.separators.contains($0) }
+            rest = rest.dropFirst(items.count)
+            guard !items.isEmpty else { throw DataError("\(separator) needs something after it.") }
+            let added =
+                separator.hasPrefix("::::")
+                ? try items.map(Self.read) : [Source(names: [nil], rows: items.map { [$0] })]
+            for source in added { try add(source, isLinked: separator.hasSuffix("+")) }
+        }
+        for source in sources {
+            guard source.rows.count <= Limits.jobTaskCount / count else {
+                throw DataError(
+                    "A job has at most \(Limits.jobTaskCount) tasks. Give fewer values.")
+            }
+            count *= source.rows.count
+        }
+    }
+
+    private mutating func add(_ source: Source, isLinked: Bool) throws(DataError) {
+        guard isLinked, let last = sources.popLast() else { return sources.append(source) }
+        guard last.rows.count == source.rows.count else {
+            throw DataError(
+                "Linked lists must be equally long, but have \(last.rows.count) and "
+                    + "\(source.rows.count) values.")
+        }
+        sources.append(
+            Source(names: last.names + source.names, rows: zip(last.rows, source.rows).map(+)))
+    }
+
+    private static func read(_ path: String) throws(DataError) -> Source {
+        var (source, byteCount) = (Source(names: [nil], rows: []), 0)
+        do throws(TableError) {
+            // A line that looks like JSON may be just a value, so only the name makes a table.
+            let hints = TableReader.Hints(format: TableFormat(fileName: path) ?? .plain)
+            var table = try TableReader(path: path, hints: hints)
+            while let row = try table.next() {
+                if source.rows.isEmpty, let first = try? row.value.get().object {
+                    source.names = first.keys
+                }
+                do throws(RowProblem) {
+                    source.rows.append(try values(of: row.value.get(), named: source.names))
+                } catch {
+                    throw TableError("Line \(row.line) of \(path): \(error.cause) \(error.remedy)")
+                }
+                byteCount += source.rows[source.rows.count - 1].reduce(0) {
+                    $0 + 16 + $1.utf8.count
+                }
+                guard byteCount <= Limits.jobParameterByteCount else {
+                    let limit = Limits.jobParameterByteCount >> 20
+                    throw TableError("\(path) has over \(limit) MiB of values. Split it.")
+                }
+            }
+        } catch {
+            throw DataError(error.description)
+        }
+        guard !source.rows.isEmpty else { throw DataError("\(path) has no values.") }
+        return source
+    }
+
+    private static func values(of row: JSONValue, named names: [String?]) throws(RowProblem)
+        -> [String]
+    {
+        guard row.object.map({ Set($0.keys) }) ?? [] == Set(names.compactMap { $0 }) else {
+            throw RowProblem("The row has other columns than the first.", "Give all rows the same.")
+        }
+        return try names.map { name throws(RowProblem) in
+            let value = name.map { row[$0] ?? .null } ?? row
+            let text = value == .null ? "" : value.string ?? JSONText.of(value)
+            // An integer beyond 64 bits, such as a seed, has been rounded to a Double's digits.
+            if case .number(let number) = value, abs(number) >= 0x1p63, text.utf8.count > 18 {
+                throw RowProblem("The number \(text) is too long.", "Write it as a string.")
+            }
+            return text
+        }
+    }
+
+    /// The name of each of a task's values, if it has one.
+    public var names: [String?] { sources.flatMap(\.names) }
+
+    /// The values of a task, counted from 1. The last source varies fastest.
+    public func values(ofTask number: Int) -> [String] {
+        var rest = number - 1
+        return sources.reversed().map { source in
+            defer { rest /= source.rows.count }
+            return source.rows[rest % source.rows.count]
+        }.reversed().flatMap { $0 }
+    }
+
+    /// All names and values, as bytes that differ if they do.
+    public var encoded: [UInt8] {
+        var writer = ByteWriter()
+        for source in sources {
+            writer.writeVarint(source.names.count)
+            writer.writeVarint(source.rows.count)
+            for text in source.names.map({ $0 ?? "" }) + source.rows.joined() {
+                writer.writeString(text)
+            }
+        }
+        return writer.bytes
+    }
+}
