@@ -111,7 +111,7 @@ def model_copy(reader: Reader) -> object:
     model, names = reader.take(32), (plain(reader, 64), plain(reader, 160))
     layers = reader.varint(1024)
     bits, kind = int.from_bytes(reader.take(layers // 8 + 1), "little"), reader.u8()
-    check(layers > 0 and kind <= 2, "no layers, or an unknown kind")
+    check(layers > 0 and kind <= 3, "no layers, or an unknown kind")
     pieces = [piece for piece in range(layers + 1) if bits >> piece & 1]
     return model, names, layers, pieces, kind, reader.u8() & 15, amounts(reader, 8)
 
@@ -155,6 +155,7 @@ def check_circle() -> None:
     secret, one, other, model = bytes(range(16)), repeated(1), repeated(2), repeated(3)
     numbers = [1_800_000_000_123, 512, 900, 800, 200, 300, 100, 40]
     copy = model, ("tiny", "a/b"), 8, [0, 8], 2, 0b1010, numbers
+    head: object = one, ("head", ""), 4, [], 3, 0, [1, 0, 0, 0, 0, 0, 0, 0]
     expected: dict[str, tuple[object, ...]] = {
         "circleHello": (),
         "circleMembers": ([(one, "Zoë's laptop", [1, 4], True)],),
@@ -163,7 +164,7 @@ def check_circle() -> None:
         "keepPiece": (model, 1_000_000),
         "pieceKept": (model, True),
         "askInventory": (),
-        "inventories": ([(one, "desk", [1_800_000_000, 1_800_000_060, 1 << 40], 1, [copy])],),
+        "inventories": ([(one, "desk", [1_800_000_000, 1_800_000_060, 1 << 40], 1, [copy, head])],),
         "deleteModel": ([(other, model, [1_800_000_000_123])],),
         "setPause": (True,),
     }
