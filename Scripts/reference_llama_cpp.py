@@ -111,8 +111,8 @@ def quantized_blocks() -> dict[str, Any]:
             raise ValueError(f"the {name} blocks do not approximate their source")
         vectors.append({
             "type": name, "ggml_type_id": int(kind), "n_values": source.size,
-            "raw_base64": base64.b64encode(raw).decode(),
-            "dequantized_f32le_base64": base64.b64encode(values).decode(),
+            "raw_base64": base64.b64encode(raw.tobytes()).decode(),
+            "dequantized_f32le_base64": base64.b64encode(values.tobytes()).decode(),
         })
     return {"vectors": vectors}
 
