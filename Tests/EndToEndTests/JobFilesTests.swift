@@ -87,7 +87,7 @@ struct JobFilesTests {
             try results("'{.}' '{/}' '{//}' '{/.}' :::: lines", in: "paths") == [
                 "[d/e.f][e.f.g][d][e.f]"
             ])
-        try write("size;name\n8;\"x y\"\n", to: "table.csv")
+        try write("size;name;\n8;\"x y\";\n", to: "table.csv")
         #expect(
             try results("--env 'N={size}' '{name}' '$N' :::: table.csv", in: "named") == ["[x y]8"])
         try write(#"{"seed": 12345678901234567890}"#, to: "seeds.jsonl")

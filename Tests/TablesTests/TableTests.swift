@@ -66,6 +66,8 @@ struct TableTests {
         for (name, text) in files {
             #expect(try read(text, as: name).map { $0.dropFirst(2) } == [expected[...]], "\(text)")
         }
+        #expect(try read("a, b\n1, x", as: "x.csv") == [#"2 {"a":"1","b":"x"}"#])
+        #expect(try read("a,b\n1, x", as: "x.csv") == [#"2 {"a":"1","b":" x"}"#])
         #expect(try read(",text\n0,\n", as: "x.csv") == [#"2 {"1":"0","text":null}"#])
         #expect(try read("[\"a,]\", 1,\nnull]", as: "x.json") == [#"1 "a,]""#, "1 1", "2 null"])
         #expect(try read("Well, text\nis prose", as: "x").count == 1)

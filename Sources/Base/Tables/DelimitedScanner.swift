@@ -16,6 +16,8 @@ struct DelimitedScanner: RowScanner {
     private let hasHeader: Bool
     /// The columns' names, once the first row has been read.
     private var names: [String]?
+    /// Whether a space follows each separator of the header, and so is not part of any cell.
+    private var isSpaced = false
 
     /// - Parameter start: The start of the file, whose first line shows the separator of CSV.
     init(start: [UInt8], isTSV: Bool, hasHeader: Bool) {
@@ -49,6 +51,7 @@ struct DelimitedScanner: RowScanner {
                 guard strings.count == cells.count else { throw .notUTF8 }
                 if names == nil {
                     names = try Self.names(hasHeader ? cells : cells.map { _ in [] })
+                    isSpaced = hasHeader && cells.dropFirst().allSatisfy { $0.first == 0x20 }
                     if hasHeader { continue }
                 }
                 row.hidesOthers = false
@@ -98,7 +101,8 @@ struct DelimitedScanner: RowScanner {
                 cells.append(cell)
             } else {
                 let cell = text[index...].prefix { $0 != separator && $0 != lineFeed }
-                cells.append(cell)
+                let isPadded = isSpaced && !cells.isEmpty && cell.first == 0x20
+                cells.append(cell.dropFirst(isPadded ? 1 : 0))
                 index = cell.endIndex
             }
             guard index < text.count else {

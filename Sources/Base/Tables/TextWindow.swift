@@ -41,7 +41,8 @@ struct TextWindow {
         var start: [UInt8] = []
         while start.count < Self.sampleByteCount, !isComplete {
             let part = try source()
-            (start, isComplete) = (start + part, part.isEmpty)
+            start += part
+            isComplete = part.isEmpty
         }
         if let kind = Self.binaryKinds.first(where: { start.starts(with: $0.magic) }) {
             throw TableError("\(name) is \(kind.name). \(kind.remedy)")

@@ -79,6 +79,12 @@ public struct JobParameters: Sendable {
             throw DataError(error.description)
         }
         guard !source.rows.isEmpty else { throw DataError("\(path) has no values.") }
+        // A separator at the end of each line is no column.
+        if source.names.count > 1, source.names.last == String(source.names.count),
+            source.rows.allSatisfy({ $0.last == "" })
+        {
+            source = Source(names: source.names.dropLast(), rows: source.rows.map { $0.dropLast() })
+        }
         return source
     }
 
