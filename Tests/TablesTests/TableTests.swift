@@ -90,11 +90,11 @@ struct TableTests {
     }
 
     @Test func `a row without an end is refused once it passes the limit`() throws {
+        let letters = [UInt8](repeating: 0x61, count: 1 << 20)
         var readCount = 0
         var table = try TableReader("x.csv", hints: TableReader.Hints()) {
             readCount += 1 << 20
-            return Array("a\n\"".utf8.prefix(readCount == 1 << 20 ? 3 : 0))
-                + repeatElement(0x61, count: 1 << 20)
+            return readCount == 1 << 20 ? Array("a\n\"".utf8) : letters
         }
         let row = try #require(try table.next())
         #expect(throws: RowProblem("The row is larger than 16 MiB.", "Split it into several.")) {
