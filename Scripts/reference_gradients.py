@@ -20,8 +20,13 @@ TARGETS = ["q_proj", "k_proj", "v_proj", "o_proj", "gate_proj", "up_proj", "down
 ALPHA = 6.0
 ARCHITECTURES = [
     "llama-bias", "llama-yarn", "llama-wide-heads", "mistral", "qwen2-window", "qwen3-tied",
+    "gemma2", "gemma3-linear", "granite4-dense",
 ]
-RANDOM_MODELS = ["rand-smollm3", "rand-ministral3", "rand-llama-k"]
+RANDOM_MODELS = [
+    "rand-smollm3", "rand-ministral3", "rand-llama-k", "rand-granite", "rand-gemma4",
+    "rand-gemma4-e",
+]
+VISION_MODELS = ["gemma3", "qwen3vl"]
 
 
 def examples(vocabulary_size: int, longest: int) -> list[dict[str, Any]]:
@@ -40,13 +45,26 @@ def summed_loss(model: Any, example: dict[str, Any]) -> Any:
     return torch.nn.functional.cross_entropy(logits[places - 1], ids[places], reduction="sum")
 
 
+def unfused(network: Any, config: Any) -> Any:
+    """Rebuilds Granite 4's feed-forward network with separate gate and up projections."""
+    config.intermediate_size, config.mlp_bias = config.shared_intermediate_size, False
+    own = transformers.models.granite.modeling_granite.GraniteMLP(config)
+    own.gate_proj.weight.data, own.up_proj.weight.data = network.input_linear.weight.chunk(2)
+    own.down_proj = network.output_linear
+    return own
+
+
 def results(model: Any, rank: int, targets: list[str]) -> dict[str, Any]:
-    config = model.config
+    config = model.config.get_text_config()
     own = examples(config.vocab_size, min(110, config.max_position_embeddings))
-    model = peft.get_peft_model(
-        model, peft.LoraConfig(r=rank, lora_alpha=ALPHA, target_modules=targets))
+    layers = model.get_decoder().layers
+    for layer in layers:
+        if hasattr(layer, "shared_mlp"):
+            layer.shared_mlp = unfused(layer.shared_mlp, config)
+    peft.inject_adapter_in_model(
+        peft.LoraConfig(r=rank, lora_alpha=ALPHA, target_modules=targets), layers)
     modules = [
-        module for layer in model.base_model.model.model.layers for target in targets
+        module for layer in layers for target in targets
         for name, module in layer.named_modules() if name.endswith(target)]
     matrices = [part["default"].weight for each in modules for part in (each.lora_A, each.lora_B)]
     torch.manual_seed(1)
@@ -83,11 +101,16 @@ def write(root: Path) -> None:
     directory.mkdir()
     paths = [f"architectures/{name}" for name in ARCHITECTURES]
     paths += [f"random/{name}/hf" for name in RANDOM_MODELS]
+    paths += [f"vision/{name}/hf" for name in VISION_MODELS]
     paths += ["stories260K/hf", "random/rand-llama-k/rand-llama-k-Q4_K_M.gguf"]
     for number, path in enumerate(paths):
         is_quantized = path.endswith(".gguf")
-        model = transformers.AutoModelForCausalLM.from_pretrained(
-            (root / path).with_name("hf") if is_quantized else root / path, dtype=torch.float32)
+        loader = (transformers.AutoModelForImageTextToText if path.startswith("vision")
+                  else transformers.AutoModelForCausalLM)
+        # Only eager attention has Gemma 2's soft cap.
+        model = loader.from_pretrained(
+            (root / path).with_name("hf") if is_quantized else root / path, dtype=torch.float32,
+            attn_implementation="eager")
         if is_quantized:
             weights = llama_cpp.llama_weights(root / path, model.config)
             for name, weight in model.named_parameters():

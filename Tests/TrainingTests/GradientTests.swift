@@ -40,8 +40,10 @@ import Transformers
         }
     }
 
-    @Test func `computing activations again saves memory and changes no bit`() throws {
-        let fixture = try TrainingFixture(lengths: [300, 40, 200, 30, 90])
+    @Test(arguments: [TrainingFixture.parts(), TrainingFixture.gemmaParts])
+    func `computing activations again saves memory and changes no bit`(parts: UncheckedShape) throws
+    {
+        let fixture = try TrainingFixture(parts, lengths: [300, 40, 200, 30, 90])
         let work = TrainingWork.gradient(fixture.examples)
         let whole = fixture.model.memory(for: work, layout: fixture.adapter.layout)
         let expected = try fixture.run(work)
@@ -52,8 +54,9 @@ import Transformers
         #expect(try fixture.run(.loss(fixture.examples)).loss == expected.loss)
     }
 
-    @Test func `examples that share a pass don't see each other`() throws {
-        let fixture = try TrainingFixture(lengths: [300, 40, 200, 30, 90])
+    @Test(arguments: [TrainingFixture.parts(), TrainingFixture.gemmaParts])
+    func `examples that share a pass don't see each other`(parts: UncheckedShape) throws {
+        let fixture = try TrainingFixture(parts, lengths: [300, 40, 200, 30, 90])
         let together = try fixture.run(.gradient(fixture.examples))
         let alone = try fixture.examples.map { try fixture.run(.gradient([$0])) }
         let sum = alone.dropFirst().reduce(alone[0].numbers) { zip($0, $1.numbers).map(+) }
@@ -100,8 +103,8 @@ import Transformers
             return TrainableModel.obstacle(in: try ModelShape(parts))
         }
         #expect(try obstacle { _ in } == nil)
-        #expect(try obstacle { $0.architecture = .gemma3 } == "its architecture is gemma3")
-        #expect(try obstacle { $0.attention.softCap = 30 }?.contains("variant of qwen3") == true)
+        #expect(try obstacle { $0.architecture = .phi3 } == "its architecture is phi3")
+        #expect(try obstacle { $0.attention.hasSinks = true }?.contains("variant of qwen3") == true)
         let experts = try obstacle {
             ($0.feedForward.experts.count, $0.feedForward.experts.usedCount) = (4, 2)
         }

@@ -45,7 +45,7 @@ import Transformers
         return result
     }
 
-    @Test(arguments: 0..<11) func `every matrix has the gradient that PEFT computes`(number: Int)
+    @Test(arguments: 0..<19) func `every matrix has the gradient that PEFT computes`(number: Int)
         throws
     {
         let expected = try ReferenceModels.decode(Reference.self, "gradients/\(number).json")

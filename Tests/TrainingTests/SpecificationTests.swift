@@ -32,10 +32,13 @@ import Transformers
         text.split(separator: " ").compactMap { UInt32($0, radix: 16) }.map(Float.init(bitPattern:))
     }
 
-    @Test(arguments: KernelLevel.allCases.filter(\.isSupported))
-    func `the loss, the gradient and local steps have the specified bits`(level: KernelLevel) throws
-    {
-        let expected = try VectorFiles.load(Vectors.self, "training.json")
+    @Test(
+        arguments: KernelLevel.allCases.filter(\.isSupported),
+        ["qwen3", "granite", "gemma2", "gemma4_text"])
+    func `the loss, the gradient and local steps have the specified bits`(
+        level: KernelLevel, type: String
+    ) throws {
+        let expected = try #require(VectorFiles.load([String: Vectors].self, "training.json")[type])
         let files = [
             ("config.json", Array(expected.config.utf8)),
             ("model.safetensors", try #require(bytes(hexadecimal: expected.safetensors))),

@@ -24,6 +24,15 @@ struct TrainingFixture {
         return parts
     }
 
+    /// Gemma 4 E's layers, of which the last reuses the keys and values of the first.
+    static var gemmaParts: UncheckedShape {
+        var parts = parts()
+        (parts.architecture, parts.feedForward.activation) = (.gemma4, .geluTanh)
+        (parts.norms.hasPostNorms, parts.head.softCap, parts.layerInputSize) = (true, 30, 16)
+        (parts.attention.normsValues, parts.attention.borrowingLayerCount) = (true, 1)
+        return parts
+    }
+
     init(
         _ parts: UncheckedShape = parts(), format: WeightFormat = .float16,
         lengths: [Int] = [70, 5, 33]

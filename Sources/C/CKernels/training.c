@@ -75,6 +75,33 @@ void bored_swiglu_gradient(int level, const float *gradient, size_t count, float
     }
 }
 
+void bored_geglu_gradient(int level, const float *gradient, size_t count, float *gate, float *up) {
+    enum { TOGETHER = 256 };
+    float inner[TOGETHER], sigmoids[TOGETHER];
+    for (size_t first = 0; first < count; first += TOGETHER) {
+        size_t part = count - first < TOGETHER ? count - first : TOGETHER;
+        for (size_t i = 0; i < part; i++) {
+            float x = gate[first + i], u = x * ((x * x) * -BORED_GELU_3 - BORED_GELU_1);
+            // The same floor as in the softmax.
+            inner[i] = u < -40.0f ? -40.0f : u;
+        }
+        bored_activate(level, BORED_SIGMOID, inner, NULL, part, sigmoids);
+        for (size_t i = first; i < first + part; i++) {
+            float sigmoid = sigmoids[i - first], gelu = gate[i] * sigmoid;
+            float slope = (gate[i] * gate[i]) * (3.0f * -BORED_GELU_3) - BORED_GELU_1;
+            gate[i] = (gradient[i] * up[i]) * (sigmoid + (gelu * (1.0f - sigmoid)) * slope);
+            up[i] = gradient[i] * gelu;
+        }
+    }
+}
+
+void bored_soft_cap_gradient(const float *y, float cap, size_t count, float *gradient) {
+    for (size_t i = 0; i < count; i++) {
+        float share = y[i] / cap;
+        gradient[i] = gradient[i] * (1.0f - share * share);
+    }
+}
+
 // MARK: gradients in transit
 
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "bfloat16 is stored in host order");

@@ -10,7 +10,7 @@ import Transformers
 import Wire
 
 /// The kind of task that computes a LoRA adapter's loss and gradient on some examples.
-/// `TrainingTask` defines its parameters and output. A worker never fetches a model for it.
+/// `TrainingTask` defines its parameters and output.
 public final class TrainingWorkload: Workload {
     public static let kind = TaskKind(5)
 
@@ -46,7 +46,7 @@ public final class TrainingWorkload: Workload {
                 decoding: bundle.description.parameters, shape: model.shape),
             case let layout = AdapterLayout(
                 shape: model.shape, rank: task.rank, targets: task.targets),
-            layout.parameterCount <= Limits.adapterParameterCount,
+            (1...Limits.adapterParameterCount).contains(layout.parameterCount),
             bundle.inputs.map(\.bytes.count) == [2 * layout.parameterCount],
             BFloat16Array.isFinite(bundle.inputs[0].bytes[...])
         else { return Self.failure(.invalid) }

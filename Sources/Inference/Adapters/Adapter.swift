@@ -10,13 +10,17 @@ public enum AdapterTarget: Int, CaseIterable, Sendable {
         ["q_proj", "k_proj", "v_proj", "o_proj", "gate_proj", "up_proj", "down_proj"][rawValue]
     }
 
-    /// The size of the projection's input and output in a model.
-    public func size(in shape: ModelShape) -> (inputCount: Int, outputCount: Int) {
-        let (hidden, attention, inner) = (shape.hiddenSize, shape.attention, shape.feedForward.size)
+    /// The size of the projection's input and output, or nil if the layer has no such projection.
+    public func size(in shape: ModelShape, layer: Int) -> (inputCount: Int, outputCount: Int)? {
+        let (hidden, inner) = (shape.hiddenSize, shape.feedForward.size(ofLayer: layer))
+        let heads = shape.attention.heads(ofLayer: layer)
+        let hasKeys = shape.lender(ofLayer: layer) == nil
+        let hasValues = hasKeys && !shape.attention.takesValuesFromKeys(layer: layer)
         return switch self {
-        case .query: (hidden, attention.querySize)
-        case .key, .value: (hidden, attention.keyValueSize)
-        case .output: (attention.querySize, hidden)
+        case .query: (hidden, heads.querySize)
+        case .key: hasKeys ? (hidden, heads.cachedSize) : nil
+        case .value: hasValues ? (hidden, heads.cachedSize) : nil
+        case .output: (heads.querySize, hidden)
         case .gate, .up: (hidden, inner)
         case .down: (inner, hidden)
         }
@@ -40,10 +44,12 @@ public struct AdapterLayout: Hashable, Sendable {
     }
 
     public let rank: Int
-    /// The projections that are adapted in every layer, in ascending order.
+    /// The projections that are adapted in every layer that has them, in ascending order.
     public let targets: [AdapterTarget]
     /// The adapted projections by layer and then by target. Each one's A comes before its B.
     public let pairs: [Pair]
+    /// The index in `pairs` at which each layer's begin.
+    private var layerStarts: [Int] = []
 
     public init(shape: ModelShape, rank: Int, targets: Set<AdapterTarget>) {
         precondition(rank > 0 && !targets.isEmpty)
@@ -51,8 +57,11 @@ public struct AdapterLayout: Hashable, Sendable {
         self.targets = AdapterTarget.allCases.filter(targets.contains)
         var pairs: [Pair] = []
         for layer in 0..<shape.layerCount {
+            layerStarts.append(pairs.count)
             for target in self.targets {
-                let (inputCount, outputCount) = target.size(in: shape)
+                guard let (inputCount, outputCount) = target.size(in: shape, layer: layer) else {
+                    continue
+                }
                 let start = pairs.last?.b.upperBound ?? 0
                 let middle = start + rank * inputCount
                 pairs.append(
@@ -69,7 +78,7 @@ public struct AdapterLayout: Hashable, Sendable {
 
     /// The matrices that adapt a layer's projection, or nil if it is not a target.
     public func pair(layer: Int, target: AdapterTarget) -> Pair? {
-        targets.firstIndex(of: target).map { pairs[layer * targets.count + $0] }
+        pairs[layerStarts[layer]...].prefix { $0.layer == layer }.first { $0.target == target }
     }
 }
 

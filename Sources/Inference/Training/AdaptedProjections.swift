@@ -76,7 +76,8 @@ struct AdaptedProjections {
     ) {
         var first = 0
         for target in group.targets {
-            let columns = first..<first + target.size(in: weights.shape).outputCount
+            let count = target.size(in: weights.shape, layer: layer)?.outputCount ?? 0
+            let columns = first..<first + count
             first = columns.upperBound
             guard let pair = layout.pair(layer: layer, target: target) else { continue }
             body(pair, output.columns(columns), lows.part(target.rawValue, width: layout.rank))

@@ -3,34 +3,40 @@ import Transformers
 
 /// Causal attention over one whole sequence, and its gradient. The attention weights are computed a
 /// few rows at a time, and again in the backward pass, so memory is linear in the sequence length.
-///
-/// A row of `heads` holds a token's queries, keys and values.
 struct CausalAttention {
     private static let blockRowCount = 48
 
     private let weights: DenseWeights
     private let operations: MatrixOperations
-    private let layers: [(rule: AttentionRule, table: RotaryTable?)]
+    private let rules: [AttentionRule]
     /// One head's keys and values, transposed.
     private let keyColumns: FloatMatrix
     private let valueColumns: FloatMatrix
     /// The attention weights of a block of rows, and their gradient.
     private let scores: FloatMatrix
     private let scoreGradient: FloatMatrix
+    /// The scores of a block of rows after their soft cap.
+    private let cappedScores: FloatMatrix
 
     init(_ weights: DenseWeights, _ operations: MatrixOperations, positionCount: Int) {
         self.weights = weights
         self.operations = operations
-        layers = weights.attention(positionCount: positionCount)
-        let (size, width) = (weights.shape.attention.headSize, Self.padded(positionCount) + 16)
+        rules = weights.attentionRules
+        let (size, width) = (Self.largestHeadSize(weights.shape), Self.padded(positionCount) + 16)
         (keyColumns, valueColumns) = (FloatMatrix(size, width), FloatMatrix(size, width))
         scores = FloatMatrix(Self.blockRowCount, width)
         scoreGradient = FloatMatrix(Self.blockRowCount, width)
+        cappedScores = FloatMatrix(Self.blockRowCount, width)
     }
 
-    /// The floats that attention allocates for each position, including its RoPE tables.
+    private static func largestHeadSize(_ shape: ModelShape) -> Int {
+        max(shape.attention.headSize, shape.attention.windowedHeads?.size ?? 0)
+    }
+
+    /// The floats that attention and its heads take for each position, including RoPE tables.
     static func floatsPerPosition(_ shape: ModelShape) -> Int {
-        4 * shape.attention.headSize + 2 * blockRowCount
+        let shared = shape.lendingLayers.map { shape.attention.heads(ofLayer: $0).cachedSize }
+        return 4 * largestHeadSize(shape) + 3 * blockRowCount + 4 * shared.reduce(0, +)
     }
 
     /// Rounds a number of columns up to whole vectors, which the matmul is fastest at.
@@ -38,58 +44,8 @@ struct CausalAttention {
 
     private var shape: ModelShape.Attention { weights.shape.attention }
 
-    private func split(_ heads: FloatMatrix) -> (FloatMatrix, FloatMatrix, FloatMatrix) {
-        let others = heads.columns(shape.querySize..<heads.columnCount)
-        return (
-            heads.columns(0..<shape.querySize), others.part(0, width: shape.keyValueSize),
-            others.part(1, width: shape.keyValueSize)
-        )
-    }
-
-    // MARK: queries and keys
-
-    /// Applies the QK norm and RoPE to a sequence's projections.
-    func prepare(_ projected: FloatMatrix, layer: Int, into heads: FloatMatrix) {
-        heads.copy(projected)
-        let (queries, keys, _) = split(heads)
-        let own = weights.layers[layer]
-        for case (let weight?, let x) in [(own.queryNorm, queries), (own.keyNorm, keys)] {
-            operations.norm(x, weight, epsilon: weights.shape.norms.epsilon, into: x)
-        }
-        rotate(heads, by: layers[layer].table)
-        grow(queries)
-    }
-
-    /// Turns the gradient of `prepare`'s output into that of its input.
-    func prepareBack(_ projected: FloatMatrix, layer: Int, _ gradient: FloatMatrix) {
-        let ((queries, keys, _), (dq, dk, _)) = (split(projected), split(gradient))
-        grow(dq)
-        rotate(gradient, by: layers[layer].table?.inverse(positionCount: gradient.rowCount))
-        let own = weights.layers[layer]
-        for case (let weight?, let x, let dy) in [
-            (own.queryNorm, queries, dq), (own.keyNorm, keys, dk),
-        ] {
-            operations.normBack(x, weight, epsilon: weights.shape.norms.epsilon, dy)
-        }
-    }
-
-    private func rotate(_ heads: FloatMatrix, by table: RotaryTable?) {
-        guard let table else { return }
-        let rotated = heads.columns(0..<shape.querySize + shape.keyValueSize)
-        operations.rotate(rotated, headSize: shape.headSize, by: table)
-    }
-
-    private func grow(_ queries: FloatMatrix) {
-        guard shape.growth != nil else { return }
-        for row in 0..<queries.rowCount {
-            operations.scale(queries.rows(row..<row + 1), by: weights.queryFactor(at: row))
-        }
-    }
-
-    // MARK: attention
-
     func attend(_ heads: FloatMatrix, layer: Int, into output: FloatMatrix) {
-        let values = split(heads).2
+        let values = shape.heads(ofLayer: layer).split(heads).values
         forEachBlock(of: heads, layer: layer, transposesValues: false) { block in
             operations.multiply(
                 block.weights, block.keyRows(of: values), into: block.queryRows(of: output))
@@ -98,8 +54,8 @@ struct CausalAttention {
 
     /// Computes the gradient of `attend`'s input from that of its output.
     func attendBack(_ heads: FloatMatrix, layer: Int, _ dy: FloatMatrix, into dx: FloatMatrix) {
-        let ((queries, keys, _), (dq, dk, dv)) = (split(heads), split(dx))
-        let rule = layers[layer].rule
+        let (sizes, rule) = (shape.heads(ofLayer: layer), rules[layer])
+        let ((queries, keys, _), (dq, dk, dv)) = (sizes.split(heads), sizes.split(dx))
         dx.clear()
         forEachBlock(of: heads, layer: layer, transposesValues: true) { block in
             let own = block.queryRows(of: dy)
@@ -110,6 +66,9 @@ struct CausalAttention {
             for (row, position) in block.positions.enumerated() {
                 let seen = Self.columns(seenFrom: position, rule, first: block.seen.lowerBound)
                 operations.softmaxBack(block.weights, row: row, over: seen, scale: rule.scale, ds)
+                guard let cap = rule.cap else { continue }
+                operations.softCapBack(
+                    cappedScores.row(row, columns: seen), at: cap, ds.row(row, columns: seen))
             }
             operations.multiply(ds, block.keyRows(of: keys), into: block.queryRows(of: dq))
             operations.multiply(
@@ -140,9 +99,11 @@ struct CausalAttention {
     private func forEachBlock(
         of heads: FloatMatrix, layer: Int, transposesValues: Bool, _ body: (Block) -> Void
     ) {
-        let (queries, keys, values) = split(heads)
-        let (rule, size, all) = (layers[layer].rule, shape.headSize, 0..<heads.rowCount)
-        let groupSize = shape.headCount / shape.keyValueHeadCount
+        let sizes = shape.heads(ofLayer: layer)
+        let (queries, keys, values) = sizes.split(heads)
+        let (rule, size, all) = (rules[layer], sizes.size, 0..<heads.rowCount)
+        let (keyColumns, valueColumns) = (keyColumns.rows(0..<size), valueColumns.rows(0..<size))
+        let groupSize = sizes.queryCount / sizes.cachedCount
         for head in 0..<shape.headCount {
             let key = head / groupSize
             if head % groupSize == 0 {
@@ -158,7 +119,7 @@ struct CausalAttention {
                 let weights = dotProducts(own, keyColumns, at: seen, into: scores)
                 for (row, position) in positions.enumerated() {
                     let columns = Self.columns(seenFrom: position, rule, first: first)
-                    operations.softmax(weights, row: row, over: columns, scale: rule.scale)
+                    softmax(weights, row: row, over: columns, rule)
                 }
                 body(
                     Block(
@@ -166,6 +127,18 @@ struct CausalAttention {
                 )
             }
         }
+    }
+
+    private func softmax(
+        _ scores: FloatMatrix, row: Int, over columns: Range<Int>, _ rule: AttentionRule
+    ) {
+        if let cap = rule.cap {
+            let own = scores.row(row, columns: columns)
+            operations.scale(own, by: rule.scale)
+            operations.softCap(own, at: cap)
+            cappedScores.row(row, columns: columns).copy(own)
+        }
+        operations.softmax(scores, row: row, over: columns, scale: rule.cap == nil ? rule.scale : 1)
     }
 
     /// The positions that one position attends to, counted from `first`.
@@ -181,7 +154,7 @@ struct CausalAttention {
     ) -> FloatMatrix {
         let (width, y) = (Self.padded(seen.count), scratch.rows(0..<x.rowCount))
         operations.multiply(
-            x, columns.columns(seen.lowerBound..<seen.lowerBound + width),
+            x, columns.rows(0..<x.columnCount).columns(seen.lowerBound..<seen.lowerBound + width),
             into: y.columns(0..<width))
         return y.columns(0..<seen.count)
     }

@@ -4,6 +4,10 @@ public import Transformers
 /// A frozen model for which the loss of a LoRA adapter and its gradient can be computed. Any number
 /// of threads can use it at once.
 public struct TrainableModel: Sendable {
+    private static let architectures: [Architecture] = [
+        .llama, .qwen2, .qwen3, .smollm3, .granite, .gemma2, .gemma3, .gemma4,
+    ]
+
     let weights: DenseWeights
 
     /// Loads a model from its first piece and one piece per layer.
@@ -21,7 +25,7 @@ public struct TrainableModel: Sendable {
         guard shape.feedForward.experts.count == 0 else {
             return "it is a mixture-of-experts model (\(name))"
         }
-        guard [.llama, .qwen2, .qwen3, .smollm3].contains(shape.architecture) else {
+        guard architectures.contains(shape.architecture) else {
             return "its architecture is \(name)"
         }
         return shape.hasPlainBlocks ? nil : "it is a variant of \(name) with other layers"

@@ -49,28 +49,33 @@ public struct TrainingMemory: Sendable {
 
     /// The number of tokens whose logits are computed at once.
     var logitRowCount: Int { min(rowCount, 96) }
-    var headsWidth: Int { shape.attention.querySize + 2 * shape.attention.keyValueSize }
-    var innerWidth: Int { max(shape.feedForward.size, shape.attention.querySize) }
+    var headsWidth: Int { widest { shape.attention.heads(ofLayer: $0).width } }
 
-    /// The widths of the matrices of `LayerActivations`, in their order.
-    var keptWidths: [Int] {
-        [
-            headsWidth, shape.attention.querySize, shape.hiddenSize, 2 * shape.feedForward.size,
-            AdapterTarget.allCases.count * layout.rank,
-        ]
+    var innerWidth: Int {
+        let query = widest { shape.attention.heads(ofLayer: $0).querySize }
+        return max(widest(shape.feedForward.size(ofLayer:)), query, shape.layerInputSize)
+    }
+
+    /// The floats for each token that the layer with the most activations keeps.
+    var keptWidth: Int {
+        widest { LayerActivations.widths(ofLayer: $0, shape, rank: layout.rank).reduce(0, +) }
+    }
+
+    private func widest(_ width: (_ layer: Int) -> Int) -> Int {
+        (0..<shape.layerCount).map(width).max() ?? 0
     }
 
     /// The memory for one gradient, without the model's weights.
     public var byteCount: Int {
-        let kept =
-            (shape.layerCount + 1) * shape.hiddenSize + keptLayerCount * keptWidths.reduce(0, +)
+        let kept = (shape.layerCount + 1) * shape.hiddenSize + keptLayerCount * keptWidth
         let working =
             3 * shape.hiddenSize + 2 * headsWidth + 2 * innerWidth + layout.rank
-            + CausalAttention.floatsPerPosition(shape)
+            + CausalAttention.floatsPerPosition(shape) + 2 * shape.layerCount * shape.layerInputSize
         // A quantized matmul's input takes less than a float per element, or two in two-term mode.
         let widest = max(innerWidth, shape.hiddenSize)
         let quantized = shape.usesTwoTerms ? 2 * widest + 2 * widestOutput : widest
-        let head = logitRowCount * (shape.vocabularySize + 3 * shape.hiddenSize)
+        let capped = shape.head.softCap == nil ? 0 : shape.vocabularySize
+        let head = logitRowCount * (shape.vocabularySize + 3 * shape.hiddenSize) + capped
         // The parameters, two arrangements of them and two of the gradient.
         let adapter = (hasOptimizer ? 8 : 5) * layout.parameterCount
         return 4 * (rowCount * (kept + working + quantized) + head + adapter)
@@ -79,6 +84,7 @@ public struct TrainingMemory: Sendable {
     /// The size per token of the largest result of a frozen matmul, if it had `rowCount` rows.
     var widestOutput: Int {
         let logits = (logitRowCount * shape.vocabularySize + rowCount - 1) / rowCount
-        return max(2 * shape.feedForward.size, headsWidth, shape.hiddenSize, logits)
+        let layerInputs = shape.layerCount * shape.layerInputSize
+        return max(2 * innerWidth, headsWidth, shape.hiddenSize, logits, layerInputs)
     }
 }

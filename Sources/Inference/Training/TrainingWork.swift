@@ -46,10 +46,11 @@ extension TrainableModel {
 
     /// A task's cost: the frozen matmuls of the layers and the head, twice if it has a gradient.
     public func multiplyAdds(of work: TrainingWork) -> UInt64 {
-        let layer = AdapterTarget.allCases.map { $0.size(in: shape) }
-            .reduce(0) { $0 + $1.inputCount * $1.outputCount }
+        let perRow = (0..<shape.layerCount).flatMap { layer in
+            AdapterTarget.allCases.compactMap { $0.size(in: shape, layer: layer) }
+        }.reduce(0) { $0 + $1.inputCount * $1.outputCount }
         let examples = work.examples
-        let layers = examples.reduce(0) { $0 + $1.rowCount } * shape.layerCount * layer
+        let layers = examples.reduce(0) { $0 + $1.rowCount } * perRow
         let head = examples.targetCount * shape.vocabularySize * shape.hiddenSize
         return UInt64(layers + head) * (work.isTraining ? 2 : 1)
     }

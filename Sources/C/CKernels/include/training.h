@@ -45,6 +45,10 @@ void bored_rms_norm_gradient(
     const float *x, const float *weight, float epsilon, size_t width, float *gradient);
 /// Replaces the gate and up values of a SwiGLU with their gradients, given that of its output.
 void bored_swiglu_gradient(int level, const float *gradient, size_t count, float *gate, float *up);
+/// The same for GELU's tanh approximation as the gate's activation.
+void bored_geglu_gradient(int level, const float *gradient, size_t count, float *gate, float *up);
+/// Turns the gradient of a soft cap's output `y` into that of its input, in place.
+void bored_soft_cap_gradient(const float *y, float cap, size_t count, float *gradient);
 
 /// Converts to little-endian bfloat16, rounding to nearest with ties to even, and both zeros to +0.
 /// Returns 0 if a result is not finite.

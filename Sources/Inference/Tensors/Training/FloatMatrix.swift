@@ -45,6 +45,10 @@
         return FloatMatrix(storage, start, rowCount, columns.count)
     }
 
+    package func row(_ index: Int, columns: Range<Int>) -> FloatMatrix {
+        rows(index..<index + 1).columns(columns)
+    }
+
     /// The columns of one of several parts of equal width, such as an attention head.
     package func part(_ index: Int, width: Int) -> FloatMatrix {
         columns(index * width..<(index + 1) * width)

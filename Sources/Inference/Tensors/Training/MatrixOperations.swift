@@ -144,7 +144,22 @@ package final class MatrixOperations {
     }
 
     package func scale(_ x: FloatMatrix, by factor: Float) {
+        guard factor != 1 else { return }
         for row in 0..<x.rowCount { unsafe bored_scale(factor, x.columnCount, x.row(row)) }
+    }
+
+    package func softCap(_ x: FloatMatrix, at cap: Float) {
+        for row in 0..<x.rowCount {
+            unsafe bored_soft_cap(kernels.code, x.row(row), cap, x.columnCount, x.row(row))
+        }
+    }
+
+    /// Turns the gradient of `softCap`'s output `y` into that of its input.
+    package func softCapBack(_ y: FloatMatrix, at cap: Float, _ dy: FloatMatrix) {
+        precondition(y.hasSize(of: dy))
+        for row in 0..<y.rowCount {
+            unsafe bored_soft_cap_gradient(y.row(row), cap, y.columnCount, dy.row(row))
+        }
     }
 
     /// Applies RMSNorm to each row or, if the weights are narrower, to each of its heads.
@@ -173,24 +188,25 @@ package final class MatrixOperations {
         }
     }
 
-    /// y = SiLU(gate) * up, where each row of `x` has the gate values and then the up values.
-    package func swiGLU(_ x: FloatMatrix, into y: FloatMatrix) {
+    /// y = activation(gate) * up, where each row of `x` has the gate values and then the up values.
+    package func gate(_ activation: Activation, _ x: FloatMatrix, into y: FloatMatrix) {
         let width = y.columnCount
         precondition(x.rowCount == y.rowCount && x.columnCount == 2 * width)
         for row in 0..<y.rowCount where mayGoOn() {
             unsafe bored_activate(
-                kernels.code, Activation.silu.code, x.row(row), x.row(row) + width, width,
+                kernels.code, activation.code, x.row(row), x.row(row) + width, width,
                 y.row(row))
         }
     }
 
-    /// Replaces the input of `swiGLU` with its gradient.
-    package func swiGLUBack(_ x: FloatMatrix, _ dy: FloatMatrix) {
+    /// Replaces the input of `gate` with its gradient, for SiLU or GELU's tanh approximation.
+    package func gateBack(_ activation: Activation, _ x: FloatMatrix, _ dy: FloatMatrix) {
         let width = dy.columnCount
         precondition(x.rowCount == dy.rowCount && x.columnCount == 2 * width)
+        precondition(activation == .silu || activation == .geluTanh)
+        let kernel = unsafe activation == .silu ? bored_swiglu_gradient : bored_geglu_gradient
         for row in 0..<x.rowCount where mayGoOn() {
-            unsafe bored_swiglu_gradient(
-                kernels.code, dy.row(row), width, x.row(row), x.row(row) + width)
+            unsafe kernel(kernels.code, dy.row(row), width, x.row(row), x.row(row) + width)
         }
     }
 

@@ -1,17 +1,17 @@
 import Primitives
-import Tensors
+package import Tensors
 
 /// Per-layer embeddings (Gemma 4 E): an extra input for each layer that combines a table lookup
 /// with a projection of the token embedding. They travel between stages with the token's
 /// activations.
-struct LayerInputTable: Sendable {
+package struct LayerInputTable: Sendable {
     /// The lookup table of per-layer embeddings, (vocabularySize, layerCount * layerInputSize).
-    private let table: PanelMatrix
+    package let table: PanelMatrix
     /// The projection from a token's embedding to its per-layer embeddings, (layerCount *
     /// layerInputSize, hiddenSize).
-    private let projection: PanelMatrix
+    package let projection: PanelMatrix
     /// The norm weights for the projected per-layer embeddings, with layerInputSize elements.
-    private let norm: FloatVector
+    package let norm: FloatVector
 
     init(_ view: PieceView) {
         table = view.matrix(.layerEmbedding)

@@ -160,7 +160,7 @@ extension ModelShape {
     /// The layers that share their keys and values with later layers. Among the layers that compute
     /// their own, these are the last sliding-window layer, if any, and the last full-attention
     /// layer.
-    var lendingLayers: [Int] { rows.lendingLayers }
+    package var lendingLayers: [Int] { rows.lendingLayers }
 
     /// The offset, within one token's activations, of the keys that a layer shares with later
     /// layers. The shared values follow the keys.
@@ -174,7 +174,7 @@ extension ModelShape {
     }
 
     /// Returns the layer whose keys and values `layer` reuses, or nil if it computes its own.
-    func lender(ofLayer layer: Int) -> Int? {
+    package func lender(ofLayer layer: Int) -> Int? {
         guard layer >= layerCount - attention.borrowingLayerCount else { return nil }
         return lendingLayers.first {
             attention.hasWindow(layer: $0) == attention.hasWindow(layer: layer)
