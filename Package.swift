@@ -139,7 +139,10 @@ let package = Package(
             ["Primitives", "JSON", "Tensors", "Checkpoints", "Images", "Transformers"]),
         module(
             "Inference/Adapters",
-            ["Primitives", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Transformers"]),
+            [
+                "Primitives", "JSON", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
+                "Vision",
+            ]),
         module(
             "Inference/Training",
             ["Primitives", "Tensors", "Checkpoints", "Transformers", "Adapters"]),
@@ -467,8 +470,8 @@ let package = Package(
         tests(
             "Adapters",
             [
-                "JSON", "Tensors", "Checkpoints", "Transformers", "Adapters", "ModelFiles",
-                "TestVectors",
+                "JSON", "Tensors", "Checkpoints", "Transformers", "Adapters", "Vision",
+                "ModelFiles", "TestModels", "TestVectors",
             ]),
         support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
         tests("Platform", ["Primitives", "Platform", "TestHost"]),

@@ -23,6 +23,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import reference_adapters as adapters
 import reference_drafters as drafters
 import reference_families as families
 import reference_gradients as gradients
@@ -275,6 +276,7 @@ def main() -> None:
     write_architectures(root / "architectures")
     drafters.write(root)
     gradients.write(root)
+    adapters.write(root)
 
 
 if __name__ == "__main__":

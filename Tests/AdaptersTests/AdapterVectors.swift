@@ -45,9 +45,10 @@ struct ModelPieces: Equatable {
         try .piece(index, of: shape, header: Array(pieces[index].prefix(64)))
     }
 
-    func merge(_ adapter: AdapterFile, hasEncoder: Bool = false) throws -> AdapterMerge {
+    func merge(_ adapter: AdapterFile, encoder: [UInt8]? = nil) throws -> AdapterMerge {
         try AdapterMerge(
-            adapter, into: shape, layouts: try pieces.indices.map(layout), hasEncoder: hasEncoder)
+            adapter, into: shape, layouts: try pieces.indices.map(layout),
+            encoder: encoder.map { piece in (pieces.count, { WeightBytes(copying: piece) }) })
     }
 
     /// Merges an adapter, streaming the pieces in parts of a size that no section is aligned to.
@@ -154,4 +155,7 @@ func vector(_ name: String) throws -> AdapterVectors.Case {
 }
 
 /// The adapters of every projection, one for each architecture that can be trained.
-let wholeAdapters = ["llama", "mistral", "ministral3", "smollm3", "qwen2", "qwen3"]
+let wholeAdapters = [
+    "llama", "mistral", "ministral3", "smollm3", "qwen2", "qwen3", "granite", "gemma", "gemma2",
+    "gemma3_text",
+]

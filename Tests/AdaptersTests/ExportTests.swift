@@ -64,6 +64,43 @@ struct ExportTests {
         }
     }
 
+    @Test(
+        arguments: [[.gate, .up, .down, .query], [.up, .value], [.gate]] as [Set<AdapterTarget>])
+    func `Granite 4's gate and up updates become one for its fused module`(
+        targets: Set<AdapterTarget>
+    ) throws {
+        let base = try ModelPieces.named("granitemoehybrid")
+        let layout = AdapterLayout(shape: base.shape, rank: 3, targets: targets)
+        let values = (0..<layout.parameterCount).map { Float($0 * 37 % 101 - 50) / 100 }
+        let export = AdapterExport(
+            Adapter(layout: layout, alpha: 5, parameters: values), shape: base.shape,
+            baseName: "granite", modelType: "granitemoehybrid")
+        let ours = try PEFTFiles(
+            configuration: export.configuration(), safetensors: export.safetensors())
+        #expect(Set(ours.tensors.keys).isSubset(of: try PEFTFiles("granite 4").tensors.keys))
+        let expected = try base.merging(AdapterFile(gguf: region(export.gguf())))
+        #expect(try base.merging(ours.open()) == expected)
+        let loaded = try Adapter(ours.open(), for: base.shape)
+        let again = AdapterExport(loaded, shape: base.shape, baseName: "").gguf()
+        #expect(loaded.layout.rank == 3)
+        #expect(try base.merging(AdapterFile(gguf: region(again))) == expected)
+    }
+
+    @Test(arguments: [
+        ("mistral", "mistral3", "model.language_model"), ("ministral3", "ministral3", "model"),
+        ("gemma3_text", "gemma3", "model.language_model"), ("llama", "smolvlm", "model.text_model"),
+    ])
+    func `an export has the names of the files that the model came from`(
+        name: String, type: String, root: String
+    ) throws {
+        let shape = try ModelPieces.named(name).shape
+        let adapter = try Adapter(PEFTFiles(name).open(), for: shape)
+        let export = AdapterExport(adapter, shape: shape, baseName: "", modelType: type)
+        let ours = try PEFTFiles(
+            configuration: export.configuration(), safetensors: export.safetensors())
+        #expect(ours.tensors.keys.allSatisfy { $0.hasPrefix("base_model.model.\(root).layers.") })
+    }
+
     @Test(arguments: wholeAdapters)
     func `an export has llama.cpp's tensors and metadata`(name: String) throws {
         let theirs = try GGUF.open(vector(name).file("adapter.gguf"))

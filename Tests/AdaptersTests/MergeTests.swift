@@ -9,7 +9,8 @@ struct MergeTests {
         arguments: wholeAdapters + [
             "float16", "bfloat16", "rslora", "patterns", "one layer", "fan_in_fan_out", "dora",
             "biases", "lora_bias", "tied embedding", "tied head", "tied updates", "saved head",
-            "saved and tied", "untied ends", "fused", "norms", "gated queries",
+            "saved and tied", "untied ends", "fused", "norms", "gated queries", "delta net",
+            "convolutions", "granite 4",
         ])
     func `a merged model computes PEFT's logits`(name: String) throws {
         let vector = try vector(name)
@@ -60,19 +61,15 @@ struct MergeTests {
         #expect(merge.untiesHead == unties && merge.shape.head.isTied != unties)
     }
 
-    @Test func `a vision encoder's update is refused only if it would have an effect`() throws {
+    @Test func `a vision encoder's update is left out of a model that has none`() throws {
         let base = try ModelPieces.named("llama")
         let module = "model.vision_tower.encoder.layers.0.self_attn.q_proj"
         var files = try PEFTFiles("llama")
         files.add(module + ".lora_A.weight", [2, 8])
         files.add(module + ".lora_B.weight", [8, 2], 0)
-        #expect(try base.merge(files.open(), hasEncoder: true).unusedTensorCount == 0)
+        #expect(try base.merge(files.open()).unusedTensorCount == 0)
         files.add(module + ".lora_B.weight", [8, 2])
         #expect(try base.merge(files.open()).unusedTensorCount == 1)
-        let error = #expect(throws: AdapterError.self) {
-            try base.merge(files.open(), hasEncoder: true)
-        }
-        #expect(error?.description.contains("--text-only") == true)
     }
 
     /// The update is a twentieth of Q8_0's step, so rounding to nearest would erase it.

@@ -9,6 +9,7 @@ import base64
 import json
 import sys
 import tempfile
+import zlib
 from pathlib import Path
 from typing import Any
 
@@ -40,12 +41,26 @@ MODELS: dict[str, Fields] = {
     "gemma3_text": {"query_pre_attn_scalar": 8, "layer_types": ["full_attention"]},
     "qwen3_5_text": {
         "num_hidden_layers": 2, "layer_types": ["linear_attention", "full_attention"],
-        "linear_key_head_dim": 16, "linear_value_head_dim": 16, "linear_num_key_heads": 1,
-        "linear_num_value_heads": 1,
+        "linear_key_head_dim": 16, "linear_value_head_dim": 16, "linear_num_key_heads": 2,
+        "linear_num_value_heads": 4,
+    },
+    "lfm2": {
+        "num_hidden_layers": 2, "layer_types": ["conv", "full_attention"],
+        "block_auto_adjust_ff_dim": False,
+    },
+    "gemma": {},
+    "gemma2": {"query_pre_attn_scalar": 8, "layer_types": ["full_attention"]},
+    "granite": {"embedding_multiplier": 3, "residual_multiplier": 0.5},
+    "granitemoehybrid": {
+        "layer_types": ["attention"], "num_local_experts": 0, "num_experts_per_tok": 0,
+        "shared_intermediate_size": 12, "position_embedding_type": "rope", "mamba_n_heads": 2,
     },
 }
 ALL = ["q_proj", "k_proj", "v_proj", "o_proj", "gate_proj", "up_proj", "down_proj"]
-TRAINABLE = ["llama", "mistral", "ministral3", "smollm3", "qwen2", "qwen3"]
+TRAINABLE = [
+    "llama", "mistral", "ministral3", "smollm3", "qwen2", "qwen3", "granite", "gemma", "gemma2",
+    "gemma3_text",
+]
 # Each adapter's model, and its options besides the defaults in `make_adapter`.
 ADAPTERS: dict[str, tuple[str, Fields]] = {
     **{name: (name, {"target_modules": ALL, "gguf": True}) for name in TRAINABLE},
@@ -70,6 +85,9 @@ ADAPTERS: dict[str, tuple[str, Fields]] = {
     "fused": ("phi3", {"target_modules": ["qkv_proj", "gate_up_proj"]}),
     "norms": ("gemma3_text", {"modules_to_save": ["post_attention_layernorm", "q_norm", "norm"]}),
     "gated queries": ("qwen3_5_text", {}),
+    "delta net": ("qwen3_5_text", {"target_modules": "all-linear"}),
+    "convolutions": ("lfm2", {"target_modules": "all-linear"}),
+    "granite 4": ("granitemoehybrid", {"target_modules": "all-linear"}),
 }
 
 
@@ -78,10 +96,17 @@ def files(directory: Path, *names: str) -> Fields:
 
 
 def logits(model: Any) -> list[float]:
-    return [round(value, 4) for value in model(torch.tensor([TOKENS])).logits[0, -1].tolist()]
+    output = model(torch.tensor([TOKENS]), use_cache=False)
+    return [round(value, 4) for value in output.logits[0, -1].tolist()]
+
+
+def seed(directory: Path) -> None:
+    """Each model and adapter has its own random numbers, so that a new one changes no other."""
+    torch.manual_seed(zlib.crc32(directory.name.encode()))
 
 
 def make_model(name: str, directory: Path) -> Fields:
+    seed(directory)
     config = transformers.AutoConfig.for_model(name, **SIZES | MODELS[name])
     model = transformers.AutoModelForCausalLM.from_config(config)
     for key, weight in model.named_parameters():
@@ -91,6 +116,7 @@ def make_model(name: str, directory: Path) -> Fields:
 
 
 def make_adapter(base: Path, options: Fields, directory: Path) -> Fields:
+    seed(directory)
     options = {"r": 2, "lora_alpha": 3, "target_modules": ["q_proj", "k_proj"]} | options
     dtype, wants_gguf = options.pop("dtype", torch.float32), options.pop("gguf", False)
 
@@ -146,7 +172,6 @@ def write_gguf(base: Path, directory: Path, alpha: float) -> None:
 
 @torch.no_grad()
 def main() -> None:
-    torch.manual_seed(1)
     with tempfile.TemporaryDirectory() as name:
         root = Path(name)
         models = {name: make_model(name, root / name) for name in MODELS}

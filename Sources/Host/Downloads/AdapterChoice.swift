@@ -1,3 +1,5 @@
+import Checkpoints
+
 extension ModelChoice {
     private static let weightsName = "adapter_model.safetensors"
     private static let configurationName = "adapter_config.json"
@@ -24,10 +26,7 @@ extension ModelChoice {
         guard found.count == 1 else { throw Self.noSingleAdapter(in: listing, among: all) }
         // The tokenizer's files show whether the adapter has a chat template or tokens of its own.
         let folder = found[0].path.dropLast(found[0].name.count)
-        let names = [
-            Self.configurationName, "tokenizer_config.json", "tokenizer.json", "added_tokens.json",
-            "chat_template.jinja",
-        ]
+        let names = [Self.configurationName] + Checkpoint.adapterTokenizerFiles
         let others = listing.files.filter { file in names.contains { file.path == folder + $0 } }
         self.init(
             files: found + (found[0].name.hasSuffix(".safetensors") ? others : []), isFolder: false)

@@ -3,9 +3,11 @@ import Platform
 public import Primitives
 import Wire
 
-/// Lets the repository from which a model was downloaded serve as its name, as in Ollama.
+/// Where models came from. The repository from which one was downloaded can serve as its name, as in
+/// Ollama.
 extension ModelStore {
     func originMark(_ digest: Digest) -> String { "\(manifestsPath)/\(digest).origin" }
+    func modelTypeMark(_ digest: Digest) -> String { "\(manifestsPath)/\(digest).type" }
 
     /// Records where a model came from.
     public func noteOrigin(_ source: String, of digest: Digest) {
@@ -27,6 +29,17 @@ extension ModelStore {
             name.count { $0 == "/" } == 1 && !name.contains(":") && !name.contains("gguf")
                 ? name : nil
         }
+    }
+
+    func noteModelType(_ type: String, of digest: Digest) {
+        try? Files.write(
+            Array(type.utf8.prefix(80)), to: modelTypeMark(digest), mode: .inherited,
+            isDurable: false)
+    }
+
+    /// The `model_type` of the Hugging Face files that a model was imported from on this computer.
+    public func modelType(of digest: Digest) -> String? {
+        Files.text(modelTypeMark(digest)) ?? lender?.modelType(of: digest)
     }
 
     func origin(of digest: Digest) -> String? {

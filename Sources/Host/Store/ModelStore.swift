@@ -194,6 +194,7 @@ public final class ModelStore: Sendable {
             try Files.remove(programMark(digest))
             try Files.remove(turnMark(digest))
             try Files.remove(originMark(digest))
+            try Files.remove(modelTypeMark(digest))
             try Files.remove(manifestsPath + "/\(digest).sampling")
         }
         try removeUnused(among: sweeps ? nil : roots)

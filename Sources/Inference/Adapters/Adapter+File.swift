@@ -23,7 +23,7 @@ extension Adapter {
             throw untrainable("It has its own chat template or special tokens")
         }
         let layouts = (0...shape.layerCount).map { PieceLayout.piece($0, of: shape) }
-        let edits = try SectionEdits(file, shape: shape, layouts: layouts, hasEncoder: false)
+        let edits = try SectionEdits(file, shape: shape, layouts: layouts, encoder: nil)
         var found: [(layer: Int, target: AdapterTarget, rows: SectionRows, update: LowRankUpdate)] =
             []
         for (piece, edits) in edits.pieces.enumerated() {
@@ -35,23 +35,33 @@ extension Adapter {
                 found.append((piece - 1, target, edit.rows, update))
             }
         }
-        guard let first = found.first?.update else {
+        guard let first = found.map(\.update).min(by: { $0.rank < $1.rank }) else {
             throw AdapterError("It has not been trained yet. Train without --adapter.")
         }
-        guard found.allSatisfy({ $0.update.rank == first.rank && $0.update.scale == first.scale })
-        else { throw untrainable("Its projections differ in rank or alpha") }
+        let uneven = untrainable("Its projections differ in rank or alpha")
+        guard found.allSatisfy({ $0.update.scale == first.scale }) else { throw uneven }
         let rank = first.rank
         let layout = AdapterLayout(shape: shape, rank: rank, targets: Set(found.map(\.target)))
         var parameters = [Float](repeating: 0, count: layout.parameterCount)
         for (layer, target, rows, update) in found {
             guard let pair = layout.pair(layer: layer, target: target) else { continue }
-            parameters[pair.a] = try file.weights.values(update.columns)[...]
-            let b = try file.weights.values(update.rows)
+            // A fused projection that `AdapterExport` wrote has the gate's terms, then the others.
+            let start = target == .up ? update.rank - rank : 0
+            let (a, b) = (
+                try file.weights.values(update.columns), try file.weights.values(update.rows)
+            )
+            parameters[pair.a] = a.dropFirst(start * pair.inputCount).prefix(pair.a.count)
             let isPermuted = [.query, .key].contains(target) && file.weights.format != .gguf
             for row in 0..<pair.outputCount {
                 let written = isPermuted ? shape.huggingFaceRow(ofRotatedRow: row) : row
-                let (from, to) = (rows.tensorRow(written), pair.b.lowerBound + row * rank)
-                parameters.replaceSubrange(to..<to + rank, with: b[from * rank..<(from + 1) * rank])
+                let terms = b.dropFirst(rows.tensorRow(written) * update.rank).prefix(update.rank)
+                let (own, to) = (
+                    terms.dropFirst(start).prefix(rank), pair.b.lowerBound + row * rank
+                )
+                guard terms.count(where: { $0 != 0 }) == own.count(where: { $0 != 0 }) else {
+                    throw uneven
+                }
+                parameters.replaceSubrange(to..<to + rank, with: own)
             }
         }
         self.init(layout: layout, alpha: first.scale * Float(rank), parameters: parameters)

@@ -4,7 +4,7 @@ import Checkpoints
 public struct AdapterError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
 
-    init(_ text: String) {
+    package init(_ text: String) {
         // The text quotes the adapter's files, and is shown on a terminal.
         let shown = text.unicodeScalars.filter { $0.properties.generalCategory != .control }
         description = String(String.UnicodeScalarView(shown))

@@ -11,10 +11,14 @@ public struct AdapterExport: Sendable {
     private let adapter: Adapter
     private let shape: ModelShape
     private let baseName: String
+    private let modules: PEFTModules
 
     /// Prepares to serialize an adapter of a model that has this shape and name.
-    public init(_ adapter: Adapter, shape: ModelShape, baseName: String) {
+    ///
+    /// - Parameter modelType: The `model_type` of the model's Hugging Face files, if it is known.
+    public init(_ adapter: Adapter, shape: ModelShape, baseName: String, modelType: String? = nil) {
         (self.adapter, self.shape, self.baseName) = (adapter, shape, baseName)
+        modules = PEFTModules(shape, modelType: modelType, name: baseName)
     }
 
     /// The files of an adapter directory, which both PEFT and llama.cpp can load.
@@ -25,66 +29,89 @@ public struct AdapterExport: Sendable {
         ]
     }
 
-    /// A shape records only the architecture that a model runs as, so Ministral 3 is recognized by
-    /// its query scaling.
-    private var isMinistral3: Bool { shape.architecture == .llama && shape.attention.growth != nil }
-
     // MARK: PEFT
+
+    /// The targets that share a fused projection. Their matrices are joined to one pair, whose rank
+    /// is the sum of theirs.
+    private var fusedTargets: [AdapterTarget] {
+        modules.fusesGate ? adapter.layout.targets.filter { $0 == .gate || $0 == .up } : []
+    }
 
     /// PEFT's `adapter_config.json`.
     public func configuration() -> [UInt8] {
-        let names = adapter.layout.targets.map(\.moduleName)
-        // Pixtral's projections have the same names, so a pattern keeps the vision encoder out.
+        let names = adapter.layout.targets.filter { !fusedTargets.dropFirst().contains($0) }
+            .map(modules.name)
+        // A vision encoder's projections have the same names, so a pattern keeps them out.
+        let part = modules.root.split(separator: ".").dropFirst().first
+        let pattern = part.map { #".*\.\#($0)\..*\.(\#(names.joined(separator: "|")))"# }
         let targets =
-            isMinistral3
-            ? JSONText.quoted(#".*\.language_model\..*\.("# + names.joined(separator: "|") + ")")
-            : "[\(names.map { JSONText.quoted($0) }.joined(separator: ", "))]"
+            pattern.map { JSONText.quoted($0) }
+            ?? "[\(names.map { JSONText.quoted($0) }.joined(separator: ", "))]"
         // Other programs, such as vLLM, read alpha as an integer.
-        let alpha = Double(adapter.alpha)
-        let fields = [
+        func text(_ alpha: Double) -> String {
+            wholeNumber(alpha).map { "\($0)" } ?? JSONText.number(alpha)
+        }
+        let (rank, alpha) = (adapter.layout.rank, Double(adapter.alpha))
+        var fields = [
             ("peft_type", "\"LORA\""), ("task_type", "\"CAUSAL_LM\""),
             ("base_model_name_or_path", JSONText.quoted(baseName)),
-            ("r", "\(adapter.layout.rank)"),
-            ("lora_alpha", wholeNumber(alpha).map { "\($0)" } ?? JSONText.number(alpha)),
-            ("lora_dropout", "0.0"),
+            ("r", "\(rank)"), ("lora_alpha", text(alpha)), ("lora_dropout", "0.0"),
             ("target_modules", targets),
             ("bias", "\"none\""), ("fan_in_fan_out", "false"), ("inference_mode", "true"),
         ]
+        if fusedTargets.count == 2 {
+            let name = JSONText.quoted(PEFTModules.fusedName)
+            fields.append(("rank_pattern", "{\(name): \(2 * rank)}"))
+            fields.append(("alpha_pattern", "{\(name): \(text(2 * alpha))}"))
+        }
         let lines = fields.map { "  \"\($0)\": \($1)" }
         return Array("{\n\(lines.joined(separator: ",\n"))\n}\n".utf8)
     }
 
     /// PEFT's `adapter_model.safetensors`, in Float32.
     public func safetensors() -> [UInt8] {
-        let (rank, layout) = (adapter.layout.rank, adapter.layout)
-        // These families are published as vision models, with the text model inside.
-        let root = isMinistral3 || shape.images.axes != nil ? "model.language_model" : "model"
-        var header = JSONLine()
+        var (header, data) = (JSONLine(), ByteWriter(reserving: 4 * adapter.parameters.count))
         header.add("__metadata__", raw: "{\"format\":\"pt\"}")
-        func describe(_ name: String, _ dimensions: [Int], _ place: Range<Int>) {
+        func add(_ name: String, _ values: ArraySlice<Float>, columnCount: Int) {
             var entry = JSONLine()
             entry.add("dtype", "F32")
-            entry.add("shape", dimensions)
-            entry.add("data_offsets", [4 * place.lowerBound, 4 * place.upperBound])
+            entry.add("shape", [values.count / columnCount, columnCount])
+            entry.add("data_offsets", [data.count, data.count + 4 * values.count])
             header.add(name, entry)
+            data.write(floats: values)
         }
-        for pair in layout.pairs {
-            let block = [.gate, .up, .down].contains(pair.target) ? "mlp" : "self_attn"
-            let module =
-                "base_model.model.\(root).layers.\(pair.layer).\(block).\(pair.target.moduleName)"
-            describe(module + ".lora_A.weight", [rank, pair.inputCount], pair.a)
-            describe(module + ".lora_B.weight", [pair.outputCount, rank], pair.b)
+        let fused = fusedTargets
+        for pair in adapter.layout.pairs where !fused.dropFirst().contains(pair.target) {
+            let (a, b) =
+                fused.contains(pair.target)
+                ? joined(fused.compactMap { adapter.layout.pair(layer: pair.layer, target: $0) })
+                : (adapter.parameters[pair.a], huggingFaceB(of: pair))
+            let module = modules.path(of: pair.target, layer: pair.layer)
+            add(module + ".lora_A.weight", a, columnCount: pair.inputCount)
+            add(module + ".lora_B.weight", b, columnCount: a.count / pair.inputCount)
         }
         var text = Array(header.text.utf8)
         text += repeatElement(UInt8(ascii: " "), count: -text.count & 7)
-        var writer = ByteWriter(reserving: 8 + text.count + 4 * layout.parameterCount)
+        var writer = ByteWriter(reserving: 8 + text.count + data.count)
         writer.write(UInt64(text.count))
         writer.write(text)
-        for pair in layout.pairs {
-            writer.write(floats: adapter.parameters[pair.a])
-            writer.write(floats: huggingFaceB(of: pair))
-        }
+        writer.write(data.bytes)
         return writer.bytes
+    }
+
+    /// Stacks the A matrices of a layer's gate and up projections, and gives each B its own rows
+    /// and columns in one that is otherwise zero.
+    private func joined(_ pairs: [AdapterLayout.Pair]) -> (ArraySlice<Float>, ArraySlice<Float>) {
+        let (rank, rowCount) = (adapter.layout.rank, pairs[0].outputCount)
+        var b = [Float](repeating: 0, count: 2 * rowCount * pairs.count * rank)
+        for (index, pair) in pairs.enumerated() {
+            for row in 0..<rowCount {
+                let from = pair.b.lowerBound + row * rank
+                let to = ((pair.target == .up ? rowCount + row : row) * pairs.count + index) * rank
+                b[to..<to + rank] = adapter.parameters[from..<from + rank]
+            }
+        }
+        return (pairs.flatMap { adapter.parameters[$0.a] }[...], b[...])
     }
 
     private func huggingFaceB(of pair: AdapterLayout.Pair) -> ArraySlice<Float> {
@@ -161,7 +188,8 @@ public struct AdapterExport: Sendable {
     /// repeat. Qwen3-VL is recognized by its multi-axis RoPE.
     private var ggufArchitecture: String {
         switch shape.architecture {
-        case .llama where isMinistral3: "mistral3"
+        case .llama where shape.isMinistral3: "mistral3"
+        case .gemma3 where shape.isGemma1: "gemma"
         case .qwen3 where shape.images.axes != nil: "qwen3vl"
         default: shape.architecture.name
         }

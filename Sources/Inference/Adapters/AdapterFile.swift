@@ -81,6 +81,12 @@ struct TensorChange: Sendable {
     var addend: (name: String, scale: Float)?
 
     var isEmpty: Bool { replacement == nil && update == nil && addend == nil }
+
+    /// The dimensions that each part of the change requires of the model's tensor.
+    func dimensions(in weights: Checkpoint) -> [[Int]] {
+        [replacement, addend?.name].compactMap { $0.flatMap(weights.tensor)?.shape }
+            + (update.map { [[$0.rowCount, $0.columnCount]] } ?? [])
+    }
 }
 
 /// The product of two thin matrices, which is scaled and added to a model's matrix.

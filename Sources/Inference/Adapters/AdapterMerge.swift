@@ -19,20 +19,25 @@ public struct AdapterMerge: Sendable {
     private let weights: Checkpoint
     private let baseLayouts: [PieceLayout]
     private let edits: [[PieceLayout.Role: SectionEdit]]
+    /// The vision encoder's piece and its edits, if it has any.
+    private let encoder: (index: Int, edits: EncoderEdits)?
+
+    /// The index of the piece with a model's vision encoder, and a way to read it.
+    public typealias Encoder = (index: Int, read: () throws(AdapterError) -> WeightBytes)
 
     /// Prepares a merge. Throws if the adapter doesn't fit the model, or changes a part of it that
     /// can't be merged.
     ///
     /// - Parameters:
     ///   - layouts: those of the base's first piece and its layers.
-    ///   - hasEncoder: whether the base includes a vision encoder.
+    ///   - encoder: the base's vision encoder, if it includes one.
     ///   - tokenizer: an encoded tokenizer to store instead of the base's.
     public init(
-        _ adapter: AdapterFile, into base: ModelShape, layouts: [PieceLayout], hasEncoder: Bool,
+        _ adapter: AdapterFile, into base: ModelShape, layouts: [PieceLayout], encoder: Encoder?,
         tokenizer: [UInt8]? = nil
     ) throws(AdapterError) {
         precondition(layouts.count == base.layerCount + 1)
-        let edits = try SectionEdits(adapter, shape: base, layouts: layouts, hasEncoder: hasEncoder)
+        let edits = try SectionEdits(adapter, shape: base, layouts: layouts, encoder: encoder?.read)
         guard let shape = edits.untiesHead ? try? base.withUntiedHead() : base else {
             throw .unsupported("The adapter unties an output head of this size")
         }
@@ -46,6 +51,7 @@ public struct AdapterMerge: Sendable {
             return .piece(index, of: shape, tokenizerByteCount: byteCount ?? 0, formats: formats)
         }
         self.tokenizer = tokenizer
+        self.encoder = encoder.flatMap { own in edits.encoderEdits.map { (own.index, $0) } }
         (self.shape, self.edits, weights, baseLayouts) = (
             shape, edits.pieces, adapter.weights, layouts
         )
@@ -55,6 +61,7 @@ public struct AdapterMerge: Sendable {
     /// Whether the merge changes one of the model's pieces.
     public func changes(_ index: Int) -> Bool {
         index < edits.count && !edits[index].isEmpty || index == 0 && replacesTokenizer
+            || index == encoder?.index
     }
 
     public var replacesTokenizer: Bool { tokenizer != nil }
@@ -63,7 +70,7 @@ public struct AdapterMerge: Sendable {
     public var changedFormats: [WeightFormat?] {
         zip(layouts, edits).flatMap { layout, edits in
             layout.sections.filter { edits[$0.role] != nil }.map(\.format.weightFormat)
-        }
+        } + (encoder?.edits.formats ?? [])
     }
 
     /// Streams the bytes of a merged piece to `take`. Throws if a weight does not fit in Float16.
@@ -75,6 +82,11 @@ public struct AdapterMerge: Sendable {
         _ take: ([UInt8]) -> Void
     ) throws(ModelError) {
         guard changes(index) else { return try base(take) }
+        if let encoder, index == encoder.index {
+            do { return try encoder.edits.build(weights: weights, shape: shape, take) } catch {
+                throw .unsupported(error.description)
+            }
+        }
         let steps = steps(of: index)
         var merger: SectionMerger?
         var end = PieceLayout.headerByteCount

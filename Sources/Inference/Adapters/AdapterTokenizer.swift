@@ -4,10 +4,6 @@ public import Tokenizers
 
 /// What the tokenizer files beside a PEFT adapter say about the prompts that it was trained on.
 public struct AdapterTokenizer: Sendable {
-    public static let fileNames = [
-        "tokenizer_config.json", "tokenizer.json", "added_tokens.json", "chat_template.jinja",
-    ]
-
     /// The strings that a template gets from a tokenizer that lists none.
     private static let usualTexts = ["bos_token", "eos_token", "unk_token"]
 

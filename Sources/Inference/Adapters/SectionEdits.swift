@@ -1,4 +1,5 @@
 import Checkpoints
+import Tensors
 import Transformers
 
 /// An adapter's change to one vector or matrix of a stored piece.
@@ -11,6 +12,8 @@ struct SectionEdit: Sendable {
 struct SectionEdits {
     /// The edits of each piece, by the role of the section.
     private(set) var pieces: [[PieceLayout.Role: SectionEdit]]
+    /// The edits of the vision encoder, if it has any.
+    private(set) var encoderEdits: EncoderEdits?
     /// Whether a tied embedding and output head come to differ.
     private(set) var untiesHead = false
     /// The number of changed tensors that belong to an encoder which the model doesn't include.
@@ -18,9 +21,10 @@ struct SectionEdits {
     private let adapter: AdapterFile
     private let shape: ModelShape
 
-    init(_ adapter: AdapterFile, shape: ModelShape, layouts: [PieceLayout], hasEncoder: Bool)
-        throws(AdapterError)
-    {
+    init(
+        _ adapter: AdapterFile, shape: ModelShape, layouts: [PieceLayout],
+        encoder: (() throws(AdapterError) -> WeightBytes)?
+    ) throws(AdapterError) {
         (self.adapter, self.shape) = (adapter, shape)
         pieces = Array(repeating: [:], count: layouts.count)
         // Its checkpoints number their blocks differently from its layers.
@@ -38,12 +42,19 @@ struct SectionEdits {
                 try add(change, named: name, layouts)
                 continue
             }
-            guard !hasEncoder else {
-                throw AdapterError(
-                    "The adapter changes '\(change.name)', which is outside the text model. To "
-                        + "merge the rest, use a base model that is imported with --text-only.")
+            guard let encoder else {
+                unusedCount += 1
+                continue
             }
-            unusedCount += 1
+            if encoderEdits == nil {
+                encoderEdits = try EncoderEdits(try encoder(), adapter: adapter.weights)
+            }
+            guard encoderEdits?.add(change, of: adapter.weights) == true else {
+                throw AdapterError(
+                    "The adapter's change to '\(change.name)' can't be merged into the vision "
+                        + "encoder. To merge the text model's changes alone, use a base model that "
+                        + "is imported with --text-only.")
+            }
         }
         if shape.head.isTied, shape.generatesText { try resolveTie() }
     }
@@ -51,20 +62,20 @@ struct SectionEdits {
     private func ggufName(of name: String) -> String? {
         guard adapter.weights.format != .gguf else { return name }
         // Gemma 1 runs as Gemma 3, but names its norms as Llama does.
-        let isGemma1 = shape.architecture == .gemma3 && !shape.norms.hasPostNorms
         return Checkpoint.ggufName(
-            of: name, architecture: isGemma1 ? "gemma" : shape.architecture.name,
+            of: name, architecture: shape.isGemma1 ? "gemma" : shape.architecture.name,
             layerCount: shape.layerCount)
     }
 
     private mutating func add(_ change: TensorChange, named name: String, _ layouts: [PieceLayout])
         throws(AdapterError)
     {
-        let whole = [change.replacement, change.addend?.name].compactMap { name in
-            name.flatMap(adapter.weights.tensor)?.shape
-        }
-        let all = whole + (change.update.map { [[$0.rowCount, $0.columnCount]] } ?? [])
-        guard let place = TensorPlace(name, rowCount: all[0][0], shape: shape, layouts: layouts),
+        let (all, isGGUF) = (
+            change.dimensions(in: adapter.weights), adapter.weights.format == .gguf
+        )
+        guard
+            let place = TensorPlace(
+                name, rowCount: all[0][0], isGGUF: isGGUF, shape: shape, layouts: layouts),
             shape.generatesText || place.sections[0].role != .head
         else { throw missing(change, named: name) }
         if let wrong = all.first(where: { $0 != place.dimensions }) {

@@ -25,8 +25,9 @@ struct SectionMerger {
         let values = try weights.values(update.columns)
         columns = Array(repeating: .zero, count: (count + width - 1) / width * rank)
         for column in 0..<count {
+            let own = edit.rows.columnOrder?(column) ?? column
             for term in 0..<rank {
-                let index = update.isOfEmbedding ? column * rank + term : term * count + column
+                let index = update.isOfEmbedding ? own * rank + term : term * count + own
                 columns[column / width * rank + term][column % width] = values[index]
             }
         }
@@ -82,6 +83,9 @@ struct SectionMerger {
             var values: [Float]
             if let name = edit.change.replacement {
                 values = try weights.values(name, rows: own..<own + 1)
+                if let order = edit.rows.columnOrder {
+                    values = values.indices.map { [values] in values[order($0)] }
+                }
             } else {
                 kernels.copyRow(row - rows.lowerBound, of: matrix, into: &buffer)
                 values = buffer.array()

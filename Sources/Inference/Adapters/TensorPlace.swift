@@ -6,13 +6,13 @@ struct SectionRows: Sendable {
     let role: PieceLayout.Role
     let count: Int
     var start = 0
-    /// The number of consecutive rows that alternate with as many rows of another section.
-    var interleavedCount: Int?
+    /// Where the tensor has each of the section's rows, counted from `start`, and each of its
+    /// columns. Nil if they are in order.
+    var rowOrder: (@Sendable (Int) -> Int)?
+    var columnOrder: (@Sendable (Int) -> Int)?
 
     /// Returns the row of the tensor that the section has at `row`, before any RoPE permutation.
-    func tensorRow(_ row: Int) -> Int {
-        start + (interleavedCount.map { row / $0 * 2 * $0 + row % $0 } ?? row)
-    }
+    func tensorRow(_ row: Int) -> Int { start + (rowOrder?(row) ?? row) }
 }
 
 /// Where a model's pieces store a tensor that has a GGUF name. A fused projection is split into
@@ -24,16 +24,18 @@ struct TensorPlace {
     let dimensions: [Int]
 
     /// Locates a tensor. Returns nil if the model lacks it, or if it is one that adapters can't
-    /// change: an expert, or part of a recurrent or latent attention layer.
+    /// change: an expert, or part of a Mamba or latent attention layer.
     ///
-    /// - Parameter rowCount: the first dimension in the adapter, which reveals a fused projection.
-    init?(_ name: String, rowCount: Int, shape: ModelShape, layouts: [PieceLayout]) {
+    /// - Parameters:
+    ///   - rowCount: the first dimension in the adapter, which reveals a fused projection.
+    ///   - isGGUF: whether the adapter has GGUF's order of rows, rather than Hugging Face's.
+    init?(_ name: String, rowCount: Int, isGGUF: Bool, shape: ModelShape, layouts: [PieceLayout]) {
         var words = name.split(separator: ".").map { String($0) }
         var piece = 0
-        if words.count == 4, words[0] == "blk", let layer = Int(words[1]) {
+        if words.count >= 4, words[0] == "blk", let layer = Int(words[1]) {
             guard (0..<shape.layerCount).contains(layer) else { return nil }
             piece = layer + 1
-            words.removeFirst(2)
+            words = [words.dropFirst(2).dropLast().joined(separator: "."), words[words.count - 1]]
         }
         guard words.count == 2, words[1] == "weight" || words[1] == "bias" else { return nil }
         let layout = layouts[piece]
@@ -54,8 +56,21 @@ struct TensorPlace {
         }
         if roles == [.query, .attentionGate] {
             let size = shape.attention.headSize
-            (sections[0].interleavedCount, sections[1].interleavedCount) = (size, size)
-            sections[1].start = size
+            for index in 0...1 {
+                sections[index].start = index * size
+                sections[index].rowOrder = { $0 / size * 2 * size + $0 % size }
+            }
+        }
+        if !isGGUF, piece > 0, case .deltaNet(let net) = shape.mixer(ofLayer: piece - 1) {
+            let last = sections.count - 1
+            switch sections[last].role {
+            case .value, .attentionGate:
+                sections[last].rowOrder = shape.huggingFaceValueOrder(size: net.headSize)
+            case .decayInput, .rate: sections[last].rowOrder = shape.huggingFaceValueOrder(size: 1)
+            case .output:
+                sections[last].columnOrder = shape.huggingFaceValueOrder(size: net.headSize)
+            default: break
+            }
         }
         (self.piece, self.sections) = (piece, sections)
         dimensions = isVector ? [end] : [end, first.columnCount]
@@ -72,9 +87,16 @@ struct TensorPlace {
             return [shape.norms.hasPostNorms ? .postAttentionNorm : .feedForwardNorm]
         }
         if let role = otherRoles[module] { return [role] }
-        if let roles = attentionRoles[module], shape.mixer(ofLayer: layer) == .attention {
+        switch shape.mixer(ofLayer: layer) {
+        case .attention:
             let hasGate = module == "attn_q" && shape.attention.isGated && isDouble(.query)
-            return hasGate ? [.query, .attentionGate] : roles
+            if let roles = attentionRoles[module] {
+                return hasGate ? [.query, .attentionGate] : roles
+            }
+        case .deltaNet(let net) where net.decayBound == nil:
+            if let roles = deltaNetRoles[module] { return roles }
+        case .convolution: if let role = convolutionRoles[module] { return [role] }
+        default: break
         }
         guard let role = denseRoles[module], shape.feedForward.expertCount(ofLayer: layer) == 0
         else { return [] }
@@ -88,6 +110,13 @@ struct TensorPlace {
         "attn_q": [.query], "attn_k": [.key], "attn_v": [.value], "attn_output": [.output],
         "attn_qkv": [.query, .key, .value], "attn_gate": [.attentionGate],
         "attn_q_norm": [.queryNorm], "attn_k_norm": [.keyNorm],
+    ]
+    private static let deltaNetRoles: [String: [PieceLayout.Role]] = [
+        "attn_qkv": [.query, .key, .value], "attn_gate": [.attentionGate],
+        "ssm_alpha": [.decayInput], "ssm_beta": [.rate], "ssm_out": [.output],
+    ]
+    private static let convolutionRoles: [String: PieceLayout.Role] = [
+        "shortconv.in_proj": .query, "shortconv.out_proj": .output,
     ]
     private static let denseRoles: [String: PieceLayout.Role] = [
         "ffn_gate": .gate, "ffn_up": .up, "ffn_down": .down,

@@ -1,5 +1,16 @@
 /// Access to files that hold changes to a model's tensors, rather than a whole model.
 extension Checkpoint {
+    static let modelTypeKey = "general.model_type"
+
+    /// The tokenizer's files that a trainer saves beside an adapter.
+    public static let adapterTokenizerFiles = [
+        "tokenizer_config.json", "tokenizer.json", "added_tokens.json", "chat_template.jinja",
+    ]
+
+    /// The `model_type` in a Hugging Face directory's `config.json`, which decides how PEFT names
+    /// the model's modules. Nil for GGUF.
+    public var modelType: String? { try? metadata.string(Self.modelTypeKey) }
+
     /// Reads a single safetensors file, whose tensors keep their names and their element order.
     ///
     /// - Parameter isTransposed: selects by name the matrices to present transposed.

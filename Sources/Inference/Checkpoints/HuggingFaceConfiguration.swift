@@ -53,6 +53,7 @@ struct HuggingFaceConfiguration {
             "weight_block_size"]?.array?.map { $0.integer ?? 0 }
         metadata.add(.string(architecture), for: "general.architecture")
         metadata.add(.string(name), for: "general.name")
+        metadata.add(.string(whole["model_type"]?.string ?? type), for: Checkpoint.modelTypeKey)
         if let license = json["license"]?.string {
             metadata.add(.string(license), for: "general.license")
         }

@@ -62,12 +62,11 @@ struct AdapterImport {
 
     // MARK: merging
 
-    /// Throws if the adapter doesn't fit a model that has yet to be downloaded.
+    /// Throws if the adapter doesn't fit the text part of a model that has yet to be downloaded.
     func requireFit(_ outline: ModelOutline, of source: String) throws {
         do {
             _ = try AdapterMerge(
-                adapter, into: outline.shape, layouts: outline.layouts,
-                hasEncoder: outline.visionByteCount > 0)
+                adapter, into: outline.shape, layouts: outline.layouts, encoder: nil)
         } catch {
             throw ModelManagementError.adapterMismatch(base: source, cause: error)
         }

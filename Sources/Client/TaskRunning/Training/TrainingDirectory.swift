@@ -97,7 +97,8 @@ public final class TrainingDirectory: TrainingStorage {
     @discardableResult
     public func save(_ adapter: Adapter, in folder: String = "") throws(OutputError) -> String {
         var hash = ""
-        let export = AdapterExport(adapter, shape: job.shape, baseName: job.baseName)
+        let export = AdapterExport(
+            adapter, shape: job.shape, baseName: job.baseName, modelType: job.modelType)
         for (name, bytes) in export.files() {
             try write(bytes, as: folder + name)
             if name == AdapterExport.safetensorsName { hash = hexadecimal(SHA256.hash(bytes)) }

@@ -16,6 +16,8 @@ public struct TrainingJob: Sendable {
     public var start: Adapter?
     /// What the adapter's files call the model.
     public var baseName: String
+    /// The `model_type` of the model's Hugging Face files, if it is known.
+    public var modelType: String?
 
     public init(_ manifest: ModelManifest, shape: ModelShape, plan: TrainingPlan) {
         (self.manifest, self.shape, self.plan, baseName) = (manifest, shape, plan, manifest.name)

@@ -51,15 +51,20 @@ extension TrainingJob {
         let plan = try ExampleReader(settings, for: model).plan(wanted, examples: examples)
         self.init(manifest, shape: shape, plan: plan)
         self.start = start
-        baseName = local.store.repository(of: manifest.digest) ?? manifest.name
+        modelType = local.store.modelType(of: manifest.digest)
+        // PEFT loads the base model from a repository or a directory.
+        let isDirectory = modelType != nil && Files.isDirectory(word)
+        baseName =
+            local.store.repository(of: manifest.digest)
+            ?? (isDirectory ? Files.realPath(word) : manifest.name)
         try checkLimits()
     }
 
     private static func requireTrainable(_ shape: ModelShape, named name: String) throws {
         guard let obstacle = TrainableModel.obstacle(in: shape) else { return }
         throw CommandError(
-            "Cannot train \(name), because \(obstacle). Use a dense Llama, Mistral, Qwen2, Qwen3 "
-                + "or SmolLM model.")
+            "Cannot train \(name), because \(obstacle). Use a dense Llama, Mistral, Qwen2, Qwen3, "
+                + "SmolLM, Granite or Gemma model.")
     }
 
     /// Loads the adapter that `--adapter` names, and gives the run its rank, alpha and targets.

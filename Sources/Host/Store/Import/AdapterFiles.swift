@@ -19,8 +19,10 @@ public enum AdapterFiles {
             }
             var adapter = try AdapterFile(
                 configuration: try region(configuration), safetensors: try region(weights))
-            let others = AdapterTokenizer.fileNames.map { Files.parent(of: weights) + "/" + $0 }
-                .filter(ModelFiles.isThere)
+            let others = Checkpoint.adapterTokenizerFiles.map {
+                Files.parent(of: weights) + "/" + $0
+            }
+            .filter(ModelFiles.isThere)
             if !others.isEmpty { adapter.tokenizer = try AdapterTokenizer(others.map(region)) }
             return adapter
         } catch let error as SystemError {

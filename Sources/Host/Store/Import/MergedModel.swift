@@ -22,6 +22,7 @@ public struct MergedModel: Sendable {
     /// The Hugging Face repository that a stored base came from.
     public private(set) var baseRepository: String?
     let advisedSampling: SamplingDefaults
+    let modelType: String?
     fileprivate let isBaseStored: Bool
     private let buildBase: @Sendable (Int, ([UInt8]) -> Void) throws(ModelError) -> Void
 
@@ -39,6 +40,7 @@ public struct MergedModel: Sendable {
             outline = try ModelOutline(model, store: store)
             (base, isBaseStored) = (model.manifest, true)
             baseRepository = store.repository(of: model.manifest.digest)
+            modelType = store.modelType(of: model.manifest.digest)
             buildBase = { index, take throws(ModelError) in
                 try store.stream(model.manifest.pieces[index], to: take)
             }
@@ -47,18 +49,31 @@ public struct MergedModel: Sendable {
             let name = ModelStore.name(of: checkpoint)
             outline = try ModelOutline(checkpoint)
             base = try builder.plannedManifest(name: name.isEmpty ? "unnamed" : name)
-            isBaseStored = false
+            (isBaseStored, modelType) = (false, builder.modelType)
             buildBase = { index, take throws(ModelError) in try builder.build(index, take) }
         }
         advisedSampling = outline.advisedSampling
+        let encoder: AdapterMerge.Encoder? = base.visionIndex.map { [buildBase] index in
+            (index, { () throws(AdapterError) in try Self.piece(index, from: buildBase) })
+        }
         do {
             merge = try AdapterMerge(
                 adapter, into: outline.shape, layouts: outline.layouts,
-                hasEncoder: base.visionIndex != nil,
+                encoder: encoder,
                 tokenizer: Self.tokenizer(for: adapter, outline.layouts[0], base: buildBase))
         } catch {
             throw DataError("Cannot merge the adapter into \(base.name). \(error)")
         }
+    }
+
+    private static func piece(
+        _ index: Int, from base: (Int, ([UInt8]) -> Void) throws(ModelError) -> Void
+    ) throws(AdapterError) -> WeightBytes {
+        var bytes: [UInt8] = []
+        do { try base(index) { bytes += $0 } } catch {
+            throw AdapterError("Cannot read its vision encoder: \(ModelStore.sentence(of: error)).")
+        }
+        return WeightBytes(copying: bytes)
     }
 
     /// The encoded tokenizer that an adapter was trained with, or nil if it is the base's.
@@ -85,7 +100,8 @@ public struct MergedModel: Sendable {
 extension MergedModel: PieceSource {
     var pieceByteCounts: [Int] {
         base.pieces.enumerated().map { index, piece in
-            merge.changes(index) ? merge.layouts[index].byteCount : Int(piece.byteCount)
+            index < merge.layouts.count && merge.changes(index)
+                ? merge.layouts[index].byteCount : Int(piece.byteCount)
         }
     }
 

@@ -36,6 +36,7 @@ struct ModelBuilder: PieceSource {
     }
 
     var advisedSampling: SamplingDefaults { SamplingDefaults(checkpoint) }
+    var modelType: String? { checkpoint.modelType }
 
     func encodedShape(includingVision: Bool) -> [UInt8]? {
         var checkpoint = checkpoint

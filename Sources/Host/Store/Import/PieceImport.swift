@@ -282,6 +282,7 @@ public final class PieceImport {
         try store.giveName(to: manifest, isDurable: isDurable)
         try store.add(signed, isDurable: isDurable)
         try store.keep(builder.advisedSampling, of: manifest.digest)
+        if let type = builder.modelType { store.noteModelType(type, of: manifest.digest) }
         if handedOff.isEmpty { try store.markKept(manifest.digest, source) }
         guard isResumable else { return signed }
         files.removeDirectory()

@@ -10,6 +10,8 @@ protocol PieceSource: Sendable {
     /// The size of each of the model's pieces after import, in manifest order.
     var pieceByteCounts: [Int] { get }
     var advisedSampling: SamplingDefaults { get }
+    /// The `model_type` of the Hugging Face files that the model comes from, if it does.
+    var modelType: String? { get }
 
     /// The checkpoint tensors that building one of a model's pieces may read.
     func tensors(of index: Int) -> [TensorEntry]
