@@ -166,6 +166,6 @@ struct JobFilesTests {
         let states = try shell("job list").output.split(separator: "\n").map {
             $0.split(separator: " ")[1]
         }
-        #expect(states == ["state", "interrupted", "failed"])
+        #expect(states == ["state", "canceled", "failed"])
     }
 }

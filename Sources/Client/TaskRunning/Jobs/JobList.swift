@@ -18,10 +18,11 @@ public struct JobList {
         public var isTraining: Bool { fields["kind"]?.string == "training" }
         public var isDetached: Bool { fields["isDetached"]?.bool == true }
 
-        /// `running`, `waiting`, `done`, `failed` or `interrupted`.
+        /// `running`, `waiting`, `done`, `failed`, `canceled` or `interrupted`.
         public var state: String {
             guard !isRunning else { return fields["reason"]?.string == nil ? "running" : "waiting" }
-            return exitCode == 0 ? "done" : exitCode == 130 ? "interrupted" : "failed"
+            guard exitCode == 130 else { return exitCode == 0 ? "done" : "failed" }
+            return Files.byteCount(cancelPath) == nil ? "interrupted" : "canceled"
         }
 
         /// A job that was killed has left none, and counts as interrupted.

@@ -18,11 +18,10 @@ extension JobPlan {
         (words.files, words.variables) = (settings.list("file"), try Self.variables(settings))
         let mode = try Self.mode(settings, values: operands.dropFirst(words.arguments.count))
         let (path, limits) = (settings.operands[0], try Self.limits(settings))
-        if case .values(let all) = mode, all.names.isEmpty, words.input == nil, path != "-",
-            Self.isPipeFilled
-        {
+        // `--each` and `--steps` leave a pipe to the shell loop that may be reading it.
+        if case .values = mode, words.input == nil, path != "-", Self.isPipeFilled {
             throw UsageError(
-                "Standard input is a pipe, which the task would not get. Add --input - for that, "
+                "Standard input is a pipe, which no task would get. Add --input - for that, "
                     + ":::: - for a task for each line, or < /dev/null to ignore it.")
         }
         let base = WebAssemblyTask(

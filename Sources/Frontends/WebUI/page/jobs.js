@@ -39,7 +39,10 @@ const states = {
   "!": ["failed", "Failed"], ".": ["waiting", "Waiting"],
 };
 
-const endings = { done: "Done", failed: "Failed", interrupted: "Interrupted. The same command resumes it." };
+const endings = {
+  done: "Done", failed: "Failed", canceled: "Canceled. The same command resumes it.",
+  interrupted: "Interrupted. The same command resumes it.",
+};
 
 function cancelButton(job) {
   const button = make("button", "", "Cancel");
