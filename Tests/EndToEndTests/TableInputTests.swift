@@ -28,6 +28,7 @@ struct TableInputTests {
             with pa.output_stream("t.jsonl.zst") as file:
                 for row in table.to_pylist(): file.write(json.dumps(row).encode() + b"\\n")
             json.dump(texts, open("t.json", "w"))
+            open("v.csv", "w").write("text,reply\\nfour,x\\nfive,y\\nsix,z\\n")
             """
         let made = try shell("python3 -c \"$3\"", script)
         try #require(made.code == 0, "\(made.output)")
@@ -102,7 +103,7 @@ struct TableInputTests {
         #expect(
             dry.output.contains(#"Zürich, \"See\""#) && dry.output.contains("«x"), "\(dry.output)")
         let run = try shell(
-            train + "--validation t.csv.gz --steps 2 --output o "
+            train + "--validation v.csv --steps 2 --output o "
                 + "&& cmp o/adapter.gguf o/best/adapter.gguf")
         #expect(
             run.code == 0 && run.output.contains("3 held out") && run.output.contains("«x"),
@@ -113,7 +114,7 @@ struct TableInputTests {
         let run = try shell(
             """
             train() {
-                bored train boredling --alone --examples t.csv.gz --validation t.csv.gz --steps 2 \\
+                bored train boredling --alone --examples t.csv.gz --validation v.csv --steps 2 \\
                     --column prompt=text --column response=reply "$@"
             }
             losses() { grep -v ',$' $1/loss.csv | cut -d, -f3 | tail -n +2; }

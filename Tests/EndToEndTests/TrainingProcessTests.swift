@@ -1,3 +1,4 @@
+import Discovery
 import Glibc
 import JSON
 import Platform
@@ -86,6 +87,36 @@ import Testing
             #expect(
                 try FileBytes.read(path("peers/" + name)) == FileBytes.read(path("alone/" + name)))
         }
+    }
+
+    @Test func `a node of the circle downloads the model that it is asked to train`() throws {
+        let expected = try hash(mesh.run(train(to: "alone", steps: 3, ["--alone"])))
+        try mesh.start(
+            0, peer: nil, ["--threads", "1", "--no-local-discovery", "--no-port-mapping"])
+        let way = [
+            "--peers-only", "--peer", try mesh.address(0).description, "--swarm", mesh.swarm,
+        ]
+        let stranger = try mesh.run(train(to: "peers", steps: 3, way + ["--wait", "3"]))
+        #expect(stranger.code == 1 && stranger.output.contains("whole model"), "\(stranger.output)")
+        var invitation = Invitation(swarm: mesh.swarm, addresses: [try mesh.address(0)])
+        invitation.circleSecret = DataDirectory.circleSecret(in: mesh.data(0))
+        let member = ["--peers-only", "--join", invitation.text]
+        #expect(try hash(mesh.run(train(to: "peers", steps: 3, member))) == expected)
+    }
+
+    @Test func `examples that don't fit in memory are refused`() throws {
+        let run = try TestProcess.shell(
+            """
+            yes '{"text":"\(ProcessMesh.passages(1)[0])"}' | head -n 400000 > "$1/many.jsonl"
+            ulimit -d 65536
+            "$0" train boredling --examples "$1/many.jsonl" --dry-run --data "$1"
+            """, [mesh.program, mesh.clientData])
+        #expect(run.code == 1 && run.output.contains("MiB of memory"), "\(run.output)")
+    }
+
+    @Test func `validation examples that would be trained on stop a run`() throws {
+        let run = try mesh.run(train(to: "out", steps: 1, ["--alone", "--validation", examples]))
+        #expect(run.code == 1 && run.output.contains("hide overfitting"), "\(run.output)")
     }
 
     @Test func `a second worker exposes a plausible but wrong gradient`() throws {

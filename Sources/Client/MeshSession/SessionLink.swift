@@ -1,8 +1,12 @@
+import Circle
 public import Identity
 import Mailboxes
 import MeshNode
+public import Primitives
+import Runtime
 import Store
 public import Tasks
+import Wire
 
 /// Lets any thread run tasks on the mesh through a `SessionThread`.
 public struct SessionLink: Sendable {
@@ -18,6 +22,19 @@ public struct SessionLink: Sendable {
 
     public let settings: ClientSettings
     let messages: Mailbox<SessionLoop.Message>
+
+    /// Lets nodes download a stored model from this process, if it belongs to a circle.
+    public func offerToCircle(_ digest: Digest) {
+        guard settings.loop.node.circle.key != nil || settings.findCircleKey() != nil,
+            let model = settings.store.model(digest)
+        else { return }
+        let pieces = settings.store.statuses(of: model.manifest)
+        messages.require { session in
+            session.loop.with { node, now, outbox in
+                node.addModel(model.signed, pieces: pieces, isServed: false, at: now, into: &outbox)
+            }
+        }
+    }
 
     /// Starts a job whose tasks run on the mesh. Returns nil if their `Audience` is not the mesh.
     /// It may read files.

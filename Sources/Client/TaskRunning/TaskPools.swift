@@ -3,6 +3,7 @@ public import Platform
 public import Primitives
 import Runtime
 public import Tasks
+import Wire
 public import Workloads
 
 /// Chooses where a client's tasks run: on the mesh if their `Audience` allows it and the client has
@@ -78,6 +79,7 @@ public final class TaskPools {
         guard let pool = openOnMesh(job.program, isPeersOnly: isPeersOnly) else {
             return TrainingWorkers(try openLocal(), retry: .never, openLocalPool: openLocal)
         }
+        session?.offerToCircle(job.manifest.digest)
         return TrainingWorkers(
             pool, retry: isPeersOnly ? .unusableOrDisputedResults : .always,
             openLocalPool: openLocal)

@@ -118,6 +118,15 @@ public enum MachineMemory {
         return min(whole, allowedByteCount(root: "") ?? whole)
     }
 
+    /// The most that this process can allocate, which `ulimit -d` and `ulimit -v` may lower.
+    public static var allocatableByteCount: UInt64 {
+        [RLIMIT_DATA, RLIMIT_AS].reduce(byteCount) { least, resource in
+            var limit = rlimit()
+            return unsafe getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0
+                ? min(least, UInt64(limit.rlim_cur)) : least
+        }
+    }
+
     /// The lowest memory limit of this process's cgroups and their ancestors (cgroups(7):
     /// `memory.max` and `memory.high` in v2, `memory.limit_in_bytes` in v1); nil if there is none.
     ///

@@ -2,6 +2,7 @@ import MeshNode
 import Platform
 import Primitives
 import Tasks
+import Workloads
 
 /// Passes work between a node and the threads that run its tasks.
 extension NodeLoop {
@@ -19,7 +20,13 @@ extension NodeLoop {
         while let answer = tasks.nextAnswer(at: now) {
             makeRoom()
             switch answer {
-            case .decided(let inquiry, let client, let refusal):
+            case .decided(let inquiry, let client, var refusal):
+                // Only training lasts long enough to be worth a download.
+                if refusal == .missingModel, inquiry.program.kind == TrainingWorkload.kind,
+                    node.downloadModel(inquiry.program.digest, forTasksOf: client, at: now)
+                {
+                    refusal = .busy
+                }
                 node.answerInquiry(
                     inquiry, of: client, refusal: refusal, at: now, into: &outbox)
             case .ended(let token, let ending):

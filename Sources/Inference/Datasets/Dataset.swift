@@ -29,6 +29,8 @@ public struct Dataset: Sendable {
         public var format: DatasetFormat?
         /// The columns to read, and the field that each stands for. Empty to go by their names.
         public var columns: [(field: String, column: String)] = []
+        /// The memory that the examples may take.
+        public var byteLimit = Int.max
 
         public init(maximumLength: Int, format: DatasetFormat? = nil) {
             (self.maximumLength, self.format) = (maximumLength, format)

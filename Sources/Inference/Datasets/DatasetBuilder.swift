@@ -64,9 +64,12 @@ struct DatasetBuilder {
 
     /// Adds a whole file as one document. A line with invalid UTF-8 is bad, and becomes empty.
     mutating func addDocument(in table: inout TableReader) throws(DatasetError) {
-        let limit = Limits.datasetByteCount
+        let limit = min(Limits.datasetByteCount, options.byteLimit / 8)
         guard let text = try reading({ () throws(TableError) in try table.wholeText(limit: limit) })
-        else { throw DatasetError("\(name) is larger than \(limit >> 20) MiB. Use a part of it.") }
+        else {
+            guard limit == Limits.datasetByteCount else { throw outOfMemory }
+            throw DatasetError("\(name) is larger than \(limit >> 20) MiB. Use a part of it.")
+        }
         guard !text.allSatisfy(isSpace) else {
             throw DatasetError("\(name) is empty. Add examples to it.")
         }
@@ -140,7 +143,17 @@ struct DatasetBuilder {
         return bad
     }
 
+    private var outOfMemory: DatasetError {
+        DatasetError(
+            "\(name) does not fit in the \(options.byteLimit >> 20) MiB of memory that are "
+                + "available for examples. Use a part of it, or allow more memory.")
+    }
+
     private func checkSize() throws(DatasetError) {
+        // This includes the copies with which a run plans its batches and identifies itself.
+        guard 16 * tokenCount + 400 * dataset.examples.count <= options.byteLimit else {
+            throw outOfMemory
+        }
         let (tokens, examples) = (Limits.datasetTokenCount, Limits.datasetExampleCount)
         guard tokenCount > tokens || dataset.examples.count > examples else { return }
         let limit = tokenCount > tokens ? "\(tokens) tokens" : "\(examples) examples"

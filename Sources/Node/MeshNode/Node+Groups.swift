@@ -192,10 +192,8 @@ extension Node {
             let address = sessions.directAddress(of: leader)
         else { return .withheld(.refuses) }
         guard announcedPresence == .idle, !isCrowded else { return .withheld(.busy) }
-        // An operator's policy decides which models a fleet's nodes download.
         let model = sharing.aliases.resolve(wanted.model)
-        let mayFetch =
-            permits(.addModel, by: leader) && policy == nil && !groups.downloads.isForgone(model)
+        let mayFetch = mayDownload(model, for: leader)
         guard let manifest = pieceCore.manifest(wanted.model)?.manifest else {
             guard mayFetch else { return .withheld(.lacksWeights) }
             pieceCore.findManifest(.digest(wanted.model), from: [leader], at: now, into: &outgoing)
@@ -210,13 +208,22 @@ extension Node {
         guard !missing.isEmpty else { return .given(shareLimit: limit, address: address) }
         guard mayFetch, catalog.hasRoom(for: missing.map { manifest.pieces[$0] })
         else { return .withheld(.lacksWeights) }
-        if catalog[model] == nil {
-            circle.request(model, isServed: false)
-            adopt(model, from: leader, at: now)
-        }
-        askToOffer(model, at: now)
+        prepareDownload(of: model, for: leader, at: now)
         groups.downloads.want(wanted, at: now)
         return .withheld(.fetching)
+    }
+
+    /// Whether a peer's work may make this node download a model. In a fleet with a policy, only
+    /// that decides.
+    func mayDownload(_ model: Digest, for peer: NodeID) -> Bool {
+        permits(.addModel, by: peer) && policy == nil && !groups.downloads.isForgone(model)
+    }
+
+    /// Adds a model whose manifest is known to the catalog, and looks for nodes that store it.
+    mutating func prepareDownload(of model: Digest, for peer: NodeID, at now: Instant) {
+        if catalog[model] == nil { circle.request(model, isServed: false) }
+        adopt(model, from: peer, at: now)
+        askToOffer(model, at: now)
     }
 
     /// Requests the next batch of the weights that leaders have asked for, if one is due.

@@ -1,6 +1,8 @@
 internal import Accounting
 internal import Gossip
+internal import Groups
 public import Identity
+internal import Pieces
 internal import Pipelines
 public import Primitives
 internal import Sessions
@@ -19,6 +21,26 @@ extension Node {
     ) {
         tasks.answer(inquiry, of: client, refusal: refusal)
         settle(at: now, into: &outbox)
+    }
+
+    /// Starts or continues to download the layers of a model that a client's tasks need. Returns
+    /// false if the client may not ask for that, or if the layers would not fit.
+    public mutating func downloadModel(
+        _ model: Digest, forTasksOf client: NodeID, at now: Instant
+    ) -> Bool {
+        guard mayDownload(model, for: client), announcedPresence == .idle else { return false }
+        guard let manifest = pieceCore.manifest(model)?.manifest else {
+            pieceCore.findManifest(.digest(model), from: [client], at: now, into: &outgoing)
+            return true
+        }
+        let needed = 0..<manifest.layerCount + 1
+        let missing = needed.filter { catalog[model]?.pieces[$0] != .complete }
+        guard !missing.isEmpty, catalog.hasRoom(for: missing.map { manifest.pieces[$0] }),
+            manifest.pieces[needed].reduce(0, { $0 + $1.byteCount }) < settings.memoryByteCount
+        else { return false }
+        prepareDownload(of: model, for: client, at: now)
+        groups.downloads.wantNow(GroupWeights(model: model, pieces: needed), at: now)
+        return true
     }
 
     public mutating func taskEnded(

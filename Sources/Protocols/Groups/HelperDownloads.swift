@@ -23,8 +23,14 @@ public struct HelperDownloads: Sendable {
 
     /// Notes that a leader has asked for help with weights that this node lacks.
     public mutating func want(_ weights: GroupWeights, at now: Instant) {
-        remove(weights)
         quietAt = now + Self.quietTime
+        wantNow(weights, at: now)
+    }
+
+    /// Notes that a client's tasks need weights that this node lacks. Nobody waits for a response,
+    /// so they don't slow the downloads.
+    public mutating func wantNow(_ weights: GroupWeights, at now: Instant) {
+        remove(weights)
         guard wanted.count < Limits.groupLeaderCount else { return }
         wanted.append((weights, now + GroupSettings.leaseTime))
     }

@@ -20,6 +20,10 @@ public final class TrainingWorkers {
 
     private typealias Feed = TaskFeed<Work, TrainingState.TaskResult>
 
+    /// Whether a task that finds every node busy waits for one, instead of ending the run.
+    public var waitsForNodes = false
+    /// Whether the run has found every node busy, and has had no result since.
+    public private(set) var isStalled = false
     private var feed: Feed
     private let openLocalPool: () throws -> any TaskPool
 
@@ -50,12 +54,14 @@ public final class TrainingWorkers {
             return Work(index: index, work: work, layout: adapter.layout, task: task)
         }
         var results = [Finished?](repeating: nil, count: tasks.count)
-        try Self.run(round, through: &feed, into: &results, tick: tick)
+        var feed = feed
+        defer { self.feed = feed }
+        try run(round, through: &feed, into: &results, tick: tick)
         let failed = round.filter { results[$0.index] == nil }
         if !failed.isEmpty {
             var local = Self.feed(try openLocalPool(), retry: .never)
             defer { local.pool.close() }
-            try Self.run(failed, through: &local, into: &results, tick: tick)
+            try run(failed, through: &local, into: &results, tick: tick)
         }
         return results.compactMap { $0 }
     }
@@ -64,16 +70,20 @@ public final class TrainingWorkers {
         Feed(pool, retry: retry) { TrainingTask.read($1, of: $0.work, $0.layout) }
     }
 
-    private static func run(
+    private func run(
         _ tasks: [Work], through feed: inout Feed, into results: inout [Finished?],
         tick: () throws -> Void
     ) throws {
         for work in tasks { feed.add(work.task, for: work) }
         while !feed.isEmpty {
             if let (work, outcome, worker) = feed.next(within: .milliseconds(100)) {
+                isStalled = false
                 switch outcome {
                 case .done(let result): results[work.index] = (result, worker)
                 case .retryLocally: break
+                case .failed(.failed(.noWorker(.busy))) where waitsForNodes:
+                    isStalled = true
+                    feed.add(work.task, for: work)
                 case .failed(.failed(let failure)): throw TrainingError.tasks(failure)
                 case .failed(.unusable(let result)):
                     let isInvalid = result.status == SequenceTask.Status.invalid.rawValue

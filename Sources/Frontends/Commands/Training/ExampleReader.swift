@@ -1,5 +1,6 @@
 import Datasets
 import JSON
+import Platform
 import Primitives
 import Tables
 import TaskRunning
@@ -19,6 +20,8 @@ struct ExampleReader {
         let most = min(Limits.exampleTokenCount, text.ends.shape.contextLength)
         let length = try settings.integer("max-length", in: 2...max(2, most)) ?? min(2_048, most)
         options = Dataset.Options(maximumLength: length)
+        // The rest is for the program, the tokenizer and the adapter.
+        options.byteLimit = Int(clamping: MachineMemory.allocatableByteCount) / 8 * 5
         if let name = settings.string("format") {
             guard let format = DatasetFormat(rawValue: name) else {
                 let names = DatasetFormat.allCases.map(\.rawValue).joined(separator: ", ")
@@ -45,7 +48,20 @@ struct ExampleReader {
         guard let other = settings.string("validation") else {
             return TrainingPlan(wanted, examples: dataset.examples, groups: dataset.groups)
         }
-        let heldOut = try read(other).examples
+        let validation = try read(other)
+        let (heldOut, trained) = (validation.examples, Set(dataset.examples))
+        let repeatedCount = heldOut.count(where: trained.contains)
+        guard 2 * repeatedCount <= heldOut.count else {
+            throw CommandError(
+                "\(repeatedCount) of the \(counted(heldOut.count, "example")) in \(other) would "
+                    + "also be trained on, so their loss would hide overfitting. Use other "
+                    + "examples, or leave out --validation.")
+        }
+        guard validation.format != .plain || [.plain, .text].contains(dataset.format) else {
+            throw CommandError(
+                "\(other) is plain text, but \(path) has the format \(dataset.format). Use "
+                    + "examples of the same kind.")
+        }
         guard heldOut.count <= Limits.heldOutExampleCount else {
             throw CommandError(
                 "\(other) has over \(Limits.heldOutExampleCount) examples. Use a part of it.")

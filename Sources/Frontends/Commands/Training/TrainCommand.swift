@@ -74,8 +74,8 @@ enum TrainCommand: Command {
             dataOptions, runOptions, SequenceClient.options, [.json]),
         notes: [
             "MODEL is a stored model, a GGUF file or a safetensors directory. The nodes of your",
-            "mesh that have all of it share the work, and can read the examples. The adapter is",
-            "the same whichever nodes take part. To resume, run the same command again.",
+            "mesh share the work, and can read the examples. The adapter is the same whichever",
+            "nodes take part. To resume, run the same command again.",
             "example: bored train smollm2 --examples chats.jsonl --output adapter --steps 200",
             "then: bored model import smollm2 --adapter adapter --name mine",
             "exit codes: 0 done, 1 failed, 64 usage error, 130 interrupted.",
@@ -133,7 +133,9 @@ enum TrainCommand: Command {
             return session
         }
         if !isOnMesh, !settings.flag("alone") { Console.note("(training on this computer only)") }
-        return try pools.open(for: job, isPeersOnly: settings.flag("peers-only"))
+        let workers = try pools.open(for: job, isPeersOnly: settings.flag("peers-only"))
+        workers.waitsForNodes = !settings.isSet("wait")
+        return workers
     }
 
     /// Runs the remaining rounds and shows their progress, until a signal arrives.
@@ -151,7 +153,7 @@ enum TrainCommand: Command {
                         "Interrupted after step \(state.step). Run the same command to resume.",
                         exitCode: 130)
                 }
-                printer.show(state)
+                printer.show(state, isStalled: workers.isStalled)
             case .measuredHeldOutLoss: printer.measured(state)
             case .stepped(let tasks, let workers): printer.stepped(state, tasks, workers: workers)
             }

@@ -43,11 +43,13 @@ extension CommandError {
             return "A task did not finish: \(reason). Shorter examples (--max-length) and a lower "
                 + "--rank need less memory, and a node lends more with --memory."
         case .noWorker(.missingModel):
-            cause = "No node has the whole model. Add it to one, with bored pull"
+            cause =
+                "No node both has the whole model and can train it. Add it to one with bored "
+                + "pull, and update that node"
         case .noWorker(.unsupported):
             cause = "No node can train this model. Update one, or raise its --memory"
         case .noWorker(.busy), .noWorker(.forbidden):
-            cause = "Every node is busy or in use. Raise --wait"
+            cause = "Every node is busy, in use or downloading the model. Raise --wait"
         case .noWorker: cause = "No node took the tasks. Check the mesh with bored health"
         case .noSecondWorker:
             cause = "No second node was available to confirm a result. Start another"

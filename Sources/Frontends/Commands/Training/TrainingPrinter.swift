@@ -25,6 +25,7 @@ struct TrainingPrinter {
     private var trained = (tokenCount: 0, until: SystemClock.now())
     /// The number of tasks that each worker has computed.
     private var shares: [String: Int] = [:]
+    private var wasStalled = false
 
     /// Prints the plan of a run, and where it resumes.
     init(
@@ -58,7 +59,11 @@ struct TrainingPrinter {
     }
 
     /// Redraws the progress bar or, without a terminal, writes lines at growing intervals.
-    mutating func show(_ state: TrainingState) {
+    mutating func show(_ state: TrainingState, isStalled: Bool) {
+        if isStalled, !wasStalled {
+            reporter.note("(waiting, because every node is busy or is downloading the model)")
+        }
+        wasStalled = isStalled
         let now = SystemClock.now()
         if now >= statusTime {
             status?.write(report(state.history, at: now))
