@@ -8,6 +8,7 @@ the commands and probes of its pods as ordinary processes, which form a fleet. N
 run installs the Kubernetes programs from conda-forge.
 """
 
+import base64
 import json
 import os
 import shutil
@@ -44,10 +45,32 @@ REQUIRED = [
 ]
 IDLE = [f"--values={CHART}/values-idle.yaml"]
 ON_HOST = ["--set=node.hostPath=/var/lib/bored,node.hostNetwork=true"]
+MAX_UNAVAILABLE = "node.updateStrategy.rollingUpdate.maxUnavailable"
+SPREAD = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "ScheduleAnyway"}
+SELECTIVE_SPREAD = SPREAD | {"topologyKey": "rack", "labelSelector": {"matchLabels": {"a": "b"}}}
+VOLUME = {"persistentVolumeClaim": {"claimName": "models"}}
+MOUNT = {"mountPath": "/models", "readOnly": True}
+
+
+def pod_values(component: str) -> list[str]:
+    """Values for a component's pods, which differ from those of the other component."""
+    values = {
+        "podLabels": {"example.org/team": component, "billed": "true"},
+        "priorityClassName": f"{component}-class",
+        "topologySpreadConstraints": [SPREAD, SELECTIVE_SPREAD],
+        "extraVolumes": [VOLUME | {"name": component}],
+        "extraVolumeMounts": [MOUNT | {"name": component}],
+    }
+    return [f"--set-json={component}.{name}={json.dumps(value)}" for name, value in values.items()]
+
+
 # Values that leave no optional part of the templates out.
 EVERYTHING = [
     "--set=imagePullSecrets={registry},peers={192.0.2.7:7777},gateway.ipv6=true",
     "--set=gateway.service.type=NodePort,gateway.service.port=80,gateway.service.annotations.a=b",
+    "--set=node.podDisruptionBudget.enabled=true",
+    *pod_values("node"),
+    *pod_values("gateway"),
     *(
         f"--set={component}.{value}"
         for component in ("node", "gateway")
@@ -78,6 +101,18 @@ BAD_VALUES = {
     "gateway.env.BORED_KEY=key": "Put the API key in the Secret",
     "node.env.HF_TOKEN=token": "envSecrets",
     "node.env.BORED_DATA=/tmp": "sets this option itself",
+    "node.updateStrategy.type=Recreate": "/node/updateStrategy/type",
+    **{f"{MAX_UNAVAILABLE}={bad}": "/maxUnavailable" for bad in (0, -1, "0%", "101%", "ten")},
+    "node.podDisruptionBudget.maxUnavailable=-1": "/node/podDisruptionBudget/maxUnavailable",
+    "node.podDisruptionBudget.enabled=true,node.kind=DaemonSet": "needs node.kind=StatefulSet",
+    "node.priorityClassName=high,node.lowPriority=true": "needs node.lowPriority=false",
+    "gateway.priorityClassName=High": "/gateway/priorityClassName",
+    "node.podLabels.a=1": "/node/podLabels/a",
+    r"gateway.podLabels.app\.kubernetes\.io/component=node": "selects the pods",
+    "node.topologySpreadConstraints[0].maxSkew=1": "/node/topologySpreadConstraints/0",
+    "node.extraVolumes[0].name=data": "the chart's name data",
+    "gateway.extraVolumes[0].name=api-key": "the chart's name api-key",
+    "node.extraVolumeMounts[0].name=models": "/node/extraVolumeMounts/0",
 }
 
 
@@ -150,6 +185,59 @@ class ChartTest:
         self.add_namespace(NAMESPACE, "restricted")
         self.add_namespace("trusted", "privileged")
 
+    def render(self, *values: str) -> dict[str, JSON]:
+        """Each object's `spec` by KIND/NAME, before the API server adds or drops fields."""
+        manifest = self.work / "rendered.yaml"
+        manifest.write_text(self.helm("template", "bored", CHART, *REQUIRED, *values))
+        form = "jsonpath={.kind}/{.metadata.name} {.spec}{'\\n'}"
+        lines = self.cluster.kubectl("create", "--dry-run=client", f"-f={manifest}", "-o", form)
+        objects = (line.partition(" ") for line in lines.splitlines())
+        return {name: json.loads(spec) for name, _, spec in objects if spec}
+
+    def render_the_values_of_pods(self) -> None:
+        for kind in ("StatefulSet", "DaemonSet"):
+            choice = f"--set=node.kind={kind}"
+            plain = self.render(choice)
+            rendered = self.render(choice, *pod_values("node"), *pod_values("gateway"))
+            workloads = {"node": f"{kind}/bored-node", "gateway": "StatefulSet/bored-gateway"}
+            for component, name in workloads.items():
+                wanted = plain[name]
+                labels, pod = wanted["template"]["metadata"]["labels"], wanted["template"]["spec"]
+                labels |= {"example.org/team": component, "billed": "true"}
+                pod["priorityClassName"] = f"{component}-class"
+                own = SPREAD | {"labelSelector": wanted["selector"]}
+                pod["topologySpreadConstraints"] = [own, SELECTIVE_SPREAD]
+                pod.setdefault("volumes", []).append(VOLUME | {"name": component})
+                pod["containers"][0]["volumeMounts"].append(MOUNT | {"name": component})
+                expect(rendered[name] == wanted, f"{name} is {rendered[name]}, not {wanted}")
+
+    def render_update_strategies(self) -> None:
+        on_delete = {"type": "OnDelete", "rollingUpdate": None}
+        for kind, rest in (("StatefulSet", {"partition": 0}), ("DaemonSet", {})):
+
+            def rolling(count: int | str, rest: JSON = rest) -> JSON:
+                return {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": count} | rest}
+
+            for values, wanted in (
+                ([], rolling("10%")),
+                ([f"--set={MAX_UNAVAILABLE}=25%"], rolling("25%")),
+                ([f"--set={MAX_UNAVAILABLE}=50"], rolling(50)),
+                (["--set=node.updateStrategy.type=OnDelete"], on_delete),
+                (["--set=node.updateStrategy=null,node.podDisruptionBudget=null"], None),
+            ):
+                spec = self.render(f"--set=node.kind={kind}", *values)[f"{kind}/bored-node"]
+                found = spec.get("updateStrategy")
+                expect(found == wanted, f"a {kind} with {values} has the strategy {found}")
+
+    def render_disruption_budgets(self) -> None:
+        name, value = "PodDisruptionBudget/bored-node", "--set=node.podDisruptionBudget"
+        expect(name not in self.render(), "there is a budget by default")
+        for values, count in (([], "10%"), ([f"{value}.maxUnavailable=2"], 2)):
+            rendered = self.render(f"{value}.enabled=true", *values)
+            selector = rendered["StatefulSet/bored-node"]["selector"]
+            wanted = {"maxUnavailable": count, "selector": selector}
+            expect(rendered.get(name) == wanted, f"the budget is {rendered.get(name)}")
+
     def create_a_fleet_and_its_secrets(self) -> None:
         self.administer("fleet", "new", "lab")
         self.add_secret("nodes", "invite", self.administer("fleet", "invite", "--name=nodes"))
@@ -170,6 +258,8 @@ class ChartTest:
             spec = self.cluster.admit(pod_of(self.workload(name)))["spec"]
             images = {each["image"] for each in spec["initContainers"] + spec["containers"]}
             expect(images == {"registry.example/boredmesh:2"}, f"{name} has the images {images}")
+        on_delete = "--set=node.updateStrategy.type=OnDelete"
+        self.helm("upgrade", "bored", CHART, "--reuse-values", on_delete)
         self.helm("rollback", "bored", "1")
         expect(self.workload("bored-node")["spec"] == installed, "the rollback left changes")
         release = self.helm("get", "all", "bored")
@@ -177,12 +267,15 @@ class ChartTest:
 
     def admit_the_pods_of_other_values(self) -> None:
         longest = "a" * 44
+        for component in ("node", "gateway"):
+            self.cluster.kubectl("create", "priorityclass", f"{component}-class", "--value=1")
         self.helm("install", longest, CHART, *REQUIRED, *EVERYTHING)
         nodes = self.workload(f"{longest}-node")
         wanted = {"BORED_MEMORY": "8000000000", "BORED_NO_RELAY": "true", "A": 'b: "c"'}
         expect(wanted.items() <= variables(nodes).items(), f"wrong variables: {variables(nodes)}")
         self.cluster.admit(pod_of(nodes))
         self.cluster.admit(pod_of(self.workload(f"{longest}-gateway")))
+        self.workload(f"{longest}-node", "poddisruptionbudget")
         self.helm("uninstall", longest)
         self.helm("install", "idle", CHART, *REQUIRED[:2], *IDLE, "--set=gateway.enabled=false")
         spec = self.cluster.admit(pod_of(self.workload("idle-node", "daemonset")))["spec"]
@@ -253,6 +346,25 @@ class ChartTest:
         self.customer_key = output(self.gateway.execute("bored", "api-key", "add", "acme")).strip()
         until("the customer's key works", lambda: self.chat(self.customer_key)[0] == 200)
 
+    def apply_a_policy_and_export_vouchers(self) -> None:
+        """Follows the steps in kubernetes.md."""
+        policy, copy = self.work / "policy.json", self.work / "gateway.vouchers"
+        terms = {"currency": "EUR", "price": "0.02", "payout": "0.014", "gateways": ["gateway"]}
+        policy.write_text(json.dumps({"payment": terms}))
+        peer = f"--peer={self.nodes[0].address}:7777"
+        applied = self.administer("fleet", "apply", str(policy), peer)
+        expect("confirmed policy 1" in applied, f"the policy did not arrive: {applied}")
+        path = "/data/gateway.vouchers"
+
+        def has_vouchers() -> bool:
+            self.chat(self.customer_key)
+            result = self.gateway.execute("bored", "fleet", "export", path, "--json")
+            return bool(json.loads(output(result))["vouchers"])
+
+        until("the gateway exports a voucher", has_vouchers, 120)
+        copy.write_bytes(base64.b64decode(output(self.gateway.execute("base64", path))))
+        self.administer("fleet", "import", str(copy))
+
     def replace_every_pod(self) -> None:
         """The new pods have new addresses, the nodes have a new invite code, and fsGroup has
         made all keys group-readable."""
@@ -297,6 +409,9 @@ class ChartTest:
 STEPS = (
     ChartTest.lint_and_refuse_bad_values,
     ChartTest.start_the_api_server,
+    ChartTest.render_the_values_of_pods,
+    ChartTest.render_update_strategies,
+    ChartTest.render_disruption_budgets,
     ChartTest.create_a_fleet_and_its_secrets,
     ChartTest.install_upgrade_and_roll_back,
     ChartTest.admit_the_pods_of_other_values,
@@ -304,6 +419,7 @@ STEPS = (
     ChartTest.form_a_mesh,
     ChartTest.complete_a_chat,
     ChartTest.add_a_customer,
+    ChartTest.apply_a_policy_and_export_vouchers,
     ChartTest.replace_every_pod,
     ChartTest.fail_the_probe_of_a_stuck_node,
     ChartTest.need_the_init_container,

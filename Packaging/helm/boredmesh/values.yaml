@@ -14,6 +14,14 @@ node:
   kind: StatefulSet
   # The number of nodes in a StatefulSet.
   replicas: 3
+  # How an upgrade replaces nodes: RollingUpdate, or OnDelete for only those whose pods you delete.
+  # maxUnavailable is a number or a percentage. A StatefulSet replaces one node at a time unless the
+  # cluster has the feature gate MaxUnavailableStatefulSet.
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {maxUnavailable: 10%}
+  # Limits how many nodes of a StatefulSet can be evicted at once, as a number or a percentage.
+  podDisruptionBudget: {enabled: false, maxUnavailable: 10%}
   # When to serve requests: always, or auto for only while the machine is idle.
   run: always
   # The volume of each node in a StatefulSet, for its key, ledger and models. Kubernetes refuses
@@ -27,6 +35,8 @@ node:
   hostNetwork: false
   # Create a PriorityClass with which nodes give way to other pods and never preempt one.
   lowPriority: false
+  # An existing PriorityClass, instead of lowPriority.
+  priorityClassName: ""
   # By default, a node uses half of its memory limit for weights.
   resources:
     requests: {cpu: 1}
@@ -36,9 +46,15 @@ node:
   # Names of Secrets whose keys become environment variables, such as HF_TOKEN.
   envSecrets: []
   podAnnotations: {}
+  podLabels: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  # A constraint without a labelSelector counts the nodes of this release.
+  topologySpreadConstraints: []
+  # More volumes for the pod, and where its main container mounts them.
+  extraVolumes: []
+  extraVolumeMounts: []
 
 gateway:
   enabled: true
@@ -60,6 +76,11 @@ gateway:
   env: {}
   envSecrets: []
   podAnnotations: {}
+  podLabels: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  priorityClassName: ""
+  topologySpreadConstraints: []
+  extraVolumes: []
+  extraVolumeMounts: []

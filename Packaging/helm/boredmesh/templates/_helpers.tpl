@@ -34,8 +34,15 @@ labels:
 {{- end }}
 
 {{- define "boredmesh.podMetadata" -}}
+{{- $selector := include "boredmesh.selector" . -}}
 labels:
-  {{- include "boredmesh.selector" . | nindent 2 }}
+  {{- $selector | nindent 2 }}
+  {{- range $name, $value := (get .root.Values .component).podLabels }}
+  {{- if hasKey (fromYaml $selector) $name }}
+  {{- fail (printf "%s.podLabels must not contain %s, which selects the pods." $.component $name) }}
+  {{- end }}
+  {{ quote $name }}: {{ quote $value }}
+  {{- end }}
 {{- with (get .root.Values .component).podAnnotations }}
 annotations:
   {{- toYaml . | nindent 2 }}
@@ -69,6 +76,17 @@ imagePullSecrets:
 {{ $field }}:
   {{- toYaml . | nindent 2 }}
 {{- end }}
+{{- end }}
+{{- with $values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with $values.topologySpreadConstraints }}
+{{- $own := dict "matchLabels" (include "boredmesh.selector" $ | fromYaml) }}
+topologySpreadConstraints:
+  {{- range . }}
+  {{- /* Without a selector, a constraint would count no pods and so have no effect. */}}
+  - {{ hasKey . "labelSelector" | ternary . (merge (dict "labelSelector" $own) .) | toJson }}
+  {{- end }}
 {{- end }}
 initContainers:
   # Applying fsGroup makes files group-readable, and the program refuses a key that is. Some storage
@@ -141,6 +159,17 @@ env:
 {{- with get $remedies .name }}
 {{- fail (printf "%s.env must not contain %s. %s" $.component $.name .) }}
 {{- end }}
+{{- end }}
+
+{{/* The entries that a component's values add to its pod's `volumes`. */}}
+{{- define "boredmesh.extraVolumes" -}}
+{{- $values := get .root.Values .component }}
+{{- range $values.extraVolumes }}
+{{- if or (eq .name "data") (and (eq .name "api-key") (eq $.component "gateway")) }}
+{{- fail (printf "%s.extraVolumes must not use the chart's name %s." $.component .name) }}
+{{- end }}
+{{- end }}
+{{- toYaml $values.extraVolumes }}
 {{- end }}
 
 {{- define "boredmesh.volumeClaim" -}}

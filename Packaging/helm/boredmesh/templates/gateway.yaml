@@ -56,6 +56,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: api-key, mountPath: /run/bored, readOnly: true}
+          {{- with $gateway.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           # /health needs no API key, and succeeds whatever the state of the mesh.
           startupProbe:
             httpGet: {path: /health, port: http}
@@ -75,4 +78,7 @@ spec:
             defaultMode: 288
             items:
               - {key: {{ quote $gateway.apiKeySecret.key }}, path: api-key}
+        {{- if $gateway.extraVolumes }}
+        {{- include "boredmesh.extraVolumes" $context | nindent 8 }}
+        {{- end }}
 {{- end }}

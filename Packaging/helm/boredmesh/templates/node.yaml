@@ -5,6 +5,14 @@
 {{- if and $isStateful $node.hostPath }}
 {{- fail "node.hostPath needs node.kind=DaemonSet. A StatefulSet uses node.storage." }}
 {{- end }}
+{{- if and $node.lowPriority $node.priorityClassName }}
+{{- fail "node.priorityClassName needs node.lowPriority=false." }}
+{{- end }}
+{{- /* `helm upgrade --reuse-values` omits the values that the installed chart did not have. */}}
+{{- $budget := $node.podDisruptionBudget | default dict }}
+{{- if and $budget.enabled (not $isStateful) }}
+{{- fail "node.podDisruptionBudget needs node.kind=StatefulSet. Drains skip a DaemonSet." }}
+{{- end }}
 {{- /* A PriorityClass has no namespace, so its name includes that of the release. */}}
 {{- $priority := printf "%s.%s" $name .Release.Namespace -}}
 # Resolves to the addresses of all nodes, including those that are still starting.
@@ -30,6 +38,20 @@ spec:
       {{- include "boredmesh.selector" $context | nindent 6 }}
   # Gives an upgraded node time to load its layers before the next one stops.
   minReadySeconds: 30
+  {{- with $node.updateStrategy }}
+  updateStrategy:
+    type: {{ .type }}
+    {{- if eq .type "RollingUpdate" }}
+    rollingUpdate:
+      maxUnavailable: {{ dig "rollingUpdate" "maxUnavailable" 1 . | toJson }}
+      {{- if $isStateful }}
+      # If Kubernetes set this default, Helm could not remove it in a change to OnDelete.
+      partition: 0
+      {{- end }}
+    {{- else }}
+    rollingUpdate: null
+    {{- end }}
+  {{- end }}
   {{- if $isStateful }}
   serviceName: {{ $name }}
   replicas: {{ int $node.replicas }}
@@ -62,6 +84,9 @@ spec:
             - {name: mesh, containerPort: 7777, protocol: UDP}
           volumeMounts:
             - {name: data, mountPath: /data}
+          {{- with $node.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
           startupProbe:
             {{- include "boredmesh.nodeProbe" . | nindent 12 }}
             periodSeconds: 5
@@ -70,15 +95,32 @@ spec:
             {{- include "boredmesh.nodeProbe" . | nindent 12 }}
             periodSeconds: 30
             failureThreshold: 4
-      {{- if not $isStateful }}
+      {{- if or (not $isStateful) $node.extraVolumes }}
       volumes:
+        {{- if not $isStateful }}
         - name: data
           {{- if $node.hostPath }}
           hostPath: {path: {{ quote $node.hostPath }}, type: Directory}
           {{- else }}
           emptyDir: {}
           {{- end }}
+        {{- end }}
+        {{- if $node.extraVolumes }}
+        {{- include "boredmesh.extraVolumes" $context | nindent 8 }}
+        {{- end }}
       {{- end }}
+{{- if $budget.enabled }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  {{- include "boredmesh.metadata" $context | nindent 2 }}
+spec:
+  maxUnavailable: {{ toJson $budget.maxUnavailable }}
+  selector:
+    matchLabels:
+      {{- include "boredmesh.selector" $context | nindent 6 }}
+{{- end }}
 {{- if $node.lowPriority }}
 ---
 apiVersion: scheduling.k8s.io/v1
