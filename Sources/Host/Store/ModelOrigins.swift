@@ -3,8 +3,8 @@ import Platform
 public import Primitives
 import Wire
 
-/// Where models came from. The repository from which one was downloaded can serve as its name, as in
-/// Ollama.
+/// Where models came from. The repository from which one was downloaded can serve as its name, as
+/// in Ollama.
 extension ModelStore {
     func originMark(_ digest: Digest) -> String { "\(manifestsPath)/\(digest).origin" }
     func modelTypeMark(_ digest: Digest) -> String { "\(manifestsPath)/\(digest).type" }

@@ -27,7 +27,7 @@ struct AttentionHeads {
 
     /// Starts a backward pass.
     func clearSharedGradients() {
-        for own in shared.values { own.gradient.clear() }
+        for layer in weights.shape.lendingLayers { shared[layer]?.gradient.clear() }
     }
 
     /// Returns the heads of the sequence that has `rows` of a pass. They are valid until the next
