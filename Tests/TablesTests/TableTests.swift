@@ -56,6 +56,21 @@ struct TableTests {
         #expect(try read(" a \r\n\r\nb\rc\n\n", as: "x.txt") == [#"1 "a""#, #"3 "b""#, #"4 "c""#])
     }
 
+    @Test func `the headers that pandas writes hide no row`() throws {
+        #expect(try read(",text\n1,text\n,text\n", as: "x.csv") == [#"2 {"1":"1","text":"text"}"#])
+        #expect(try read(",0,1\n0,a,b\n", as: "x.csv") == [#"2 {"index":"0","0":"a","1":"b"}"#])
+        #expect(
+            try read(#"{"text":{"0":"a"}}"#, as: "x.json") == ["1 The table is stored by columns.!"]
+        )
+    }
+
+    @Test func `values that share a line are numbered`() throws {
+        func items(_ text: String) throws -> [Int?] {
+            try rows(Array(text.utf8), as: "x.json", partSize: 64).map(\.item)
+        }
+        #expect(try items(#"["a", "b"]"#) == [1, 2] && items("[\n {},\n {}\n]") == [nil, nil])
+    }
+
     @Test func `tables are read as people and spreadsheets write them`() throws {
         let expected = #"{"id":"1","text":"a, b"}"#
         let files = [

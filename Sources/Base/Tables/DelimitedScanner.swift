@@ -16,6 +16,8 @@ struct DelimitedScanner: RowScanner {
     private let hasHeader: Bool
     /// The columns' names, once the first row has been read.
     private var names: [String]?
+    /// The cells of the header, if the file has one.
+    private var header: [String]?
     /// Whether a space follows each separator of the header, and so is not part of any cell.
     private var isSpaced = false
 
@@ -50,13 +52,22 @@ struct DelimitedScanner: RowScanner {
                 let strings = cells.compactMap { String(validating: $0, as: UTF8.self) }
                 guard strings.count == cells.count else { throw .notUTF8 }
                 if names == nil {
-                    names = try Self.names(hasHeader ? cells : cells.map { _ in [] })
-                    isSpaced = hasHeader && cells.dropFirst().allSatisfy { $0.first == 0x20 }
-                    if hasHeader { continue }
+                    // pandas numbers the columns that have no names, after its index.
+                    let numbers = strings.dropFirst(strings[0].isEmpty ? 1 : 0)
+                    let isNumbered = numbers.elementsEqual((0..<numbers.count).map(String.init))
+                    let isHeader = hasHeader || isNumbered && strings.count > 1
+                    var named = isHeader ? cells : cells.map { _ in [] }
+                    if isNumbered, strings[0].isEmpty { named[0] = ArraySlice("index".utf8) }
+                    names = try Self.names(named)
+                    isSpaced = isHeader && cells.dropFirst().allSatisfy { $0.first == 0x20 }
+                    if isHeader {
+                        header = strings
+                        continue
+                    }
                 }
                 row.hidesOthers = false
                 // Concatenated files repeat their header.
-                if hasHeader, names?.count ?? 0 > 1, strings == names { continue }
+                if strings.count > 1, strings == header { continue }
                 row.value = .success(try object(of: strings))
             } catch {
                 row.value = .failure(error)

@@ -17,6 +17,9 @@ struct JSONScanner: RowScanner {
     /// Whether `[` may open an array of records, which it can't among JSON Lines.
     private var mayOpenArray = true
 
+    private static let byColumns = RowProblem(
+        "The table is stored by columns.", "In pandas, write it with to_json(orient='records').")
+
     init(startsRow: @escaping (JSONValue) -> Bool) { self.startsRow = startsRow }
 
     mutating func next(in text: [UInt8]) -> TableRow? {
@@ -34,9 +37,15 @@ struct JSONScanner: RowScanner {
         let isDelimited = isOpening(text[index]) || isInArray
         let balanced = isDelimited ? endOfValue(at: index, in: text) : nil
         let end = balanced ?? endOfDamage(in: text)
+        let startsLine = isFirstOnLine && !(isInArray && column > indentation)
         var row = TableRow(
-            line: line, item: isFirstOnLine ? nil : count, value: parse(text[index..<end]))
+            line: line, item: startsLine ? nil : count, value: parse(text[index..<end]))
         row.hidesOthers = balanced == nil && isInArray && column > indentation
+        if count == 1, let columns = try? row.value.get().object?.values, !columns.isEmpty,
+            columns.allSatisfy({ $0["0"] != nil })
+        {
+            (row.value, row.hidesOthers) = (.failure(Self.byColumns), true)
+        }
         advance(to: end, in: text)
         isFirstOnLine = false
         return row

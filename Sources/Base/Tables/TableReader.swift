@@ -102,6 +102,14 @@ public struct TableReader {
         return header.contains(0x09) ? .tsv : .csv
     }
 
+    /// Whether a file that was taken for plain text has the same number of tabs in its first lines.
+    public var mayBeTSV: Bool {
+        guard format == .plain else { return false }
+        let lines = window.bytes.prefix(1 << 16).split(separator: lineFeed).prefix(20)
+        let counts = lines.dropLast(window.isComplete ? 0 : 1).map { trimmed($0).count { $0 == 9 } }
+        return counts.count > 1 && counts.allSatisfy { $0 > 0 && $0 == counts[0] }
+    }
+
     /// Returns the next row, or nil after the last one, and after one that hides the others.
     public mutating func next() throws(TableError) -> TableRow? {
         while !hasEnded {

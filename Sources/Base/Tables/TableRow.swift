@@ -11,6 +11,9 @@ public struct TableRow: Sendable {
     public var value: Result<JSONValue, RowProblem>
     /// Whether the row is damaged so that those after it can't be found.
     public var hidesOthers = false
+
+    /// Where the row is, for the start of a message.
+    public var place: String { "Line \(line)" + (item.map { ", item \($0)" } ?? "") }
 }
 
 /// What is wrong with a row, as one sentence for the cause and one for the remedy.

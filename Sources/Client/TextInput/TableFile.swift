@@ -31,7 +31,11 @@ private final class InputFile {
     init(_ path: String) throws(TableError) {
         name = path == "-" ? "Standard input" : path
         guard !Files.isDirectory(path) || path == "-" else {
-            throw TableError("\(path) is a directory. Give one file.")
+            let isArrow = Files.list(path).contains {
+                $0.hasSuffix(".arrow") || $0 == "dataset_dict.json"
+            }
+            let remedy = isArrow ? "Save the dataset with to_parquet()." : "Give one file."
+            throw TableError("\(path) is a directory. \(remedy)")
         }
         do throws(SystemError) { file = try File(path == "-" ? "/dev/null" : path, O_RDONLY) } catch
         {

@@ -18,6 +18,8 @@ public struct TextRows {
 
     public struct Row: Sendable {
         public let line: Int
+        /// The row's number in a JSON file, if it shares its line.
+        public let item: Int?
         /// A string or an integer.
         public let id: JSONValue?
         public let text: String
@@ -46,6 +48,11 @@ public struct TextRows {
                 "\(table.name) is plain text, which has no columns. If it is a table, add --format "
                     + "json, csv or tsv.")
         }
+        guard layout.format != nil || !table.mayBeTSV else {
+            throw TableError(
+                "\(table.name) has tabs as a table does. Add --format tsv and --column, or "
+                    + "--format plain to take each line as it is.")
+        }
     }
 
     public var name: String { table.name }
@@ -53,10 +60,10 @@ public struct TextRows {
     public mutating func next() throws(TableError) -> Row? {
         while let row = try table.next() {
             if !hasColumns, let object = try? row.value.get().object { try findColumns(in: object) }
-            do throws(RowProblem) { return try read(row.value.get(), line: row.line) } catch {
+            do throws(RowProblem) { return try read(row) } catch {
                 skippedCount += 1
                 if layout.skipsBadRows, !row.hidesOthers { continue }
-                var sentences = ["Line \(row.line) of \(name): \(error.cause)", error.remedy]
+                var sentences = ["\(row.place) of \(name): \(error.cause)", error.remedy]
                 if !row.hidesOthers {
                     sentences.append("To do without such rows, add --skip-bad-lines.")
                 }
@@ -100,8 +107,8 @@ public struct TextRows {
                 }
             }
             guard found.count == 1 else {
-                let byNumber =
-                    table.format == .json ? "" : ", or by its number if there is no header"
+                let hasNames = table.format == .json || keys.contains("0")
+                let byNumber = hasNames ? "" : ", or by its number if there is no header"
                 throw unclear(
                     "does not show which column has the text", "Name it with --column\(byNumber).")
             }
@@ -110,7 +117,8 @@ public struct TextRows {
         hasColumns = true
     }
 
-    private func read(_ value: JSONValue, line: Int) throws(RowProblem) -> Row {
+    private func read(_ row: TableRow) throws(RowProblem) -> Row {
+        let value = try row.value.get()
         var parts: [String] = []
         for column in hasColumns ? layout.textColumns : [""] {
             let cell = hasColumns ? value[column] ?? .null : value
@@ -125,7 +133,7 @@ public struct TextRows {
         let id = layout.idColumn.map { value[$0] ?? .null }
         switch id {
         case nil, .string, .integer:
-            return Row(line: line, id: id, text: parts.joined(separator: "\n"))
+            return Row(line: row.line, item: row.item, id: id, text: parts.joined(separator: "\n"))
         default: throw RowProblem("The ID is \(id?.kind ?? "").", "Write it as a string.")
         }
     }

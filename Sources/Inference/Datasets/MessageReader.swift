@@ -167,6 +167,10 @@ enum MessageReader {
                     "has an invalid tool call.",
                     "Give the call a 'name', and a JSON object as its 'arguments'.")
             }
+            guard !arguments.hasRoundedInteger else {
+                throw Problem(
+                    "has a tool call with an integer beyond 64 bits.", "Write it as a string.")
+            }
             calls.append(
                 .of([
                     "id": call["id"]?.string.map(JSONValue.string), "type": .string("function"),
@@ -178,6 +182,15 @@ enum MessageReader {
 }
 
 extension JSONValue {
+    /// Whether the value contains a number too large for an integer that has lost digits as a
+    /// float.
+    fileprivate var hasRoundedInteger: Bool {
+        guard case .number(let value) = self else {
+            return (array ?? object?.values ?? []).contains(where: \.hasRoundedInteger)
+        }
+        return abs(value) >= 0x1p63 && "\(value)".prefix { $0 != "e" }.count > 15
+    }
+
     /// A string, or the digits of a number, which is what tables make of a text such as "42".
     var asText: String? {
         number?.isFinite == true ? JSONText.of(self) : string

@@ -65,7 +65,7 @@ public struct JobParameters: Sendable {
                 do throws(RowProblem) {
                     source.rows.append(try values(of: row.value.get(), named: source.names))
                 } catch {
-                    throw TableError("Line \(row.line) of \(path): \(error.cause) \(error.remedy)")
+                    throw TableError("\(row.place) of \(path): \(error.cause) \(error.remedy)")
                 }
                 byteCount += source.rows[source.rows.count - 1].reduce(0) {
                     $0 + 16 + $1.utf8.count

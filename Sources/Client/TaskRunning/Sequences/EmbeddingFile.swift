@@ -59,6 +59,7 @@ struct EmbeddingFile: ~Copyable {
     mutating func append(_ vector: [Float], of row: TextRows.Row) throws(SystemError) {
         var object = JSONLine()
         object.add("line", row.line)
+        if let item = row.item { object.add("item", item) }
         if let id = row.id { object.add("id", raw: JSONText.of(id)) }
         if hasArray {
             try array.write(SequenceTask.bytes(of: vector), at: arrayByteCount)

@@ -44,6 +44,7 @@ enum RerankCommand: Command {
             var line = entry.fields
             var cells = [decimal(entry.score, 6)]
             if !rows.isEmpty { line.add("line", rows[entry.index].line) }
+            if !rows.isEmpty, let item = rows[entry.index].item { line.add("item", item) }
             if let id = rows.isEmpty ? nil : rows[entry.index].id {
                 line.add("id", raw: JSONText.of(id))
                 cells.append(id.string ?? JSONText.of(id))
