@@ -70,6 +70,7 @@ function rate(perMinute) {
 }
 
 function card(job) {
+  if (job.state in endings) job = { ...job, cells: job.cells.replaceAll(">", ".") };
   const done = `${job.doneCount.toLocaleString("en")} of ${many(job.taskCount, "task")}`;
   const failed = job.failedCount ? `, ${job.failedCount.toLocaleString("en")} failed` : "";
   const pace = endings[job.state] ?? (job.reason ? `Waiting, because ${job.reason}`
