@@ -175,8 +175,8 @@ let package = Package(
             ["Primitives", "Identity", "Wire", "Accounting", "Platform", "Database"]),
         module(
             "Host/Statements",
-            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
-        module("Host/Customers", ["Primitives", "Identity", "Platform", "Database"]),
+            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger", "Customers"]),
+        module("Host/Customers", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform"]),
         module(
             "Host/Engine",
@@ -246,7 +246,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Accounting",
                 "Policies", "MeshNode", "Platform", "Store", "Ledger", "Statements", "Runtime",
-                "TextInput", "MeshSession", "Circle",
+                "TextInput", "MeshSession", "Circle", "Database", "Customers",
             ]),
         module(
             "Client/ModelMeasurement",
@@ -491,7 +491,8 @@ let package = Package(
             "Statements",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "MeshNode", "Platform", "Ledger",
-                "Statements", "TestVectors",
+                "Statements", "TestVectors", "Customers", "Policies", "Store", "Runtime",
+                "FleetAdministration",
             ]),
         support("TestGuests", ["Platform", "TestProcesses"]),
         tests(

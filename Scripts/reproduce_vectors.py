@@ -11,11 +11,16 @@ from pathlib import Path
 from conformance import VECTORS
 
 # The scripts and the files that they write, in an order in which each finds those that it reads.
-WRITERS = {"identity": ["identity", "wire"], "kademlia_pieces": ["kademlia", "pieces"]} | {
+WRITERS = {
+    "identity": ["identity", "wire"],
+    "kademlia_pieces": ["kademlia", "pieces"],
+    "policies": ["policies", "policies-2"],
+    "collection": ["collection", "collection-2"],
+} | {
     name: [name]
     for name in (
         "pipelines", "customers", "image-tokens", "records", "parity", "fleet", "invitations",
-        "circle", "policies", "accounting", "collection", "tasks", "sparse-models", "groups",
+        "circle", "accounting", "tasks", "sparse-models", "groups",
     )
 }  # fmt: skip
 # These print their file instead.

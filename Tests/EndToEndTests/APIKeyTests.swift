@@ -39,6 +39,36 @@ import Testing
         #expect(try server.complete(key).status == 401)
     }
 
+    @Test func `a key is changed and rotated, and its customer sees what is left`() throws {
+        let server = try CustomerServer(mesh)
+        let old = try server.add("acme", "--requests", "1")
+        #expect(try [old, old].map { try server.complete($0).status } == [200, 429] || hasRenewed)
+        #expect(try server.command("set", "acme", "--requests", "9", "--rate", "2").code == 0)
+        let new = try #require(try server.command("rotate", "acme").field("key")).filter {
+            $0 != "\""
+        }
+        #expect(try [old, new].map { try server.complete($0).status } == [200, 200])
+        let quota = try server.send("/v1/usage", new).json()["quota"]
+        #expect(quota?["requests_remaining"]?.integer == 6 || hasRenewed)
+        #expect(try server.command("revoke", "acme").code == 0)
+        #expect(try [old, new].map { try server.complete($0).status } == [401, 401])
+    }
+
+    @Test func `a client that retries on a second server after a crash is billed once`() throws {
+        let (first, second) = (try CustomerServer(mesh), try CustomerServer(mesh))
+        let key = try first.add("acme")
+        try eventually(within: .seconds(120), showing: second.running.output) {
+            try second.send("/v1/models", nil).status == 401
+        }
+        let run = try TestProcess.shell(
+            #"python3 Tests/Clients/retry_after_crash.py "$0" "$1" "$2" "$3""#,
+            [key, "\(first.running.processID)", "\(first.address)", "\(second.address)"])
+        second.running.stop()
+        let total = try second.listed()["total"]
+        #expect(total?["requests"]?.integer == 10, "\(run.output)")
+        #expect(run.code == 0 && "\(total?["tokens"]?.integer ?? 0)\n" == run.output)
+    }
+
     @Test func `responses stop at the quota, which outlasts a crash`() throws {
         let server = try CustomerServer(mesh, ["--alone", "--key", "mine"])
         let key = try server.add("acme", "--tokens", "60")

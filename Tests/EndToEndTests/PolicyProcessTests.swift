@@ -129,6 +129,8 @@ import Wire
             """
         #expect(try apply(untidy).output.contains("Nothing changes."))
         #expect(try apply("{}").code == 0)
+        #expect(savedPolicy(0)?.payment?.gateways.map(\.days.upperBound) == [.last])
+        #expect(try apply(untidy.replacing("\"office \"", with: "[]")).code == 0)
         let terms = try #require(savedPolicy(0)?.payment)
         #expect(
             terms.rates == [rate] && terms.gateways.map { $0.days.upperBound < .last } == [true])

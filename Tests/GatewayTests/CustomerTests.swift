@@ -73,11 +73,14 @@ struct CustomerAccessTests {
         #expect(verdict(keys, ["X-Owner-Token": "token", "x-api-key": "theirs"]) == "acme")
     }
 
-    @Test func `a customer's key opens none of the server's own routes but the mesh status`() {
+    @Test
+    func
+        `a customer's key opens none of the server's own routes but the mesh status and its usage`()
+    {
         let routes = Gateway.routes.filter {
             $0.needsKey && Gateway.builtin(method: $0.method, path: $0.path) != nil
         }
-        for route in routes where route.path != "/mesh" {
+        for route in routes where route.path != "/mesh" && route.path != "/v1/usage" {
             #expect(verdict(keys(customer()), ["x-api-key": "theirs"], path: route.path) == "403")
         }
         let both = ["x-api-key": "theirs", "X-Owner-Token": "token"]
@@ -112,51 +115,87 @@ struct QuotaTests {
         }
     }
 
-    @Test func `a request that never starts costs nothing`() throws {
+    private func use(_ count: Int, of quotas: inout Quotas, on day: CalendarDay) throws {
+        let held = try quotas.reserve(
+            prompts: [], responseCount: 1, for: id, at: UInt64(day.number) * 86_400)
+        quotas.release(held, charging: CustomerUsage(responseTokenCount: count), on: day)
+    }
+
+    @Test func `a request that fails costs nothing`() throws {
         var quotas = quotas { ($0.tokenLimit, $0.requestLimit) = (100, 2) }
-        let held = try quotas.reserve(prompts: [60], responseCount: 1, for: id, at: noon)
+        var held = try quotas.reserve(prompts: [60], responseCount: 1, for: id, at: noon)
+        quotas.begin(prompt: 0, of: &held)
         #expect(refusal(quotas, prompt: 60)?.kind == .busy(retryAfter: 5))
         #expect(refusal(quotas, prompt: 100)?.isOverQuota == true)
-        quotas.release(held)
+        quotas.release(held, on: today)
         #expect(refusal(quotas, prompt: 99) == nil)
-        #expect(quotas.takeUnsaved() == [])
     }
 
     @Test func `a response ends where it would take another request's tokens`() throws {
         var quotas = quotas { $0.tokenLimit = 100 }
         var first = try quotas.reserve(prompts: [10], responseCount: 2, for: id, at: noon)
         _ = try quotas.reserve(prompts: [49], responseCount: 1, for: id, at: noon)
-        quotas.begin(prompt: 0, of: &first, on: today)
-        quotas.begin(prompt: 0, of: &first, on: today)
-        let mayGoOn = [39, 1].map { quotas.charge(responseTokenCount: $0, to: id, on: today) }
-        #expect(mayGoOn == [true, false])
+        quotas.begin(prompt: 0, of: &first)
+        quotas.begin(prompt: 0, of: &first)
+        let mayContinue = [39, 1].map {
+            quotas.take(responseTokenCount: $0, for: &first, on: today)
+        }
+        #expect(mayContinue == [true, false])
         #expect(
-            quotas.takeUnsaved().map(\.usage) == [
-                CustomerUsage(requestCount: 1, promptTokenCount: 10, responseTokenCount: 40)
-            ])
+            first.taken
+                == CustomerUsage(requestCount: 1, promptTokenCount: 10, responseTokenCount: 40))
     }
 
     @Test(arguments: [Customer.Period.day, .month])
-    func `a quota renews at the time that its error names`(period: Customer.Period) {
+    func `a quota renews at the time that its error names`(period: Customer.Period) throws {
         var quotas = quotas { ($0.tokenLimit, $0.period) = (10, period) }
-        _ = quotas.charge(responseTokenCount: 10, to: id, on: today)
+        try use(10, of: &quotas, on: today)
         #expect(refusal(quotas)?.kind == .busy(retryAfter: 43_200))
         #expect(refusal(quotas)?.message.contains("2027-02-01") == true)
         #expect(refusal(quotas, at: noon - 40 * 86_400) != nil)
         #expect(refusal(quotas, at: noon + 43_200) == nil)
-        _ = quotas.charge(responseTokenCount: 10, to: id, on: today + 1)
+        try use(10, of: &quotas, on: today + 1)
         #expect((refusal(quotas, at: noon + 2 * 86_400) == nil) == (period == .day))
     }
 
     @Test func `usage that could not be saved still counts after the keys are read again`() {
-        var quotas = quotas { $0.tokenLimit = 10 }
-        _ = quotas.charge(responseTokenCount: 3, to: id, on: today)
-        let unsaved = quotas.takeUnsaved()
-        _ = quotas.charge(responseTokenCount: 2, to: id, on: today)
-        quotas.keepUnsaved(unsaved)
+        var quotas = Quotas()
         quotas.load(
             [(customer { $0.tokenLimit = 10 }, CustomerUsage(promptTokenCount: 2))], on: today)
+        for day in [today, today + -40] {
+            quotas.add(unsaved: CustomerUsage(promptTokenCount: 5), of: id, on: day)
+        }
         #expect(refusal(quotas, prompt: 2) == nil && refusal(quotas, prompt: 3) != nil)
-        #expect(quotas.takeUnsaved().map(\.usage.tokenCount) == [5])
+    }
+}
+
+/// Tests how customers share the API server's places.
+struct CustomerAdmissionTests {
+    private func admitted(
+        _ count: Int, of customer: Customer, to admission: inout CustomerAdmission,
+        at now: Instant = .origin
+    ) -> Int {
+        (0..<count).count { _ in (try? admission.open(for: customer, at: now)) != nil }
+    }
+
+    @Test func `bursts leave places for the next customer`() {
+        var admission = CustomerAdmission(capacity: 256)
+        let counts = (1...3).map {
+            admitted(
+                300, of: Customer(id: CustomerID(rawValue: $0), name: "", keyHash: nil),
+                to: &admission)
+        }
+        #expect(counts == [128, 64, 32])
+    }
+
+    @Test func `a key's own limits on concurrency and rate apply`() {
+        var admission = CustomerAdmission(capacity: 256)
+        let limited = customer { ($0.concurrentLimit, $0.rateLimit) = (2, 3) }
+        var counts = [admitted(5, of: limited, to: &admission)]
+        for _ in 0..<2 { admission.close(for: id) }
+        for seconds in [0, 19, 20] {
+            counts.append(admitted(5, of: limited, to: &admission, at: .origin + .seconds(seconds)))
+        }
+        #expect(counts == [2, 1, 0, 1])
     }
 }

@@ -49,6 +49,21 @@ import Wire
         #expect(second.count == 1 && !first.contains(second[0]))
     }
 
+    @Test mutating func `a survey for a collection asks more than 4,096 nodes, however slow`() {
+        survey = Survey(answered: [], nodeLimit: 100_000, at: .origin)
+        survey.take((1...5_000).map { state($0) })
+        var (dialed, milliseconds) = (0, 0)
+        while !survey.isDone {
+            for case .dial(let record) in next(at: milliseconds) {
+                survey.statesArrived(from: record.id)
+                dialed += 1
+            }
+            milliseconds += 2_000
+        }
+        #expect(dialed == 5_000 && survey.states.count == 5_000)
+        #expect(.milliseconds(milliseconds) > Limits.surveyTime)
+    }
+
     @Test mutating func `the newest state of a node is kept`() {
         survey.take([2, 3, 1].map { state(2, sequence: $0) })
         #expect(survey.states == [state(2, sequence: 3)])

@@ -23,8 +23,9 @@ import Wire
         #expect(prices(0) == [nil, 10, 10, 10, nil])
         #expect(prices(1) == [nil, nil, nil, 10, 20])
         #expect(try plan(20, [1, 1]).applied(to: second, on: start + 9) == second)
-        // A change that is taken back on the same day leaves no rate behind.
-        #expect(try plan(10, [0]).applied(to: second, on: start + 5).rates == first.rates)
+        // A change that is taken back on the same day never applies.
+        #expect(
+            try plan(10, [0]).applied(to: second, on: start + 5).rates.map(\.price) == [10, 10])
     }
 
     @Test(arguments: [(-3, 0), (0, 0), (2, 2), (5, 5)])

@@ -20,10 +20,11 @@ private func filled(_ byte: UInt8) -> Bytes32 { Bytes32([UInt8](repeating: byte,
         current.models = [.init(Digest(filled(3)), replicaCount: 3)]
         (current.hours, current.memoryByteLimit) = ([.init(start: 1_320, end: 420)], 8 << 30)
         let rollout = Rollout(current: current, percent: 25)
-        let terms = try PaymentPlan(
+        var terms = try PaymentPlan(
             currency: "EUR", price: 20_000, payout: 14_000, gateways: [NodeID(filled(2))],
             servesOnlyGateways: true
         ).applied(to: nil, on: #require(CalendarDay("2027-01-01")))
+        terms.details = nil
         let policy = SignedPolicy(
             sequence: 7, payment: terms, rules: rollout.encoded,
             fleet: NodeKeys(onlySigningWith: filled(1)))

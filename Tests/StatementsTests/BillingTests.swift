@@ -80,9 +80,9 @@ struct BillingTests {
             return try office.export(Array(all[(30 * index)...].prefix(40)), names: [name])
         }
         let other = try Office()
-        _ = try office.books.importFiles(files)
-        _ = try other.books.importFiles((files + files).shuffled(using: &random))
-        #expect(try other.books.importFiles(files).counts.added == 0)
+        _ = try office.books.importFiles(files, on: .last)
+        _ = try other.books.importFiles((files + files).shuffled(using: &random), on: .last)
+        #expect(try other.books.importFiles(files, on: .last).counts.added == 0)
         #expect(try office.bill() == other.bill())
         #expect(try office.files() == other.files())
         #expect(try office.table("invoices.csv")[1][2] == "name 3")
@@ -117,7 +117,7 @@ struct BillingTests {
         try office.add([Office.voucher(1_000), Office.voucher(2_000, day: 20)])
         office.terms.gateways[0].days = .first...Office.newYear
         let totals = try office.bill()
-        #expect(totals.milliunits == 1_000 && totals.withheldMilliunits == 2_000)
+        #expect(totals.milliunits == 1_000 && totals.unpaid.map(\.milliunits) == [2_000])
         office.terms.gateways[0].days = .first ... .last
         try office.add([Office.voucher(2_500, day: 20)])
         #expect(try office.bill().milliunits == 1_000)
@@ -142,13 +142,13 @@ struct BillingTests {
         let files = [
             mixed, cut, try office.export([], of: foreign), office.path + "/absent", #filePath,
         ]
-        let (counts, problems) = try office.books.importFiles(files)
+        let (counts, problems) = try office.books.importFiles(files, on: .last)
         #expect(counts.added == 2 && counts.forged == 3)
         #expect(counts.ignored == 2 && counts.customers == 0)
         let causes = ["invalid signature", "truncated", "from fleet", "Cannot read", "not written"]
         #expect(problems.count == 5 && zip(problems, causes).allSatisfy { $0.contains($1) })
         let totals = try office.bill()
-        #expect(totals.milliunits == 1_020 && totals.withheldMilliunits == 0)
+        #expect(totals.milliunits == 1_020 && totals.unpaid.map(\.milliunits) == [9_000])
     }
 
     @Test(arguments: [1, 30, 1_000]) func `colluders gain nothing`(count: Int) throws {
@@ -167,10 +167,11 @@ struct BillingTests {
                     payer: payer(index))
             }
         }
-        // Members who sign for each other change no file.
+        // Members who sign for each other only show up as unpaid.
         try office.add(vouchers { ring[($0 + 1) % count] })
         try office.bill(closes: false)
-        #expect(try office.files() == honest)
+        #expect(
+            try office.files().filter { honest[$0.key] != $0.value }.map(\.key) == ["unpaid.csv"])
         // As customers of their own nodes, they pay 3 for every 2 that they get.
         try office.add(vouchers { _ in Office.gateway })
         try office.bill(closes: false)
@@ -199,7 +200,8 @@ struct BillingTests {
         let rows = try office.table("payouts.csv")
         #expect(rows.map { $0[2] } == plain + risky.map { "'" + $0 })
         let written = try office.files().keys.sorted()
-        #expect(written == ["invoices.csv", "payouts.csv", "statements"] + rows.map { $0[7] })
+        #expect(written.filter { $0.hasPrefix("statements/") } == rows.map { $0[7] })
+        #expect(written.count == rows.count + 7)
         #expect(
             try office.table("invoices.csv").map { [$0[1], $0[2]] } == [
                 ["'0000000000000000", "Own use"], ["'00000000000012e5", "'00000000000012e5"],
@@ -211,7 +213,7 @@ struct BillingTests {
         try office.bill()
         let statement = try OwnerStatement(at: office.statementPath(), of: Office.fleet)
         func check(_ terms: PaymentTerms?) throws -> StatementCheck {
-            try StatementCheck(statement, ledgerIn: office.path, terms: terms)
+            try StatementCheck(statement, ledgerIn: office.path, terms: terms, on: office.today)
         }
         // Another member's voucher, another month's and a payer's that is no gateway don't count.
         try office.book([
@@ -219,8 +221,9 @@ struct BillingTests {
             Office.voucher(9, by: .seeded(7)),
         ])
         let first = try check(office.terms)
+        #expect(first.unpaid.map(\.reason) == [.notGateway])
         #expect(!first.isShort && first.days.values.map(\.restored).sorted() == [700, 1_000])
-        try first.restore(toLedgerIn: office.path)
+        try first.restore(toLedgerIn: office.path, of: Office.fleet)
         #expect(try check(nil).days.values.allSatisfy { $0.restored == 0 && $0.missing == 0 })
         var better = office.terms
         better.rates[0].payout += 500_000
@@ -248,12 +251,10 @@ struct BillingTests {
         }
     }
 
-    @Test func `a collection resumes where it ended, unless the gateways have changed`() throws {
+    @Test func `a collection resumes where it ended`() throws {
         let (node, today) = (Office.member(4), Office.newYear + 20)
         #expect(try office.books.firstUncollectedDay(of: node, today: today) == .first)
         _ = try office.books.add([], from: node, before: Office.newYear + 10)
         #expect(try office.books.firstUncollectedDay(of: node, today: today) == Office.newYear + 9)
-        office.terms.gateways.append(.init(member: node))
-        #expect(try office.books.firstUncollectedDay(of: node, today: today) == .first)
     }
 }

@@ -20,13 +20,16 @@ final class Office {
         currency: "EUR", rates: [.init(from: .first, price: 3_000_000, payout: 2_000_000)],
         gateways: [.init(member: gateway.id)])
     var memberNames: [NodeID: String] = [:]
+    var owners: [NodeID: String] = [:]
+    var today = newYear + 400
+    var outputName = "output"
     private let place: TemporaryDirectory
     private var fileCount = 0
 
     init() throws { place = try TemporaryDirectory(prefix: "bored-tests") }
 
     var path: String { place.path }
-    var output: String { path + "/output" }
+    var output: String { path + "/" + outputName }
     var books: FleetBooks {
         get throws { try FleetBooks(in: path, fleet: Self.fleet, terms: terms) }
     }
@@ -50,19 +53,24 @@ final class Office {
     }
 
     /// Writes an export file, and returns its path.
-    func export(_ vouchers: [Voucher], names: [CustomerName] = [], of fleet: Fleet = fleet) throws
+    func export(
+        _ vouchers: [Voucher], names: [CustomerName] = [], usage: [UsagePage] = [],
+        of fleet: Fleet = fleet
+    ) throws
         -> String
     {
         fileCount += 1
         var pages = [vouchers]
         let file = path + "/export\(fileCount)"
-        try ExportFile.write(to: file, fleet: fleet, customers: names) { pages.popLast() }
+        try ExportFile.write(to: file, fleet: fleet, customers: names, usage: usage) {
+            pages.popLast()
+        }
         return file
     }
 
     @discardableResult
     func add(_ vouchers: [Voucher], names: [CustomerName] = []) throws -> ImportCounts {
-        try books.importFiles([export(vouchers, names: names)]).counts
+        try books.importFiles([export(vouchers, names: names)], on: .last).counts
     }
 
     /// Adds vouchers to the ledger in the same directory, which stands for a member's.
@@ -75,7 +83,8 @@ final class Office {
     @discardableResult
     func bill(_ month: BillingMonth = january, closes: Bool = true) throws -> StatementTotals {
         try books.writeStatements(
-            for: month, closes: closes, to: output, signer: Self.keys, memberNames: memberNames)
+            for: month, closes: closes, to: output, signer: Self.keys,
+            style: StatementStyle(names: memberNames, owners: owners), on: today)
     }
 
     func statementPath(_ number: Int = 4) -> String {

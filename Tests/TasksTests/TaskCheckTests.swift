@@ -25,6 +25,18 @@ import Wire
         }
     }
 
+    @Test func `a worker and its checker are paid, a liar is not, and no claim exceeds the limit`()
+    {
+        let rig = TaskRig(workerCount: 3)
+        (rig.check, rig.workers[1].compute) = (.required, lie(5))
+        rig.finish(rig.start(taskCount: 12))
+        #expect(rig.workers.map { rig.earned[$0.id] } == [12, nil, 12])
+        let alone = TaskRig(workerCount: 1)
+        alone.workers[0].compute = lie(1_000)
+        alone.finish(alone.start(taskCount: 3))
+        #expect(alone.earned == [alone.workers[0].id: 6])
+    }
+
     @Test func `workers in one network don't confirm each other`() {
         let rig = TaskRig(workerCount: 4)
         rig.check = .required

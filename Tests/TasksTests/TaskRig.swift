@@ -75,6 +75,8 @@ final class TaskRig {
     private(set) var evidence: [TaskEvidence] = []
     private(set) var misbehaved: [NodeID] = []
     private(set) var timedOut: [NodeID] = []
+    /// The work for which clients pay each worker.
+    private(set) var earned: [NodeID: UInt64] = [:]
     private var jobs: [Job] = []
     var check = TaskCheck.none
 
@@ -109,7 +111,8 @@ final class TaskRig {
 
     func submit(taskCount: Int, inputs: [Blob] = [], to job: Job) {
         for index in 0..<taskCount {
-            let task = TaskBundle(program: Self.program, parameters: [UInt8(index)], inputs: inputs)
+            let task = TaskBundle(
+                program: Self.program, parameters: [UInt8(index)], inputs: inputs, workLimit: 2)
             job.client.core.submit(task, number: job.tasks.count, to: job.id, at: now)
             job.tasks.append(task)
         }
@@ -177,6 +180,7 @@ final class TaskRig {
         case .refuted(let proof): evidence.append(proof)
         case .misbehaved(let id): misbehaved.append(id)
         case .timedOut(let id): timedOut.append(id)
+        case .earned(let work, let worker, _): earned[worker, default: 0] += work
         case .worked, .confirmed, .referred: break
         }
     }

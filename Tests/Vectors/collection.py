@@ -1,5 +1,6 @@
-"""Writes collection.json: the messages and files of Protocol.md's "Collection", built with the
-package `cryptography`. The fleet's seed is the byte 1, 32 times, and the gateway's is 2."""
+"""Writes collection.json and collection-2.json: the messages and files of Protocol.md's
+"Collection", built with the package `cryptography`. The fleet's seed is the byte 1, 32 times, and
+the gateway's is 2."""
 
 import json
 from pathlib import Path
@@ -39,3 +40,17 @@ vectors = {
 }
 text = json.dumps({name: value.hex() for name, value in vectors.items()}, indent=1)
 Path(__file__).with_suffix(".json").write_text(text + "\n")
+
+row = u64(11) + u32(JANUARY) + u64(CUSTOMER) + blob(b"tiny") + b"\x01"
+row += b"".join(varint(count) for count in (3, 1_200, 800, 150))
+page = payer + u64(1_798_848_000) + varint(1) + row
+page += sign(GATEWAY, b"bored usage" + public(FLEET) + page)
+adjustment = u64(12) + b"\x01" + MEMBER + u64(2**64 - 250_000) + blob(b"paid twice")
+adjusted = b"bored statement\x02" + public(FLEET) + MEMBER + u32(JANUARY) + b"\x01" + blob(b"EUR")
+adjusted += varint(1) + voucher + varint(2_000) + varint(175_000) + varint(1) + adjustment
+vectors = {
+    "export": b"bored export\x02" + public(FLEET) + b"\x03" + blob(page) + b"\x00" + blob(b""),
+    "statement": adjusted + sign(FLEET, adjusted),
+}
+text = json.dumps({name: value.hex() for name, value in vectors.items()}, indent=1)
+Path(__file__).with_name("collection-2.json").write_text(text + "\n")

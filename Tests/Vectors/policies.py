@@ -1,5 +1,5 @@
-"""Writes policies.json from the text of "Policies" in Protocol.md, with the package `cryptography`.
-The fleet's seed is the byte 1, 32 times."""
+"""Writes policies.json and policies-2.json from the text of "Policies" in Protocol.md, with the
+package `cryptography`. The fleet's seed is the byte 1, 32 times."""
 
 import json
 from datetime import date
@@ -38,3 +38,17 @@ VECTORS = {
     name: (bytes([0x90 + index]) + body).hex() for index, (name, body) in enumerate(BODIES.items())
 }
 Path(__file__).with_suffix(".json").write_text(json.dumps(VECTORS, indent=1) + "\n")
+
+THEFTS = varint(1) + bytes([4]) * 32 + day("2027-01-05")
+NAMES = varint(1) + GATEWAY + blob("Zoë's gateway".encode())
+TINY = blob(b"tiny") + varint(200_000) + varint(50_000) + varint(600_000)
+PRICES = varint(1) + day("2027-01-02") + varint(2) + TINY + blob(b"*") + bytes([3, 2, 1])
+CORRECTIONS = varint(1) + day("2027-01-09") + day("2027-01-01") + varint(2_000) + varint(1_400)
+NO_RULES = bytes([100]) + blob(varint(0) * 5) * 2
+DETAILED = u64(8) + b"\1" + TERMS + blob(NO_RULES + THEFTS + NAMES + PRICES + CORRECTIONS)
+SIGNATURE = FLEET.sign(blake(b"bored policy" + DETAILED, "bored signature"))
+LATER = {
+    "policy": (b"\x92" + DETAILED + SIGNATURE).hex(),
+    "status": (b"\x94" + BODIES["status"] + varint(1) + bytes([4]) * 32).hex(),
+}
+Path(__file__).with_name("policies-2.json").write_text(json.dumps(LATER, indent=1) + "\n")

@@ -19,6 +19,8 @@ public struct FairQueue<Job: Sendable>: Sendable {
 
     public var jobs: [Job] { entries.map(\.job) }
 
+    public func count(of client: String) -> Int { entries.count { $0.client == client } }
+
     /// Adds a client's job to the fair queue.
     ///
     /// - Parameter cost: the job's size, in any unit that all jobs share.

@@ -37,6 +37,8 @@ public struct PaymentTerms: Hashable, Sendable {
     public var gateways: [Gateway]
     /// Whether a fleet's nodes refuse the requests of members whose vouchers are not paid.
     public var servesOnlyGateways: Bool
+    /// The rest of the terms, or nil if they were signed by a release that knows nothing of it.
+    public var details: PaymentDetails?
 
     public init(
         currency: String, rates: [Rate], gateways: [Gateway], servesOnlyGateways: Bool = false
@@ -51,6 +53,16 @@ public struct PaymentTerms: Hashable, Sendable {
             return nil
         }
         return rates.last { $0.from <= day }
+    }
+
+    /// Whether a payer's vouchers of one day are void, because its key had been stolen.
+    public func isVoid(_ payer: NodeID, on day: CalendarDay) -> Bool {
+        details?.thefts.contains { $0.member == payer && $0.days.contains(day) } ?? false
+    }
+
+    /// The token prices of a day. If there are none, customers pay for units.
+    public func prices(on day: CalendarDay) -> [PaymentDetails.Price] {
+        details?.priceLists.last { $0.from <= day }?.prices ?? []
     }
 
     public init(from reader: inout ByteReader) throws(WireError) {

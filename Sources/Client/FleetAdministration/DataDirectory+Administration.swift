@@ -1,6 +1,8 @@
 import Identity
 import Platform
+import Policies
 import Primitives
+import Runtime
 public import Statements
 public import Store
 import Wire
@@ -22,9 +24,21 @@ extension DataDirectory {
         return roster
     }
 
+    /// The names and owners of a fleet's members. A machine that has renewed its invitation keeps
+    /// the owner that it had.
+    public func statementStyle(of roster: Roster) throws -> StatementStyle {
+        var owners = try owners()
+        for member in roster.members {
+            for node in member.nodes where owners[node] == nil { owners[node] = owners[member.id] }
+        }
+        let gateways = Self.policies(of: roster.fleet, in: path).terms?.details?.names ?? [:]
+        let names = roster.members.filter { !$0.name.isEmpty }.map { ($0.id, $0.name) }
+        return StatementStyle(names: gateways.merging(names) { $1 }, owners: owners)
+    }
+
     /// Opens the fleet's collected vouchers. Throws if its policy has no terms of payment.
     public func books(of roster: Roster) throws -> FleetBooks {
-        guard let terms = Self.policy(of: roster.fleet, in: path)?.payment else {
+        guard let terms = Self.policies(of: roster.fleet, in: path).terms else {
             throw FleetError.noPaymentTerms
         }
         return try FleetBooks(in: path, fleet: roster.fleet, terms: terms)

@@ -11,4 +11,6 @@ extension Limits {
     static let absentRenewalCount = 256
     /// The largest fleet in which a status poll asks every node instead of a sample.
     public static let polledMemberCount = 1_000
+    /// The most nodes that a collection or a renewal finds.
+    public static let fleetNodeCount = 262_144
 }

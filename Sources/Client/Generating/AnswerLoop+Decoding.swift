@@ -127,7 +127,7 @@ extension AnswerLoop {
             answers[index]?.generation.accept(rows[index], logits: logits)
         }
         for place in returned.map(\.place) {
-            requests[place.request]?.chargeTokens(of: place.answer)
+            requests[place.request]?.chargeTokens(of: place.answer, on: session.loop.node)
             requests[place.request]?.holdIfDue(place.answer)
             // The text goes first, so that streaming it does not preempt the next batch.
             requests[place.request]?.reportText(of: place.answer)
@@ -209,7 +209,6 @@ extension AnswerLoop {
         }
         guard request.answers.allSatisfy(\.hasEnded) else { return }
         requests[place.request] = nil
-        request.account?.settle()
         release(request)
     }
 }

@@ -87,13 +87,12 @@ extension AnswerLoop {
             else { return fail(id, .invalid(.image(error, name: name))) }
             request.damagedImages[digest] = error
             request.imageByteCount -= model.embeddingByteCount(of: prompt)
-            request.account?.settle()
             use(model, request)
         case .failure(let error): fail(id, error)
         case .success(let embeddings):
             guard let (unencoded, positions, residence) = request.unencoded.take() else { return }
             var prompts = unencoded
-            guard scheduler.hasRoom(for: prompts.count) else {
+            guard scheduler.hasRoom(for: prompts.count, of: request, among: requests) else {
                 return fail(id, .overloaded(.requests))
             }
             let placed = zip(positions, embeddings).map(PromptImage.init)

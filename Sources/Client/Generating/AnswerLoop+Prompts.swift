@@ -46,6 +46,11 @@ extension AnswerLoop {
             do { try request.account?.checkAccess(to: model.traits) } catch {
                 return fail(id, .refused(error))
             }
+            if let account = request.account,
+                !account.isOffered(model.digest, among: session.loop.node.policyModels)
+            {
+                return fail(id, .refused(account.refusal))
+            }
             request.model = model
             if request.hasImages { wantEncoder(for: request, model) } else { use(model, request) }
         }
@@ -102,7 +107,7 @@ extension AnswerLoop {
             completion(.success(prompts.reduce(0) { $0 + $1.ids.count }))
             return release(request)
         }
-        guard scheduler.hasRoom(for: prompts.count) else {
+        guard scheduler.hasRoom(for: prompts.count, of: request, among: requests) else {
             return fail(id, .overloaded(.requests))
         }
         do { try request.reserveQuota(for: prompts) } catch { return fail(id, .refused(error)) }

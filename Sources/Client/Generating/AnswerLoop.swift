@@ -1,4 +1,5 @@
 import Chats
+import Circle
 import Engine
 import Mailboxes
 import MeshNode
@@ -76,8 +77,10 @@ struct AnswerLoop: ~Copyable {
             }
             followFleet(isObserved: observers.isWaiting)
             for completion in observers.takeReady(events, session.loop.node) {
+                let offered = session.loop.node.policyModels.map(\.description)
                 models.look(&session.loop) { [counters = images?.counters] view in
                     var view = view
+                    view.offered = offered
                     view.images = counters ?? view.images
                     completion(view)
                 }
@@ -115,7 +118,31 @@ struct AnswerLoop: ~Copyable {
         guard requests.count <= Limits.openRequestCount, hasRoomForImages(of: request) else {
             return fail(request.id, .overloaded(.requests))
         }
+        if let account = request.account {
+            guard mayBeOffered(request.modelName, to: account) else {
+                return fail(request.id, .refused(account.refusal))
+            }
+            if session.loop.node.isUnpaid {
+                request.reportNotice(
+                    "the fleet's policy does not list this gateway, so owners are not paid for its "
+                        + "customers' requests. Add it to payment.gateways")
+            }
+        }
         want(request.modelName, for: request.id)
+    }
+
+    /// Whether a name could mean a model on offer. A search for another would make its owner's
+    /// computer load it.
+    private func mayBeOffered(_ name: String, to account: any RequestAccount) -> Bool {
+        let (copies, offered) = (
+            session.loop.node.inventories.flatMap(\.copies), session.loop.node.policyModels
+        )
+        let meant =
+            ModelName.find(name, among: copies, by: \.name, origin: \.origin)
+            + copies.filter {
+                name.count >= 8 && $0.model.description.hasPrefix(ModelName.folded(name))
+            }
+        return meant.isEmpty || meant.contains { account.isOffered($0.model, among: offered) }
     }
 
     /// Interrupts a request. A response that has its first token finishes with the text so far;
@@ -149,7 +176,6 @@ struct AnswerLoop: ~Copyable {
     @discardableResult
     mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
         guard let request = requests.removeValue(forKey: id) else { return nil }
-        request.account?.settle()
         encoders.forget(id)
         images?.remove(id)
         scheduler.remove(id)

@@ -30,15 +30,25 @@ struct AnswerScheduler {
     /// The number of responses that run or wait.
     var count: Int { running.count + waiting.count }
 
-    func hasRoom(for count: Int) -> Bool { waiting.count + count <= Limits.waitingAnswerCount }
+    /// Whether a request's responses fit in the queue. A customer gets places only while it holds
+    /// fewer than remain free.
+    func hasRoom(
+        for count: Int, of request: RunningRequest,
+        among requests: [ClientRequestID: RunningRequest]
+    ) -> Bool {
+        let free = Limits.waitingAnswerCount - waiting.count
+        guard count <= free, request.account != nil else { return count <= free }
+        return waiting.count { requests[$0.request]?.customer == request.customer } < free
+    }
 
     mutating func add(_ place: AnswerPlace) {
         waiting.append(place)
         isDue = true
     }
 
-    /// Starts queued responses in order of arrival, up to the concurrency limit. The last slots are
-    /// reserved for light users: an API client gets one only while it holds fewer than remain free.
+    /// Starts queued responses up to the concurrency limit, those of the API clients with the
+    /// fewest first. The last slots are reserved: a client gets one only while it holds fewer than
+    /// are free.
     mutating func startWaiting(
         of requests: [ClientRequestID: RunningRequest], on loop: inout NodeLoop
     ) {
@@ -48,22 +58,27 @@ struct AnswerScheduler {
         for place in running.values {
             if let request = requests[place.request] { underWay[request.client, default: 0] += 1 }
         }
-        for place in exchange(&waiting, with: []) {
+        var (counts, started) = (underWay, Set<AnswerPlace>())
+        let turns = waiting.map { place in
+            let client = requests[place.request]?.client ?? ""
+            counts[client, default: 0] += 1
+            return (place: place, rank: counts[client, default: 0])
+        }
+        for (place, _) in turns.sorted(by: { $0.rank < $1.rank }) {
             guard let request = requests[place.request] else { continue }
             let answer = request.answers[place.answer]
             let count = underWay[request.client, default: 0]
             let free = Limits.entryRequestCount - running.count
             guard free > AnswerSettings.reservedSlotCount || count < free,
                 !answer.generation.hasPrivateLayers || polled.count < privateSlotCount
-            else {
-                waiting.append(place)
-                continue
-            }
+            else { continue }
+            started.insert(place)
             answer.generation.begin(on: &loop)
             if let id = answer.generation.request { running[id] = place }
             if answer.generation.needsPolling { polled.append(place) }
             underWay[request.client] = count + 1
         }
+        waiting.removeAll { started.contains($0) || requests[$0.request] == nil }
         if waiting.isEmpty { privateSlotCount = .max }
     }
 

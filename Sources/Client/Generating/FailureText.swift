@@ -175,7 +175,9 @@ public enum FailureText {
         case .computeFailed: "its computation failed"
         case .unknownRequest: "it has no record of the request"
         case .rowsNotKept: "it no longer has the activations it sent"
-        case .unpaid: "the fleet's policy allows only its gateways to send requests"
+        case .unpaid:
+            "the fleet's policy allows only its gateways to send requests, or the node's clock is "
+                + "wrong"
         }
     }
 }

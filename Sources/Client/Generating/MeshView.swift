@@ -8,6 +8,8 @@ public struct MeshView: Sendable {
     public var models: [ModelTraits]
     /// The names of the models that this computer can run by itself.
     public var ownModels: [String] = []
+    /// The digests of the models in the fleet's policy, which are on offer to customers.
+    public var offered: [String] = []
     public var fleet = FleetReport()
     public var images = ImageCounters()
 }

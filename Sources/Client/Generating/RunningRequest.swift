@@ -152,18 +152,28 @@ final class RunningRequest: @unchecked Sendable {
     func reserveQuota(for prompts: [TokenPrompt]) throws {
         guard let account, let step = asked?.answerCount else { return }
         let counts = stride(from: 0, to: prompts.count, by: step).map { prompts[$0].ids.count }
-        try account.reserve(prompts: counts, responseCount: prompts.count)
+        try account.reserve(
+            prompts: counts, responseCount: prompts.count, model: model?.traits.name ?? "")
     }
 
     /// Charges a response's new tokens to its customer, and ends the response if the customer may
     /// have no more.
-    func chargeTokens(of index: Int) {
+    func chargeTokens(of index: Int, on node: borrowing Node) {
         guard let account, wantsText else { return }
         let answer = answers[index]
         let count = answer.generation.generatedTokenCount - answer.chargedCount
         guard count > 0 else { return }
+        var cachedCount = 0
+        if answer.chargedCount == 0, index % (asked?.answerCount ?? 1) == 0,
+            let id = answer.generation.request
+        {
+            cachedCount = min(
+                node.cachedTokenCount(of: id), answer.generation.answer.promptIDs.count - 1)
+        }
         answer.chargedCount += count
-        if !account.charge(responseTokenCount: count) { answer.generation.cut() }
+        if !account.take(responseTokenCount: count, cachedCount: cachedCount) {
+            answer.generation.cut()
+        }
     }
 
     /// Holds a response that has reached the token at which its caller wanted it held.

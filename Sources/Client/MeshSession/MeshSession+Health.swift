@@ -2,7 +2,7 @@ public import MeshNode
 public import Platform
 public import Primitives
 import Runtime
-import Wire
+public import Wire
 
 /// Finds out which nodes and models a mesh has.
 extension MeshSession {
@@ -13,16 +13,8 @@ extension MeshSession {
     public mutating func health(within timeout: Interval, isSurvey: Bool = false)
         throws(SystemError) -> HealthReport?
     {
-        let deadline = SystemClock.now() + timeout
-        var answered: [NodeID] = []
-        askForStates()
-        while answered.isEmpty {
-            guard SystemClock.now() < deadline, !isInterrupted else { return nil }
-            for event in try turn(until: deadline) {
-                if case .statesArrived(let peer, _) = event { answered.append(peer) }
-            }
-        }
-        let states = isSurvey ? try survey(answered: answered) : nil
+        guard let answered = try firstStates(within: timeout) else { return nil }
+        let states = isSurvey ? try run(Survey(answered: answered, at: SystemClock.now())) : nil
         let ids = loop.node.knownStates.map(\.state.id)
         for id in ids.prefix(Limits.healthReachCount) {
             loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
@@ -56,17 +48,41 @@ extension MeshSession {
         return census
     }
 
-    /// Surveys the whole swarm, and returns the node states found.
-    private mutating func survey(answered: [NodeID]) throws(SystemError) -> [SignedState] {
-        var survey = Survey(answered: answered, at: SystemClock.now())
+    /// Surveys the whole swarm, and returns the node states found. Returns nil if no peer responds
+    /// in time.
+    public mutating func survey(within timeout: Interval, nodeLimit: Int) throws(SystemError)
+        -> [SignedState]?
+    {
+        guard let answered = try firstStates(within: timeout) else { return nil }
+        return try run(Survey(answered: answered, nodeLimit: nodeLimit, at: SystemClock.now()))
+    }
+
+    /// Asks peers for node states, and returns those that are the first to respond, or nil.
+    private mutating func firstStates(within timeout: Interval) throws(SystemError) -> [NodeID]? {
+        let deadline = SystemClock.now() + timeout
+        var answered: [NodeID] = []
+        askForStates()
+        while answered.isEmpty {
+            guard SystemClock.now() < deadline, !isInterrupted else { return nil }
+            for event in try turn(until: deadline) {
+                if case .statesArrived(let peer, _) = event { answered.append(peer) }
+            }
+        }
+        return answered
+    }
+
+    private mutating func run(_ survey: Survey) throws(SystemError) -> [SignedState] {
+        var survey = survey
         while true {
             for query in loop.node.queries(for: &survey, at: SystemClock.now()) {
                 loop.with { node, now, outbox in node.send(query, at: now, into: &outbox) }
             }
             if survey.isDone || isInterrupted { return survey.states }
-            for case .statesArrived(let peer, _) in try turn(until: survey.nextDeadline) {
-                survey.statesArrived(from: peer)
-            }
+            repeat {
+                for case .statesArrived(let peer, _) in try turn(until: survey.nextDeadline) {
+                    survey.statesArrived(from: peer)
+                }
+            } while SystemClock.now() < survey.nextDeadline && !isInterrupted
         }
     }
 

@@ -14,6 +14,7 @@ struct OpenJobs {
         let program: TaskProgram
         let scope: WorkerScope
         let publisher: NodeKeys?
+        let customer: CustomerID
         let localNode: NodeID?
         /// What a job's workers get to see, for the notice about new nodes.
         let subject: String
@@ -27,7 +28,8 @@ struct OpenJobs {
     mutating func open(_ job: Request, timeout: Interval, on loop: inout NodeLoop) {
         let id = loop.with { node, now, _ in
             node.openJob(
-                job.program, scope: job.scope, publisher: job.publisher, patience: timeout, at: now)
+                job.program, scope: job.scope, publisher: job.publisher, customer: job.customer,
+                patience: timeout, at: now)
         }
         jobs.append((job, id))
         hasHadAny = true

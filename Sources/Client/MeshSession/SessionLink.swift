@@ -41,17 +41,19 @@ public struct SessionLink: Sendable {
     ///
     /// - Parameters:
     ///   - publisher: The keys that vouch for the program to nodes that trust them.
+    ///   - customer: Whom the workers' vouchers name.
     ///   - subject: What the workers get to see, for the notice about new nodes.
     public func openPool(
         for program: TaskProgram, localWorker: LocalWorker, signedBy publisher: NodeKeys? = nil,
-        subject: String = "job"
+        customer: CustomerID = .owner, subject: String = "job"
     ) -> (any TaskPool)? {
         guard settings.audience(of: .task) == .mesh else { return nil }
         let (pool, localNode) = (MeshTaskPool(messages), settings.findNode()?.id)
         var scope = WorkerScope(includesSelf: localWorker == .thisProcess)
         if localWorker == .none { scope.excluded = localNode }
         let job = OpenJobs.Request(
-            pool: pool, program: program, scope: scope, publisher: publisher, localNode: localNode,
+            pool: pool, program: program, scope: scope, publisher: publisher, customer: customer,
+            localNode: localNode,
             subject: subject)
         messages.require { $0.open(job) }
         return pool

@@ -15,6 +15,7 @@ public final class TaskPools {
 
     private let settings: ClientSettings
     private var session: SessionLink?
+    private var customer = CustomerID.owner
     /// The session that `joinIfAllowed` has started.
     private var ownSession: SessionThread?
 
@@ -22,7 +23,8 @@ public final class TaskPools {
     public init(_ settings: ClientSettings) { self.settings = settings }
 
     /// Prepares to run tasks through a session that the caller owns.
-    public init(sharing session: SessionLink) {
+    public init(sharing session: SessionLink, for customer: CustomerID = .owner) {
+        self.customer = customer
         settings = session.settings
         self.session = session
     }
@@ -86,7 +88,8 @@ public final class TaskPools {
     }
 
     private func openOnMesh(_ program: TaskProgram, isPeersOnly: Bool) -> (any TaskPool)? {
-        session?.openPool(for: program, localWorker: isPeersOnly ? .localNode : .thisProcess)
+        session?.openPool(
+            for: program, localWorker: isPeersOnly ? .localNode : .thisProcess, customer: customer)
     }
 
     private func openLocal() throws(SystemError) -> any TaskPool {

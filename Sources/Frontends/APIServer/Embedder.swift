@@ -82,7 +82,9 @@ final class Embedder: Sendable {
     private func postpone(_ job: Job) {
         let cost = job.call.byteCount
         let isTaken = backlog.queue.withLock { queue in
-            guard queue.jobs.count < Limits.waitingSequenceCallCount else { return false }
+            // A customer gets a place only while it holds fewer than remain free.
+            let held = job.meter == nil ? 0 : queue.count(of: job.client)
+            guard held < Limits.waitingSequenceCallCount - queue.jobs.count else { return false }
             queue.add((job.id, { self.run(job, isInBacklog: true) }), of: job.client, cost: cost)
             return true
         }
@@ -108,11 +110,13 @@ final class Embedder: Sendable {
                 return postpone(job)
             }
             do throws(GatewayError) {
-                try job.meter?.reserve(prompts: inputs.map(\.ids.count), responseCount: 0)
+                try job.meter?.reserve(
+                    prompts: inputs.map(\.ids.count), responseCount: 0, model: model.name)
             } catch {
                 return end(job, .failure(error))
             }
             let outputs = try compute(inputs, model, job)
+            job.meter?.report(ServedTokens(inputCount: inputs.tokenCount))
             end(job, .success(job.call.reply(model, inputs: inputs, outputs: outputs)))
         } catch {
             end(job, .failure(GatewayError(error, for: customer)))
@@ -122,10 +126,10 @@ final class Embedder: Sendable {
     private func compute(_ inputs: [TokenSequence], _ model: OpenedSequenceModel, _ job: Job)
         throws(SequenceError) -> [[Float]]
     {
-        defer { job.meter?.settle() }
         let pool =
             model.isWorthSpreading(inputs)
-            ? try TaskPools(sharing: job.session).open(for: model) : nil
+            ? try TaskPools(sharing: job.session, for: job.meter?.customerID ?? .owner).open(
+                for: model) : nil
         return try model.outputs(
             for: inputs, pool: pool, begin: { job.meter?.begin(prompt: $0) },
             check: { _ throws(SequenceError) in try checkIsWanted(job) })

@@ -2,6 +2,7 @@ import Chats
 import Gateway
 import HTTP
 import Primitives
+import Wire
 
 /// An HTTP request and the state of its response.
 struct Exchange {
@@ -9,6 +10,7 @@ struct Exchange {
     private let sender: String
     /// The customer whose API key came with an HTTP request; nil for the owner's requests.
     var customer: Customer?
+    var meter: UsageMeter?
     var headers: [String: String] = [:]
     private(set) var writer: (any AnswerWriter)?
     private(set) var hasBegun = false
@@ -16,6 +18,7 @@ struct Exchange {
     var isHeld = false
     private var spokeAt: Instant
     private var openCount = 0
+    private var answersPerPrompt = 1
 
     init(path: String, client: String, at now: Instant) {
         self.path = path
@@ -41,9 +44,11 @@ struct Exchange {
             + (hasBegun ? GatewaySettings.streamSilenceTime : GatewaySettings.streamHeaderTime)
     }
 
-    mutating func expect(_ writer: any AnswerWriter, answerCount: Int) {
+    mutating func expect(_ writer: any AnswerWriter, to request: AnswerRequest) {
         self.writer = writer
-        openCount = answerCount
+        (openCount, answersPerPrompt) = (
+            request.prompts.count * request.answerCount, max(1, request.answerCount)
+        )
     }
 
     mutating func begin(_ id: ClientRequestID, on http: inout HTTPServer) {
@@ -64,7 +69,15 @@ struct Exchange {
     mutating func write(_ event: AnswerEvent, at now: Instant) -> String {
         var event = event
         switch event {
-        case .ended: openCount -= 1
+        case .began(let answer, let beginning) where answer % answersPerPrompt == 0:
+            meter?.report(ServedTokens(inputCount: beginning.promptTokenCount))
+        case .ended(let answer, var end):
+            openCount -= 1
+            let cached = answer % answersPerPrompt == 0 ? end.cachedTokenCount : 0
+            meter?.report(
+                ServedTokens(inputCount: -cached, cachedCount: cached, outputCount: end.tokenCount))
+            if customer != nil { end.computers = [] }
+            event = .ended(answer: answer, end)
         case .failed(let error): (hasFailed, event) = (true, .failed(disclosing(error)))
         default: break
         }

@@ -33,6 +33,9 @@ public struct GatewayServer: ~Copyable {
     /// HTTP requests that wait for changed API keys to be read, and the time until which they do.
     private var unchecked: [HTTPRequest] = []
     private var uncheckedUntil = Instant.never
+    /// The meters of ended requests. They are charged once the response has been handed to the
+    /// kernel, so that a crash never bills a request that its client has to repeat.
+    private var ended: [(meter: UsageMeter, outcome: UsageMeter.Outcome)] = []
     private var metrics = ServiceMetrics()
     private var notices = AnswerSettings.noticeRate
     /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
@@ -82,6 +85,7 @@ public struct GatewayServer: ~Copyable {
     public consuming func run() -> Bool {
         while stopAt == .never || (!exchanges.isEmpty && SystemClock.now() < stopAt) {
             let events = http.turn(until: nextDeadline, now: SystemClock.now())
+            chargeEnded()
             for event in events { handle(event) }
             beginUnchecked(at: SystemClock.now())
             for message in messages.takeAll() { message(&self) }
@@ -92,11 +96,16 @@ public struct GatewayServer: ~Copyable {
         // Flush the remaining output.
         let end = SystemClock.now() + GatewaySettings.flushTime
         while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
+        chargeEnded()
         actions.finish()
         reader.finish()
         embedder.finish()
         service.finish()
         return isRestarting
+    }
+
+    private mutating func chargeEnded() {
+        for (meter, outcome) in exchange(&ended, with: []) { meter.end(outcome) }
     }
 
     private mutating func followLocalNode(at now: Instant) {
@@ -108,6 +117,7 @@ public struct GatewayServer: ~Copyable {
     }
 
     private var nextDeadline: Instant {
+        guard ended.isEmpty else { return .origin }
         let poll =
             unchecked.isEmpty ? .never : SystemClock.now() + GatewaySettings.keyReloadPollInterval
         return exchanges.values.reduce(min(stopAt, poll, nextSwarmCheck)) {
@@ -130,7 +140,7 @@ public struct GatewayServer: ~Copyable {
             reader.forget(id)
             embedder.cancel(id)
             if exchange.isAnswered { service.cancel(id) }
-            metrics.closed(id, at: SystemClock.now())
+            close(id, exchange, exchange.hasBegun ? .canceled : .failed)
         case .drained(let id):
             guard exchanges[id]?.isHeld == true else { return }
             exchanges[id]?.isHeld = false
@@ -223,6 +233,18 @@ public struct GatewayServer: ~Copyable {
                 complete(
                     .success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }
+        case .usage:
+            guard let customer = exchanges[id]?.customer else {
+                throw GatewayError(
+                    .invalidRequest,
+                    "This route needs a customer's API key. To see all usage, run bored api-key "
+                        + "list."
+                )
+            }
+            let days = try CustomerAccounts.days(inQuery: request.query)
+            try report(
+                { [settings] in try settings.customers.report(for: customer, on: days) }, for: id,
+                of: customer.id.description)
         case .mesh where exchanges[id]?.customer != nil:
             finish(id, GatewayReply(body: #"{"isCustomer":true}"#))
         case .mesh:
@@ -241,7 +263,8 @@ public struct GatewayServer: ~Copyable {
         of client: String
     ) throws(GatewayError) {
         switch builtin {
-        case .home, .asset, .health, .metrics, .mesh: preconditionFailure("open to all clients")
+        case .home, .asset, .health, .metrics, .usage, .mesh:
+            preconditionFailure("open to all clients")
         case .pause, .resume:
             let request = try PauseRequest(call.body, isPaused: builtin == .pause)
             service.look { [service, settings, complete = completion(for: id)] view in
@@ -282,7 +305,7 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// Completes an HTTP request with a JSON report for the owner, which another thread reads.
+    /// Completes an HTTP request with a JSON report, which another thread reads.
     private func report(
         _ find: @escaping @Sendable () throws -> String, for id: ClientRequestID, of client: String
     ) throws(GatewayError) {
@@ -335,9 +358,9 @@ public struct GatewayServer: ~Copyable {
         case .answer(var request, let writer):
             (request.client, request.byteCount) = (client, byteCount)
             guard stopAt == .never else { throw .shuttingDown }
-            let meter = try meter(for: customer, model: request.model)
+            let meter = try meter(for: id, model: request.model)
             let count = request.prompts.count * request.answerCount
-            exchanges[id]?.expect(writer, answerCount: count)
+            exchanges[id]?.expect(writer, to: request)
             metrics.asked(id, answerCount: count, at: SystemClock.now())
             service.ask(request, id: id, account: meter) { [messages] update in
                 let event = update.mapFailure { GatewayError($0) }
@@ -368,17 +391,23 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    private func compute(_ call: SequenceCall, _ id: ClientRequestID) throws(GatewayError) {
+    private mutating func compute(_ call: SequenceCall, _ id: ClientRequestID) throws(GatewayError)
+    {
+        let meter = try meter(for: id, model: call.modelName)
         embedder.begin(
             Embedder.Job(
                 id: id, client: exchanges[id]?.client ?? "", call: call,
-                meter: try meter(for: exchanges[id]?.customer, model: call.modelName),
+                meter: meter,
                 session: service.session, complete: completion(for: id)))
     }
 
-    private func meter(for customer: Customer?, model: String) throws(GatewayError) -> UsageMeter? {
-        guard let customer else { return nil }
-        return try settings.customers.meter(for: customer, model: model)
+    private mutating func meter(for id: ClientRequestID, model: String) throws(GatewayError)
+        -> UsageMeter?
+    {
+        guard let customer = exchanges[id]?.customer else { return nil }
+        let meter = try settings.customers.meter(for: customer, model: model)
+        exchanges[id]?.meter = meter
+        return meter
     }
 
     /// Returns a callback through which another thread can complete an HTTP request with a reply or
@@ -411,6 +440,7 @@ public struct GatewayServer: ~Copyable {
         {
             return fail(id, error)
         }
+        if case .failed(let error) = event { logIfHidden(error, of: exchange) }
         if exchange.isStream, !exchange.hasBegun { exchange.begin(id, on: &http) }
         let text = exchange.write(event, at: now)
         if !text.isEmpty { http.send(Array(text.utf8), to: id) }
@@ -435,24 +465,39 @@ public struct GatewayServer: ~Copyable {
         } else {
             reply(id, exchange, GatewayReply(contentType: exchange.contentType, body: rest))
         }
-        metrics.closed(id, at: SystemClock.now())
+        close(id, exchange, exchange.hasFailed ? .failed : .delivered)
     }
 
     private mutating func finish(_ id: ClientRequestID, _ reply: GatewayReply) {
         guard let exchange = exchanges.removeValue(forKey: id) else { return }
         self.reply(id, exchange, reply)
+        close(id, exchange, reply.status == 200 ? .delivered : .failed)
+    }
+
+    private mutating func close(
+        _ id: ClientRequestID, _ exchange: Exchange, _ outcome: UsageMeter.Outcome
+    ) {
+        if let meter = exchange.meter { ended.append((meter, outcome)) }
         metrics.closed(id, at: SystemClock.now())
+    }
+
+    /// Gives the operator the cause of a failure that a customer is not told.
+    private mutating func logIfHidden(_ error: GatewayError, of exchange: Exchange) {
+        guard let customer = exchange.customer, error.kind.status >= 500,
+            notices.take(at: SystemClock.now())
+        else { return }
+        settings.log("a request of \(customer.name) failed: \(error.message)")
     }
 
     private mutating func fail(_ id: ClientRequestID, _ error: GatewayError) {
         guard let exchange = exchanges[id] else { return }
-        let error = exchange.disclosing(error)
         if case .busy = error.kind, !error.isOverQuota { metrics.refused() }
         if exchange.hasBegun {
             service.cancel(id)
             return pass(.failed(error), to: id)
         }
-        finish(id, Gateway.reply(to: exchange.path, error))
+        logIfHidden(error, of: exchange)
+        finish(id, Gateway.reply(to: exchange.path, exchange.disclosing(error)))
     }
 
     private mutating func reply(
@@ -501,6 +546,8 @@ extension MeshView {
         // What the fleet's owners keep on their disks is not on offer.
         return models.filter {
             !$0.needsLoading && customer.mayUse(model: $0.name, digest: $0.digest)
+                && (offered.isEmpty || offered.contains($0.digest) || !customer.models.isEmpty
+                    || !$0.generatesText)
         }
     }
 }

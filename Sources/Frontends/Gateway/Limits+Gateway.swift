@@ -15,9 +15,6 @@ extension Limits {
     /// The maximum number of names in `rank_fields`, the fields of each document that a reranking
     /// request scores.
     public static let rankFieldCount = 64
-    /// The maximum number of daily usage totals of customers that the API server keeps in memory
-    /// while it can't save them. The oldest is dropped.
-    public static let unsavedUsageCount = 100_000
     /// The maximum number of tool definitions in one API request. More are rejected.
     public static let toolCount = 512
     /// The maximum size of the body of a request to download, load or unload a model.

@@ -29,6 +29,7 @@ public enum Gateway {
         Route("GET", "/page/{id}", builtin: .asset, needsKey: false, allowsHead: true),
         Route("GET", "/health", builtin: .health, needsKey: false, allowsHead: true),
         Route("GET", "/metrics", builtin: .metrics, needsKey: true, allowsHead: false),
+        Route("GET", "/v1/usage", builtin: .usage, needsKey: true, allowsHead: false),
         Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/earnings", builtin: .earnings, needsKey: true, allowsHead: false),
@@ -106,6 +107,8 @@ public enum Gateway {
         case asset
         case health
         case metrics
+        /// The route that serves a customer's own usage and remaining quota.
+        case usage
         /// The route that serves the mesh status, as JSON, for the web UI to display.
         case mesh
         /// The route that reports the progress of the latest model download, load or unload.
@@ -124,13 +127,13 @@ public enum Gateway {
 
         /// Whether a built-in route accepts a customer's API key. The mesh status does because the
         /// web UI polls it, but tells customers nothing.
-        var isOpenToCustomers: Bool { self == .mesh }
+        var isOpenToCustomers: Bool { self == .mesh || self == .usage }
 
         /// Whether a built-in route changes anything or shows earnings or jobs, and so needs the
         /// owner token.
         var needsOwner: Bool {
             switch self {
-            case .home, .asset, .health, .metrics, .mesh: false
+            case .home, .asset, .health, .metrics, .usage, .mesh: false
             case .action, .fetch, .load, .unload, .cancel, .delete, .ollamaDelete, .pause, .resume,
                 .share, .unshare, .earnings, .jobs, .cancelJob:
                 true

@@ -6,7 +6,7 @@ public import Primitives
 /// The SQLite file with an API server's customers, the hashes of their keys and their daily usage.
 /// Several processes may have it open. Use each instance from one thread at a time.
 public final class CustomerStore {
-    private let database: Database
+    let database: Database
 
     private static let migrations = [
         """
@@ -23,12 +23,35 @@ public final class CustomerStore {
         """
     ]
 
+    // These tables don't raise the schema's version, so that a server of an older release can
+    // share the file during an upgrade. Only such a server adds to `usage`. An old key counts while
+    // `successor` is the customer's key.
+    private static let additions = """
+        CREATE TABLE IF NOT EXISTS key_details (
+            customer INTEGER PRIMARY KEY, concurrent_limit INTEGER, rate_limit INTEGER,
+            old_key_hash BLOB, old_last_day INTEGER, successor BLOB
+        );
+        CREATE TABLE IF NOT EXISTS served (
+            day INTEGER NOT NULL, customer INTEGER NOT NULL, model TEXT NOT NULL,
+            is_canceled INTEGER NOT NULL, serial INTEGER NOT NULL, requests INTEGER NOT NULL,
+            input_tokens INTEGER NOT NULL, cached_tokens INTEGER NOT NULL,
+            output_tokens INTEGER NOT NULL, PRIMARY KEY (day, customer, model, is_canceled, serial)
+        ) WITHOUT ROWID;
+        """
+
     /// The path of the API key database in a data directory.
     public static func path(in directory: String) -> String { directory + "/api-keys.db" }
 
     /// Opens the API key database of a data directory, and creates it if there is none.
     public init(in directory: String) throws(DataError) {
         database = try Database(path: Self.path(in: directory), migrations: Self.migrations)
+        try database.execute(Self.additions)
+        UsageJournal.recover(in: directory, to: self)
+    }
+
+    /// Opens the API key database of a data directory, if it has one.
+    public static func existing(in directory: String) throws(DataError) -> CustomerStore? {
+        Files.stamp(path(in: directory)) == nil ? nil : try CustomerStore(in: directory)
     }
 
     /// A number that changes whenever another connection has written to the API key database.
@@ -36,14 +59,13 @@ public final class CustomerStore {
         try database.rows("PRAGMA data_version").first?[0].integer ?? 0
     }
 
-    // MARK: keys
-
     /// Lists an API server's customers in the order in which they were added, with revoked ones.
     public func customers() throws(DataError) -> [StoredCustomer] {
         let rows = try database.rows(
             """
-            SELECT id, name, key_hash, token_limit, request_limit, is_daily, last_day, models
-            FROM customers ORDER BY number LIMIT ?
+            SELECT id, name, key_hash, token_limit, request_limit, is_daily, last_day, models,
+                concurrent_limit, rate_limit, old_key_hash, old_last_day, successor = key_hash
+            FROM customers LEFT JOIN key_details ON customer = id ORDER BY number LIMIT ?
             """, [SQLValue(Limits.customerCount)])
         return rows.map { row in
             var terms = StoredCustomer.Terms()
@@ -51,9 +73,13 @@ public final class CustomerStore {
             terms.isDaily = row[5].integer != 0
             terms.lastDay = row[6].number.map { CalendarDay(number: $0) }
             terms.models = row[7].text.split(separator: "\n").map(String.init)
+            (terms.concurrentLimit, terms.rateLimit) = (row[8].number, row[9].number)
+            let old = row[12].integer == 0 ? nil : row[10].digest
             return StoredCustomer(
-                id: row[0].customer, name: row[1].text,
-                keyHash: row[2].blob.count == 32 ? Digest(Bytes32(row[2].blob)) : nil, terms: terms)
+                id: row[0].customer, name: row[1].text, keyHash: row[2].digest, terms: terms,
+                oldKey: old.map {
+                    .init(hash: $0, lastDay: CalendarDay(number: row[11].number ?? 0))
+                })
         }
     }
 
@@ -62,15 +88,14 @@ public final class CustomerStore {
     public func addKey(
         for name: String, terms: StoredCustomer.Terms, on today: CalendarDay
     ) throws(DataError) -> (key: String, customer: StoredCustomer) {
-        let key = "bored-" + Bytes32(SystemEntropy.bytes(32)).hexadecimal
-        let hash = Digest.of(Array(key.utf8), for: .apiKey)
+        let (key, hash) = Self.newKey()
         return try database.transaction { () throws(DataError) in
             let all = try customers()
             let known = all.first { $0.isNamed(name) }
             if let known, known.keyHash != nil, !known.isExpired(on: today) {
                 throw DataError(
-                    "\(known.name) already has a key. To replace it, revoke it first with bored "
-                        + "api-key revoke.")
+                    "\(known.name) already has a key. Change its limits with bored api-key set, or "
+                        + "replace it with bored api-key rotate.")
             }
             guard known != nil || all.count < Limits.customerCount else {
                 throw DataError(
@@ -87,14 +112,40 @@ public final class CustomerStore {
 
     /// Revokes the named customer's API key, and returns the customer, whose usage is kept.
     public func revokeKey(of name: String) throws(DataError) -> StoredCustomer {
+        try change(name) { ($0.keyHash, $0.oldKey) = (nil, nil) }
+    }
+
+    /// Changes the limits of the named customer's API key.
+    public func changeTerms(of name: String, _ body: (inout StoredCustomer.Terms) -> Void)
+        throws(DataError) -> StoredCustomer
+    {
+        try change(name) { body(&$0.terms) }
+    }
+
+    /// Gives the named customer a new API key. The current one works through `lastDay`.
+    public func rotateKey(of name: String, keepingOldThrough lastDay: CalendarDay) throws(DataError)
+        -> (key: String, customer: StoredCustomer)
+    {
+        let (key, hash) = Self.newKey()
+        let customer = try change(name) { customer throws(DataError) in
+            guard let old = customer.keyHash else {
+                throw DataError("The key of \(customer.name) is revoked. Use bored api-key add.")
+            }
+            (customer.keyHash, customer.oldKey) = (hash, .init(hash: old, lastDay: lastDay))
+        }
+        return (key, customer)
+    }
+
+    private func change(_ name: String, _ body: (inout StoredCustomer) throws(DataError) -> Void)
+        throws(DataError) -> StoredCustomer
+    {
         try database.transaction { () throws(DataError) in
-            guard let known = try customers().first(where: { $0.isNamed(name) }) else {
+            guard var customer = try customers().first(where: { $0.isNamed(name) }) else {
                 throw DataError("No customer is named '\(name)'. See bored api-key list.")
             }
-            let revoked = StoredCustomer(
-                id: known.id, name: known.name, keyHash: nil, terms: known.terms)
-            try save(revoked)
-            return revoked
+            try body(&customer)
+            try save(customer)
+            return customer
         }
     }
 
@@ -109,68 +160,32 @@ public final class CustomerStore {
             """,
             [
                 SQLValue(customer: customer.id), .text(customer.name),
-                customer.keyHash.map { .blob($0.bytes) } ?? .null,
+                SQLValue(digest: customer.keyHash),
                 SQLValue(number: terms.tokenLimit), SQLValue(number: terms.requestLimit),
                 SQLValue(number: terms.isDaily ? 1 : 0), SQLValue(number: terms.lastDay?.number),
                 .text(terms.models.joined(separator: "\n")),
             ])
+        try database.run(
+            "INSERT OR REPLACE INTO key_details VALUES (?, ?, ?, ?, ?, ?)",
+            [
+                SQLValue(customer: customer.id), SQLValue(number: terms.concurrentLimit),
+                SQLValue(number: terms.rateLimit), SQLValue(digest: customer.oldKey?.hash),
+                SQLValue(number: customer.oldKey?.lastDay.number),
+                SQLValue(digest: customer.keyHash),
+            ])
     }
 
-    private static func newID() -> CustomerID {
-        // Zero is the owner's.
-        CustomerID(rawValue: max(1, SystemEntropy.bytes(8).reduce(0) { $0 << 8 | UInt64($1) }))
+    private static func newKey() -> (key: String, hash: Digest) {
+        let key = "bored-" + Bytes32(SystemEntropy.bytes(32)).hexadecimal
+        return (key, Digest.of(Array(key.utf8), for: .apiKey))
     }
 
-    // MARK: usage
+    /// Zero is the owner's.
+    private static func newID() -> CustomerID { CustomerID(rawValue: randomPositiveNumber()) }
+}
 
-    /// Adds requests and tokens to customers' daily usage, all or nothing.
-    public func add(
-        _ entries: [(customer: CustomerID, day: CalendarDay, usage: StoredUsage)]
-    ) throws(DataError) {
-        try database.transaction { () throws(DataError) in
-            for (customer, day, usage) in entries {
-                try database.run(
-                    """
-                    INSERT INTO usage VALUES (?1, ?2, ?3, ?4, ?5)
-                    ON CONFLICT (day, customer) DO UPDATE SET requests = requests + ?3,
-                        prompt_tokens = prompt_tokens + ?4, response_tokens = response_tokens + ?5
-                    """,
-                    [
-                        SQLValue(day.number), SQLValue(customer: customer),
-                        SQLValue(usage.requestCount), SQLValue(usage.promptTokenCount),
-                        SQLValue(usage.responseTokenCount),
-                    ])
-            }
-        }
-    }
-
-    /// Sums each customer's usage over a range of days.
-    public func usage(
-        in days: ClosedRange<CalendarDay>
-    ) throws(DataError) -> [CustomerID: StoredUsage] {
-        var sums: [CustomerID: StoredUsage] = [:]
-        try database.forEachRow(
-            """
-            SELECT customer, sum(requests), sum(prompt_tokens), sum(response_tokens) FROM usage
-            WHERE day BETWEEN ? AND ? GROUP BY customer
-            """, [SQLValue(days.lowerBound.number), SQLValue(days.upperBound.number)]
-        ) { row in
-            sums[row[0].customer] = StoredUsage(
-                requestCount: row[1].number ?? 0, promptTokenCount: row[2].number ?? 0,
-                responseTokenCount: row[3].number ?? 0)
-        }
-        return sums
-    }
-
-    /// Lists all customers, each with its usage in the day or month to which its quotas apply.
-    public func currentUsage(
-        on today: CalendarDay
-    ) throws(DataError) -> [(customer: StoredCustomer, usage: StoredUsage)] {
-        let (daily, monthly) = (try usage(in: today...today), try usage(in: today.month))
-        return try customers().map {
-            ($0, ($0.terms.isDaily ? daily : monthly)[$0.id] ?? StoredUsage())
-        }
-    }
+func randomPositiveNumber() -> UInt64 {
+    max(1, SystemEntropy.bytes(8).reduce(0) { $0 << 8 | UInt64($1) })
 }
 
 extension StoredCustomer {
@@ -178,11 +193,13 @@ extension StoredCustomer {
 }
 
 extension SQLValue {
-    fileprivate init(customer: CustomerID) { self = .integer(Int64(bitPattern: customer.rawValue)) }
+    init(customer: CustomerID) { self = .integer(Int64(bitPattern: customer.rawValue)) }
     fileprivate init(number: Int?) { self = number.map { .integer(Int64($0)) } ?? .null }
+    fileprivate init(digest: Digest?) { self = digest.map { .blob($0.bytes) } ?? .null }
 
-    fileprivate var customer: CustomerID { CustomerID(rawValue: UInt64(bitPattern: integer)) }
+    var customer: CustomerID { CustomerID(rawValue: UInt64(bitPattern: integer)) }
     /// The value of an SQL column as a count, or nil if it is NULL. It is clamped so that sums of
     /// counts from a damaged file can't overflow.
-    fileprivate var number: Int? { self == .null ? nil : Int(min(count, 1 << 60)) }
+    var number: Int? { self == .null ? nil : Int(min(count, 1 << 60)) }
+    fileprivate var digest: Digest? { blob.count == 32 ? Digest(Bytes32(blob)) : nil }
 }

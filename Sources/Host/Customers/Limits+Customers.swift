@@ -8,4 +8,6 @@ extension Limits {
     public static let customerNameByteCount = 128
     /// The maximum number of models that an API key can be restricted to.
     public static let keyModelCount = 64
+    /// The most totals in one file of a usage journal. The next one starts another file.
+    static let journalRowCount = 100_000
 }

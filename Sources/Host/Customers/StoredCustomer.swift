@@ -12,15 +12,25 @@ public struct StoredCustomer: Hashable, Sendable {
         public var lastDay: CalendarDay?
         /// The names or digests of the models that an API key may use.
         public var models: [String] = []
+        /// The most requests that may be open at once, and that may arrive in a minute.
+        public var concurrentLimit: Int?
+        public var rateLimit: Int?
 
         public init() {}
+    }
+
+    /// A replaced API key that still works for a while.
+    public struct OldKey: Hashable, Sendable {
+        public let hash: Digest
+        public let lastDay: CalendarDay
     }
 
     public let id: CustomerID
     public let name: String
     /// The hash of a customer's API key, or nil if the key was revoked.
-    public let keyHash: Digest?
-    public let terms: Terms
+    public internal(set) var keyHash: Digest?
+    public internal(set) var terms: Terms
+    public internal(set) var oldKey: OldKey?
 
     /// Whether a customer's API key has passed its last day.
     public func isExpired(on day: CalendarDay) -> Bool { day > terms.lastDay ?? .last }

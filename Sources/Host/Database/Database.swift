@@ -39,7 +39,7 @@ public import Primitives
         self.path = path
         unsafe handle = opened
         unsafe sqlite3_busy_timeout(handle, CInt(clamping: lockWait.milliseconds))
-        try execute("PRAGMA synchronous = FULL; PRAGMA query_only = \(isReadOnly)")
+        try execute("PRAGMA synchronous = EXTRA; PRAGMA query_only = \(isReadOnly)")
         guard try version(of: migrations) < migrations.count, !isReadOnly else { return }
         try transaction { () throws(DataError) in
             for migration in migrations[try version(of: migrations)...] { try execute(migration) }
@@ -58,6 +58,15 @@ public import Primitives
             throw DataError("\(path) was written by a newer version. Upgrade bored.")
         }
         return version
+    }
+
+    /// Writes a consistent copy of a database, which other processes may be using, to a new file.
+    public static func copy(_ path: String, to target: String) throws(DataError) {
+        // A read-only connection runs no migrations, and so takes any version of the schema.
+        let any = [String](repeating: "", count: 1_000)
+        let database = try Database(path: path, migrations: any, isReadOnly: true)
+        try database.execute("PRAGMA query_only = false")
+        try database.run("VACUUM INTO ?", [.text(target)])
     }
 
     /// Runs SQL statements that have no parameters and return no rows.

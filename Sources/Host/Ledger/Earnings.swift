@@ -10,6 +10,8 @@ public struct Earnings: Hashable, Sendable {
     /// The work that a fleet pays a node for, in thousandths of a unit.
     public var paidMilliunits: UInt64 = 0
     public var money = Money()
+    /// The work that clients have signed for and the fleet does not pay, in thousandths of a unit.
+    public var unpaidMilliunits: UInt64 = 0
 
     public init() {}
 
@@ -29,6 +31,7 @@ public struct Earnings: Hashable, Sendable {
     public static func += (sum: inout Earnings, other: Earnings) {
         sum.sums += other.sums
         sum.paidMilliunits &+= other.paidMilliunits
+        sum.unpaidMilliunits &+= other.unpaidMilliunits
         sum.money += other.money
     }
 }
@@ -62,7 +65,7 @@ extension Ledger {
             ) { row in
                 let (day, milliunits) = (row[0].day, row[2].count)
                 guard let payer = row[1].nodeID, let rate = terms.rate(of: payer, on: day) else {
-                    return
+                    return earnings[day, default: Earnings()].unpaidMilliunits &+= milliunits
                 }
                 var paid = Earnings()
                 paid.paidMilliunits = milliunits

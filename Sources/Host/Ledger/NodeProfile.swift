@@ -40,7 +40,11 @@ extension Ledger {
             number.map { SQLValue.text(String($0)) } ?? .null
         }
         try database.run("INSERT OR REPLACE INTO electricity VALUES (0, ?, ?)", values)
-        guard let membership = node.membership else { return }
+        if let membership = node.membership { try keep(membership) }
+    }
+
+    /// Records that vouchers for a fleet member are this node's earnings.
+    public func keep(_ membership: LedgerMembership) throws(DataError) {
         try database.run(
             "INSERT OR IGNORE INTO memberships VALUES (?, ?)",
             [.blob(membership.member.bytes), .text(membership.fleet.swarmName)])

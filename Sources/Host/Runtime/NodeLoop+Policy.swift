@@ -15,15 +15,15 @@ import Wire
 extension NodeLoop {
     /// Gives the node the policy of its fleet that an earlier run saved.
     mutating func restorePolicy() {
-        guard let fleet, let directory,
-            let saved = DataDirectory.policy(of: fleet, in: directory.path)
-        else { return }
-        node.publish(saved, at: SystemClock.now(), into: &outbox)
+        guard let fleet, let directory else { return }
+        for policy in DataDirectory.policies(of: fleet, in: directory.path).all {
+            node.publish(policy, at: SystemClock.now(), into: &outbox)
+        }
     }
 
     mutating func start(_ effect: PolicyEffect) {
         switch effect {
-        case .keep(let policy): keep(policy)
+        case .keep(let history): keep(history)
         case .limit(let rules):
             engine.pool.limit(threadCount: rules.threadLimit)
             let hours = rules.hours.map { Hours(start: $0.start, end: $0.end) }
@@ -37,13 +37,9 @@ extension NodeLoop {
         }
     }
 
-    /// Saves a fleet's policy, unless another process in the same data directory has saved a newer
-    /// one.
-    private func keep(_ policy: SignedPolicy) {
+    private func keep(_ history: PolicyHistory) {
         guard let fleet, let directory else { return }
-        let saved = DataDirectory.policy(of: fleet, in: directory.path)
-        guard PolicyVersion(of: saved) < PolicyVersion(of: policy) else { return }
-        do { try directory.keep(policy) } catch {
+        do { try directory.keep(history.all, of: fleet) } catch {
             warn("the fleet's policy is in force, but a restart will lose it: \(error)")
         }
     }

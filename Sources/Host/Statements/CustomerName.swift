@@ -1,6 +1,5 @@
 import Database
 public import Identity
-public import Platform
 public import Primitives
 
 /// The name of an API server's customer, signed by that server's fleet member so that only
@@ -39,7 +38,7 @@ public struct CustomerName: Hashable, Sendable {
         gateway = Puzzle.nodeID(of: gatewayKey, nonce: try reader.readUInt64())
         seconds = try reader.readUInt64()
         customer = CustomerID(rawValue: try reader.readUInt64())
-        name = try reader.readString(limit: Limits.customerNameByteCount)
+        name = try reader.readString(limit: Limits.exportedNameByteCount)
         guard reader.remaining == 64 else { throw .invalid }
         encoded = bytes
     }
@@ -48,19 +47,6 @@ public struct CustomerName: Hashable, Sendable {
         CryptoSuite.sodium.verify(
             Signature(encoded.suffix(64)),
             of: Self.purpose + fleet.key.bytes + encoded.dropLast(64), by: gatewayKey)
-    }
-
-    /// Reads the names of an API server's customers from `api-keys.db` in its data directory.
-    /// Without that file, there are none.
-    public static func all(in folder: String) throws(DataError) -> [(id: CustomerID, name: String)]
-    {
-        let path = folder + "/api-keys.db"
-        guard Files.byteCount(path) != nil else { return [] }
-        // A read-only connection runs no migrations. Their count is the newest known version.
-        let database = try Database(path: path, migrations: [""], isReadOnly: true)
-        return try database.rows("SELECT id, name FROM customers ORDER BY id")
-            .map { (id: CustomerID(column: $0[0]), name: $0[1].text) }
-            .filter { $0.name.utf8.count <= Limits.customerNameByteCount }
     }
 }
 

@@ -4,14 +4,15 @@ public import Platform
 import Primitives
 public import Wire
 
-/// The file in which a fleet member's vouchers and customer names travel to the administrator
-/// (Protocol.md, "Collection"). It is written and read as a stream.
+/// The file in which a fleet member's vouchers, customer names and usage travel to the
+/// administrator (Protocol.md, "Collection"). It is written and read as a stream.
 public enum ExportFile {
     /// The first byte of each record in an export of vouchers.
-    fileprivate enum Kind: UInt8 { case end, voucher, customer }
+    fileprivate enum Kind: UInt8 { case end, voucher, customer, usage }
 
     fileprivate static let magic = Array("bored export".utf8)
-    fileprivate static let version: UInt8 = 1
+    /// Only the second version has usage.
+    fileprivate static let versions: ClosedRange<UInt8> = 1...2
 
     /// Writes an export of vouchers atomically, and returns how many it contains. Only an earlier
     /// export is ever replaced.
@@ -19,7 +20,7 @@ public enum ExportFile {
     /// - Parameter nextPage: Returns more vouchers, or nil after the last one.
     @discardableResult
     public static func write(
-        to path: String, fleet: Fleet, customers: [CustomerName],
+        to path: String, fleet: Fleet, customers: [CustomerName], usage: [UsagePage] = [],
         nextPage: () throws(DataError) -> [Voucher]?
     ) throws -> Int {
         guard Files.permissions(path) == nil || isReplaceable(path) else {
@@ -30,8 +31,10 @@ public enum ExportFile {
             writer.write(kind.rawValue)
             writer.writeBlob(body)
         }
-        writer.write(magic + [version] + fleet.key.bytes)
+        writer.write(
+            magic + [usage.isEmpty ? versions.lowerBound : versions.upperBound] + fleet.key.bytes)
         for customer in customers { add(.customer, customer.encoded) }
+        for page in usage { add(.usage, page.encoded) }
         do {
             var file = try NewFile(at: path + ".partial", isDurable: true)
             var count = 0
@@ -64,6 +67,7 @@ struct ExportReader: ~Copyable {
     enum Record {
         case voucher(Voucher)
         case customer(CustomerName)
+        case usage(UsagePage)
     }
 
     private static let bufferByteCount = 1 << 20
@@ -88,7 +92,7 @@ struct ExportReader: ~Copyable {
         }
         guard let version = try? reader.readUInt8(), let key = try? reader.read32(PublicKey.self)
         else { throw error(.truncated) }
-        guard version == ExportFile.version else {
+        guard ExportFile.versions.contains(version) else {
             throw DataError("\(file.path) was written by a newer version. Upgrade bored.")
         }
         guard key == fleet.key else {
@@ -98,7 +102,7 @@ struct ExportReader: ~Copyable {
         }
     }
 
-    /// Returns the next voucher or customer name in an export, or nil at its end mark.
+    /// Returns the next record in an export, or nil at its end mark.
     mutating func next() throws(DataError) -> Record? {
         try fill()
         do throws(WireError) {
@@ -107,6 +111,7 @@ struct ExportReader: ~Copyable {
             switch kind {
             case .voucher: return .voucher(try Voucher(decoding: body))
             case .customer: return .customer(try CustomerName(decoding: body))
+            case .usage: return .usage(try UsagePage(decoding: body))
             case .end:
                 try reader.finish()
                 return nil

@@ -10,12 +10,17 @@ public struct ImportCounts: Hashable, Sendable {
     public var added = 0
     /// The number of imported vouchers for whose tab an equal or higher one was already known.
     public var known = 0
-    /// The number of ignored vouchers and names, whose signer is not a gateway of the fleet.
+    /// The number of vouchers and names that the fleet's terms don't cover. Such vouchers are kept,
+    /// and listed as unpaid.
     public var ignored = 0
     /// The number of vouchers and names that were rejected because their signature is invalid.
     public var forged = 0
     /// The number of customer names that an import accepted.
     public var customers = 0
+    /// The number of totals of customers' usage that were new or higher.
+    public var usage = 0
+    /// The number of months that were closed from their issued statements.
+    public var months = 0
 
     public init() {}
 
@@ -25,23 +30,29 @@ public struct ImportCounts: Hashable, Sendable {
         sum.ignored += other.ignored
         sum.forged += other.forged
         sum.customers += other.customers
+        sum.usage += other.usage
+        sum.months += other.months
     }
 }
 
 /// Verifies vouchers and adds them to a fleet's books. Only the highest voucher of a tab counts, so
 /// the result depends neither on their order nor on repetitions.
 extension FleetBooks {
-    /// Imports files from `bored fleet export`. The valid records of a faulty file are kept too.
+    /// Imports files from `bored fleet export`, and directories with final statements. The valid
+    /// records of a faulty file are kept too.
     ///
     /// - Returns: The totals, and a sentence for each file that is not entirely valid.
-    public func importFiles(_ paths: [String]) throws(DataError) -> (
+    public func importFiles(_ paths: [String], on today: CalendarDay) throws(DataError) -> (
         counts: ImportCounts, problems: [String]
     ) {
         var problems: [String] = []
-        let counts = try merge { merger throws(DataError) in
-            for path in paths {
+        var counts = try importStatements(in: paths.filter(Files.isDirectory), problems: &problems)
+        counts += try merge { merger throws(DataError) in
+            for path in paths where !Files.isDirectory(path) {
                 let before = merger.counts.forged
-                if let problem = try merger.addFile(path) { problems.append(problem.description) }
+                if let problem = try merger.addFile(path, on: today) {
+                    problems.append(problem.description)
+                }
                 guard case let count = merger.counts.forged - before, count > 0 else { continue }
                 problems.append(
                     "\(path) has records with an invalid signature, which were left out: \(count). "
@@ -62,126 +73,38 @@ extension FleetBooks {
         }
     }
 
-    /// Adds the vouchers and customer names in one of the administrator's own data directories.
+    /// Adds the vouchers, customers and usage in one of the administrator's own data directories.
     ///
     /// - Parameter isComplete: Whether to read the days that an earlier call has read, too.
     public func addOwn(in folder: String, seconds: UInt64, isComplete: Bool) throws(DataError)
         -> ImportCounts
     {
-        let (own, today) = (NodeID(.zero), CalendarDay(unixSeconds: seconds))
+        let (own, today) = (NodeID.here, CalendarDay(unixSeconds: seconds))
         let first = isComplete ? .first : try firstUncollectedDay(of: own, today: today)
         var pages = try LedgerPages(in: folder, days: first ... .last)
+        let records = try GatewayRecords(in: folder, days: first ... .last)
         return try merge { merger throws(DataError) in
+            var payers = Set<NodeID>()
             while let page = try pages.next() {
                 for voucher in page { try merger.add(voucher) }
+                payers.formUnion(page.map(\.payer))
             }
-            for (id, name) in try CustomerName.all(in: folder) {
-                try merger.keep(name, of: id, seconds: seconds)
+            for (id, name) in records.names { try merger.keep(name, of: id, seconds: seconds) }
+            for row in records.usage { try merger.add(row, from: own) }
+            if !records.names.isEmpty {
+                try noteGathered(from: payers, before: today, isHere: true)
             }
             try noteCollected(from: own, before: today)
         }
     }
 
-    private func merge(_ body: (inout VoucherMerger) throws(DataError) -> Void) throws(DataError)
+    private func merge(_ body: (inout BooksMerger) throws(DataError) -> Void) throws(DataError)
         -> ImportCounts
     {
         try database.transaction { () throws(DataError) in
-            var merger = try VoucherMerger(into: self)
+            var merger = try BooksMerger(into: self)
             try body(&merger)
             return merger.counts
         }
-    }
-}
-
-/// Adds vouchers and customer names to a fleet's books within one transaction, and counts them.
-private struct VoucherMerger {
-    private(set) var counts = ImportCounts()
-    private let books: FleetBooks
-    private let swarm: SwarmKey
-    private let closed: [BillingMonth]
-    private let firstOpen: BillingMonth
-
-    init(into books: FleetBooks) throws(DataError) {
-        self.books = books
-        swarm = SwarmKey(name: books.fleet.swarmName)
-        closed = try books.closedMonths()
-        firstOpen = closed.first?.next ?? BillingMonth(containing: .first)
-    }
-
-    /// Adds the records of an export file. Returns what is wrong with the file, if anything, and
-    /// throws only if the fleet's books cannot be written.
-    mutating func addFile(_ path: String) throws(DataError) -> DataError? {
-        var isAdding = false
-        do throws(DataError) {
-            var reader = try ExportReader(path)
-            try reader.readHeader(of: books.fleet)
-            while let record = try reader.next() {
-                isAdding = true
-                switch record {
-                case .voucher(let voucher): try add(voucher)
-                case .customer(let name): try add(name)
-                }
-                isAdding = false
-            }
-            return nil
-        } catch {
-            guard isAdding else { return error }
-            throw error
-        }
-    }
-
-    mutating func add(_ voucher: Voucher) throws(DataError) {
-        guard books.terms.rate(of: voucher.payer, on: voucher.tab.day) != nil else {
-            return counts.ignored += 1
-        }
-        let own = BillingMonth(containing: voucher.tab.day)
-        let (month, key) = (max(own, firstOpen), voucher.entryKey)
-        var stored: [SQLValue]?
-        for candidate in [month] + closed.prefix(while: { $0 >= own }) where stored == nil {
-            stored = try books.database.rows(
-                """
-                SELECT milliunits, voucher FROM entries
-                    WHERE month = ? AND payee = ? AND day = ? AND tab = ?
-                """, [candidate.column] + key
-            ).first
-        }
-        guard stored?[1].blob == voucher.encoded || voucher.isSigned(in: swarm) else {
-            return counts.forged += 1
-        }
-        let highest = stored?[0].count ?? 0
-        guard voucher.milliunits > highest else { return counts.known += 1 }
-        // An entry of the open month keeps its `earlier`. A new one starts where the tab stood.
-        try books.database.run(
-            """
-            INSERT INTO entries VALUES (?, ?, ?, ?, ?, ?, ?)
-                ON CONFLICT DO UPDATE SET milliunits = ?6, voucher = ?7
-            """,
-            [month.column] + key
-                + [SQLValue(highest), SQLValue(voucher.milliunits), .blob(voucher.encoded)])
-        counts.added += 1
-    }
-
-    private mutating func add(_ signed: CustomerName) throws(DataError) {
-        guard books.terms.gateways.contains(where: { $0.member == signed.gateway }) else {
-            return counts.ignored += 1
-        }
-        guard signed.isSigned(in: books.fleet) else { return counts.forged += 1 }
-        try keep(signed.name, of: signed.customer, seconds: signed.seconds)
-    }
-
-    mutating func keep(_ name: String, of customer: CustomerID, seconds: UInt64) throws(DataError) {
-        try books.database.run(
-            """
-            INSERT INTO customers VALUES (?, ?, ?) ON CONFLICT DO UPDATE
-                SET seconds = ?2, name = ?3 WHERE (seconds, name) < (?2, ?3)
-            """, [customer.column, SQLValue(seconds), .text(name)])
-        counts.customers += 1
-    }
-}
-
-extension Voucher {
-    /// The payee, day and tab ID that identify a voucher's entry within one month of the books.
-    var entryKey: [SQLValue] {
-        [.blob(tab.payee.bytes), SQLValue(tab.day.number), .blob(tabID.bytes)]
     }
 }

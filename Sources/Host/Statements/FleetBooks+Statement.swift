@@ -8,100 +8,161 @@ import Wire
 extension FleetBooks {
     /// Writes a month's invoices, payouts and signed statements to the directory `output`.
     ///
-    /// A closed month is written again as it was issued. An open month without paid work stays
+    /// A closed month is written again as it was issued. An open month without work stays
     /// open, because its vouchers have probably not been collected yet.
     ///
     /// - Parameters:
     ///   - closes: Whether to close an open month. Otherwise its statements are provisional.
-    ///   - keys: The fleet's keys, which sign the statements.
     public func writeStatements(
         for month: BillingMonth, closes: Bool, to output: String, signer: any FleetSigner,
-        memberNames: [NodeID: String]
+        style: StatementStyle, on today: CalendarDay
     ) throws(DataError) -> StatementTotals {
         let folder = try StatementFolder(output)
         let totals = try database.transaction { () throws(DataError) in
-            let isClosed = try closedMonths().contains { $0 >= month }
-            let terms = try issuedTerms(of: month) ?? terms
-            var writer = StatementWriter(
-                to: folder, month: month, isFinal: isClosed || closes, currency: terms.currency,
-                signer: signer, fleet: fleet, memberNames: memberNames)
-            let isClosing = closes && !isClosed
-            var withheld: [(month: BillingMonth, key: [SQLValue])] = []
-            var withheldMilliunits: Int128 = 0
-            let first = isClosing ? try closedMonths().first?.next : month
-            try forEachEntry(from: first, through: month) {
-                own, voucher, earlier throws(DataError) in
-                guard let rate = terms.rate(of: voucher.payer, on: voucher.tab.day) else {
-                    withheldMilliunits += Int128(voucher.milliunits - earlier)
-                    return withheld.append((own, voucher.entryKey))
-                }
-                guard own == month else {
-                    throw DataError(
-                        "\(own) has work that has not been billed, and months are closed in "
-                            + "order. Issue the statement for \(own) first.")
-                }
-                try writer.add(voucher, earlier: earlier, at: rate)
+            let closed = try closedMonths()
+            let (isClosed, previous) = (
+                closed.contains { $0 >= month }, closed.first { $0 < month }
+            )
+            try checkIsKnown(output, closed: closed)
+            var record = try record(of: month) ?? MonthRecord(month: month, terms: terms)
+            (record.previous, record.adjustments) = (
+                previous, try adjustments(in: isClosed ? month : nil)
+            )
+            if isClosed, !closed.contains(month) { record.owners = [] }
+            var pass = Pass(
+                writer: StatementWriter(
+                    to: folder, record: record, isFinal: isClosed || closes, signer: signer,
+                    fleet: fleet, style: style),
+                month: month, terms: record.terms, isClosing: closes && !isClosed)
+            for earlier in closed where earlier < month {
+                pass.issued[earlier] = try self.record(of: earlier)?.terms
             }
-            try writer.finish(customerNames: try customerNames())
-            var totals = writer.totals
-            totals.withheldMilliunits = withheldMilliunits
-            if isClosing, totals.memberCount == 0 { totals.isFinal = false }
-            if isClosing, totals.isFinal { try close(month, postponing: withheld) }
-            return totals
+            try read(into: &pass, from: isClosed ? month : closed.first?.next)
+            if !isClosed {
+                try noteFuture(
+                    after: max(month, BillingMonth(containing: today + 1)), in: &pass.writer)
+            }
+            record = try pass.writer.finish(
+                customerNames: try customerNames(),
+                after: try previous.flatMap(self.record(of:))?.owners ?? [],
+                staysOpenIfEmpty: !isClosed)
+            if pass.isClosing, pass.writer.totals.isFinal { try close(record, after: pass) }
+            return pass.writer.totals
         }
         try folder.publish()
         return totals
     }
 
-    /// Passes the entries of a range of months in a fleet's books to `body`, in order of month,
-    /// payee and day. Each has its month, its voucher, and the work that earlier months paid.
-    private func forEachEntry(
-        from first: BillingMonth?, through last: BillingMonth,
-        _ body: (BillingMonth, Voucher, UInt64) throws(DataError) -> Void
-    ) throws(DataError) {
-        try database.forEachRow(
-            """
-            SELECT month, voucher, earlier FROM entries WHERE month BETWEEN ? AND ?
-                ORDER BY month, payee, day, tab
-            """, [first?.column ?? SQLValue(0), last.column]
-        ) { row throws(DataError) in
-            guard let voucher = try? Voucher(decoding: row[1].blob),
-                row[2].count < voucher.milliunits
-            else { throw damaged }
-            try body(
-                row[0] == last.column ? last : BillingMonth(column: row[0]), voucher, row[2].count)
+    /// One reading of the entries for a month's statement.
+    private struct Pass {
+        var writer: StatementWriter
+        let month: BillingMonth
+        let terms: PaymentTerms
+        let isClosing: Bool
+        /// The terms under which the earlier months were closed.
+        var issued: [BillingMonth: PaymentTerms] = [:]
+        var unpaidVouchers: [(month: BillingMonth, key: [SQLValue])] = []
+        var unpaidUsage: [(month: BillingMonth, entry: UsageEntry)] = []
+
+        /// A day's token prices. A day that was invoiced by units or by tokens stays so, or late
+        /// entries could bill a request twice.
+        func prices(on day: CalendarDay) -> [PaymentDetails.Price] {
+            let current = terms.prices(on: day)
+            guard let old = issued[BillingMonth(containing: day)], old.hasRate(on: day) else {
+                return current
+            }
+            return current.isEmpty || old.prices(on: day).isEmpty ? old.prices(on: day) : current
+        }
+
+        /// Whether a payable entry is of this month. Throws if it keeps the month from closing.
+        func includes(_ own: BillingMonth) throws(DataError) -> Bool {
+            guard own != month, isClosing else { return own == month }
+            throw DataError(
+                "\(own) has work that has not been billed, and months are closed in order. Issue "
+                    + "the statement for \(own) first.")
+        }
+    }
+
+    private func read(into pass: inout Pass, from first: BillingMonth?) throws(DataError) {
+        let terms = pass.terms
+        try forEachEntry(from: first, through: pass.month) {
+            own, voucher, earlier throws(DataError) in
+            let day = voucher.tab.day
+            guard let rate = terms.rate(of: voucher.payer, on: day) else {
+                pass.writer.leaveOut(
+                    UnpaidWork(
+                        voucher, earlier: earlier,
+                        because: .init(voucher.payer, on: day, under: terms)))
+                return pass.unpaidVouchers.append((own, voucher.entryKey))
+            }
+            guard try pass.includes(own) else { return }
+            let isByToken = !pass.prices(on: day).isEmpty
+            try pass.writer.add(voucher, earlier: earlier, at: rate, isByToken: isByToken)
+        }
+        for (own, entry) in try usage(from: first, through: pass.month) {
+            let (key, prices) = (entry.total.key, pass.prices(on: entry.total.key.day))
+            let reason: UnpaidWork.Reason? =
+                if !terms.trusts(entry.gateway, on: key.day) {
+                    .init(entry.gateway, on: key.day, under: terms)
+                } else if !terms.hasRate(on: key.day) {
+                    .noRate
+                } else {
+                    prices.isEmpty || prices[model: key.model] != nil ? nil : .noPrice
+                }
+            if let reason {
+                pass.writer.leaveOut(UnpaidWork(entry, because: reason))
+                pass.unpaidUsage.append((own, entry))
+            } else if try pass.includes(own) {
+                pass.writer.add(entry, at: prices[model: key.model])
+            }
+        }
+    }
+
+    /// Lists the entries of months that have not begun. Their own months will pay them.
+    private func noteFuture(after month: BillingMonth, in writer: inout StatementWriter)
+        throws(DataError)
+    {
+        let last = BillingMonth(containing: .last)
+        guard month < last else { return }
+        try forEachEntry(from: month.next, through: last) {
+            writer.leaveOut(UnpaidWork($1, earlier: $2, because: .future))
+        }
+        for (_, entry) in try usage(from: month.next, through: last) {
+            writer.leaveOut(UnpaidWork(entry, because: .future))
         }
     }
 
     /// Closes a month in a fleet's books. The entries that it does not pay move to the next month,
     /// so that a corrected policy can still pay them.
-    private func close(_ month: BillingMonth, postponing: [(month: BillingMonth, key: [SQLValue])])
-        throws(DataError)
-    {
-        for entry in postponing {
+    private func close(_ record: MonthRecord, after pass: Pass) throws(DataError) {
+        let next = record.month.next
+        for entry in pass.unpaidVouchers {
             try database.run(
-                """
-                UPDATE entries SET month = ?
-                    WHERE month = ? AND payee = ? AND day = ? AND tab = ?
-                """, [month.next.column, entry.month.column] + entry.key)
+                "UPDATE entries SET month = ? WHERE month = ? AND payee = ? AND day = ? AND tab = "
+                    + "?",
+                [next.column, entry.month.column] + entry.key)
         }
-        var writer = ByteWriter()
-        terms.write(to: &writer)
-        try database.run("INSERT INTO closed VALUES (?, ?)", [month.column, .blob(writer.bytes)])
+        for (month, entry) in pass.unpaidUsage {
+            try removeUsage(of: entry.total.key, in: month)
+            try keep(entry, in: next)
+        }
+        for adjustment in record.adjustments { try keep(adjustment, in: record.month) }
+        try keep(record)
     }
 
-    /// The payment terms under which a month was closed, or nil if it has no final statement.
-    private func issuedTerms(of month: BillingMonth) throws(DataError) -> PaymentTerms? {
-        let rows = try database.rows("SELECT terms FROM closed WHERE month = ?", [month.column])
-        guard let row = rows.first else { return nil }
-        var reader = ByteReader(row[0].blob)
-        do { return try PaymentTerms(from: &reader) } catch { throw damaged }
+    /// Throws if a directory has the final statement of a month that is open in these books.
+    private func checkIsKnown(_ output: String, closed: [BillingMonth]) throws(DataError) {
+        guard let issued = try? MonthRecord(at: output + "/" + StatementFolder.record, of: fleet),
+            !closed.contains(where: { $0 >= issued.month })
+        else { return }
+        throw DataError(
+            "\(output) has a final statement for \(issued.month) that the books don't know. Run "
+                + "bored fleet import \(output).")
     }
+}
 
-    private func customerNames() throws(DataError) -> [CustomerID: String] {
-        let rows = try database.rows("SELECT id, name FROM customers")
-        return Dictionary(rows.map { (CustomerID(column: $0[0]), $0[1].text) }) { $1 }
+extension PaymentTerms {
+    fileprivate func hasRate(on day: CalendarDay) -> Bool {
+        rates.first.map { $0.from <= day } ?? false
     }
-
-    private var damaged: DataError { DataError("\(database.path) is damaged. Restore a backup.") }
 }

@@ -5,16 +5,17 @@ public import Primitives
 public import Wire
 
 /// The file `fleet/books.db` of a fleet's administrator: the verified vouchers, the customers'
-/// names, and the months that have been closed by a final statement.
+/// names and usage, adjustments, and the months that have been closed by a final statement.
 ///
 /// Each entry is the growth of one tab that one month's statement pays for. That is the month of
 /// the tab's day or, if that month is closed, the first open one. Entries of closed months never
-/// change, so no work is billed twice and a final statement can be written again.
+/// change, so no work is billed twice and a final statement can be written again. What a month
+/// can't pay moves on to the next. Customers' usage is entered in the same way.
 public struct FleetBooks {
     let database: Database
     let fleet: Fleet
     /// The gateways and rates of a fleet's current policy, which apply to all open months.
-    let terms: PaymentTerms
+    public let terms: PaymentTerms
 
     // A month is stored as the number of its first day. `earlier` is the part of a tab's total
     // that earlier months have paid.
@@ -32,7 +33,21 @@ public struct FleetBooks {
         CREATE TABLE collected (
             node BLOB PRIMARY KEY, day INTEGER NOT NULL, gateways BLOB NOT NULL
         ) WITHOUT ROWID;
+        """,
+        // An adjustment has no month until one is closed with it.
         """
+        CREATE TABLE usage (
+            month INTEGER NOT NULL, key BLOB NOT NULL, gateway BLOB NOT NULL, earlier BLOB NOT NULL,
+            total BLOB NOT NULL, PRIMARY KEY (month, key)
+        ) WITHOUT ROWID;
+        CREATE TABLE adjustments (id INTEGER NOT NULL UNIQUE, month INTEGER, body BLOB NOT NULL);
+        CREATE TABLE gathered (
+            gateway BLOB PRIMARY KEY, day INTEGER NOT NULL, is_here INTEGER NOT NULL
+        ) WITHOUT ROWID;
+        CREATE TABLE restored (day INTEGER NOT NULL);
+        ALTER TABLE closed ADD COLUMN record BLOB;
+        DELETE FROM collected;
+        """,
     ]
 
     /// Opens or creates the database of a fleet's vouchers, in the data directory with its key.
@@ -51,32 +66,59 @@ public struct FleetBooks {
             .map { BillingMonth(column: $0[0]) }
     }
 
-    /// The first day whose vouchers the next collection has to fetch from a node. After a change
-    /// of the fleet's gateways all days are fetched again, because ignored vouchers may now count.
-    public func firstUncollectedDay(of node: NodeID, today: CalendarDay) throws(DataError)
-        -> CalendarDay
-    {
+    /// What was decided when a month was closed, or nil if it has no final statement.
+    func record(of month: BillingMonth) throws(DataError) -> MonthRecord? {
         let rows = try database.rows(
-            "SELECT day FROM collected WHERE node = ? AND gateways = ?",
-            [.blob(node.bytes), .blob(gatewaysDigest.bytes)])
-        // A tab still grows after its day has ended, and clocks differ.
-        return min(CalendarDay(number: Int(rows.first?[0].integer ?? 0)), today) + -1
+            "SELECT terms, record FROM closed WHERE month = ?", [month.column])
+        guard let row = rows.first else { return nil }
+        var reader = ByteReader(row[row[1] == .null ? 0 : 1].blob)
+        do {
+            // Earlier releases kept only the terms.
+            return row[1] == .null
+                ? MonthRecord(month: month, terms: try PaymentTerms(from: &reader))
+                : try MonthRecord(from: &reader)
+        } catch { throw damaged }
     }
 
-    /// Records that a node's vouchers of all days before this one have been collected.
-    func noteCollected(from node: NodeID, before day: CalendarDay) throws(DataError) {
+    /// Marks a month as closed. Its usage and adjustments are in their own tables.
+    func keep(_ record: MonthRecord) throws(DataError) {
+        var (writer, record) = (ByteWriter(), record)
+        (record.usage, record.adjustments) = ([], [])
+        record.terms.write(to: &writer)
         try database.run(
-            "INSERT OR REPLACE INTO collected VALUES (?, ?, ?)",
-            [.blob(node.bytes), SQLValue(day.number), .blob(gatewaysDigest.bytes)])
+            "INSERT INTO closed VALUES (?, ?, ?)",
+            [record.month.column, .blob(writer.bytes), .blob(record.encoded)])
     }
 
-    /// A digest of the parts of a fleet's payment terms that decide which vouchers are paid.
-    private var gatewaysDigest: Digest {
-        var writer = ByteWriter()
-        writer.write(terms.rates.first?.from ?? .last)
-        PaymentTerms(currency: "", rates: [], gateways: terms.gateways).write(to: &writer)
-        return Digest.of(writer.bytes, for: .policy)
+    public func customerNames() throws(DataError) -> [CustomerID: String] {
+        let rows = try database.rows("SELECT id, name FROM customers")
+        return Dictionary(rows.map { (CustomerID(column: $0[0]), $0[1].text) }) { $1 }
     }
+
+    /// Enters an adjustment for the next month that is closed.
+    public func add(_ adjustment: Adjustment) throws(DataError) { try keep(adjustment, in: nil) }
+
+    func keep(_ adjustment: Adjustment, in month: BillingMonth?) throws(DataError) {
+        try database.run(
+            "INSERT INTO adjustments VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET month = ?2",
+            [
+                .integer(Int64(bitPattern: adjustment.id)), month?.column ?? .null,
+                .blob(adjustment.encoded),
+            ])
+    }
+
+    /// The adjustments of a closed month, or with nil those that are still to be issued.
+    func adjustments(in month: BillingMonth?) throws(DataError) -> [Adjustment] {
+        try database.rows(
+            "SELECT body FROM adjustments WHERE month IS ? ORDER BY id", [month?.column ?? .null]
+        )
+        .map { row throws(DataError) in
+            var reader = ByteReader(row[0].blob)
+            do { return try Adjustment(from: &reader) } catch { throw damaged }
+        }
+    }
+
+    var damaged: DataError { DataError("\(database.path) is damaged. Restore a backup.") }
 }
 
 extension BillingMonth {

@@ -5,8 +5,8 @@ extension Limits {
     /// The maximum size of one record in a file from `bored fleet export`. A longer one means that
     /// the file is damaged.
     static let exportRecordByteCount = 4_096
-    /// The maximum size of a customer's name in an invoice, in bytes. Longer names are left out.
-    static let customerNameByteCount = 1_024
+    /// The maximum size of a customer's name in an export, in bytes.
+    static let exportedNameByteCount = 1_024
     /// The maximum size of the statement file that `bored fleet verify` reads. It holds about a
     /// million vouchers.
     static let statementByteCount = 256 << 20

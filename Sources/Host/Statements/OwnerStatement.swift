@@ -22,8 +22,9 @@ public struct OwnerStatement: Hashable, Sendable {
         public var milliunits: UInt64 { voucher.milliunits - earlier }
     }
 
-    private static let magic = Array("bored statement".utf8)
-    private static let version: UInt8 = 1
+    /// Only the second version has adjustments.
+    private static let format = SignedFile(
+        magic: "bored statement", versions: 1...2, name: "statement")
 
     public var member: NodeID
     public var month: BillingMonth
@@ -31,6 +32,7 @@ public struct OwnerStatement: Hashable, Sendable {
     public var isFinal: Bool
     public var currency: String
     public var lines: [Line]
+    public var adjustments: [Adjustment] = []
 
     public init(member: NodeID, month: BillingMonth, isFinal: Bool, currency: String, lines: [Line])
     {
@@ -41,16 +43,19 @@ public struct OwnerStatement: Hashable, Sendable {
     /// The work that a member's statement pays for, in thousandths of a unit.
     public var milliunits: Int128 { lines.reduce(0) { $0 + Int128($1.milliunits) } }
 
-    /// The exact amount that a member's statement pays.
+    /// The exact amount that a member's statement pays for work.
     public var amount: Money {
         lines.reduce(into: Money()) { $0 += Money(milliunits: $1.milliunits, rate: $1.payout) }
+    }
+
+    /// What a member's statement pays with its adjustments, in millionths of the currency.
+    public var totalMicros: Int128 {
+        adjustments.reduce(Int128(amount.micros)) { $0 + Int128($1.micros) }
     }
 
     /// Encodes a member's statement as a file that is signed in its fleet's name.
     public func signed(by signer: any FleetSigner, of fleet: Fleet) -> [UInt8] {
         var writer = ByteWriter(reserving: 128 + lines.count * (Voucher.byteCount + 8))
-        writer.write(Self.magic + [Self.version])
-        writer.write(fleet.key)
         writer.write(member)
         writer.write(month.days.lowerBound)
         writer.write(UInt8(isFinal ? 1 : 0))
@@ -61,47 +66,25 @@ public struct OwnerStatement: Hashable, Sendable {
             writer.writeVarint(line.earlier)
             writer.writeVarint(line.payout)
         }
-        return writer.bytes + signer.signForFleet(writer.bytes).encoded
+        if !adjustments.isEmpty {
+            writer.writeVarint(adjustments.count)
+            writer.write(adjustments.flatMap(\.encoded))
+        }
+        return Self.format.signed(
+            writer.bytes, version: adjustments.isEmpty ? 1 : 2, by: signer, of: fleet)
     }
 
     /// Reads a member's statement from a file, and throws unless it was signed for this fleet and
     /// its vouchers are valid.
     public init(at path: String, of fleet: Fleet) throws(DataError) {
-        let bytes = try FileBytes.read(path, limit: Limits.statementByteCount)
-        guard bytes.starts(with: Self.magic) else {
-            throw DataError(
-                "\(path) is not a statement. Use the .statement file from the fleet's operator.")
-        }
-        let damaged = DataError("\(path) is damaged or was altered. Ask the operator for it again.")
-        var header = ByteReader(bytes.dropFirst(Self.magic.count))
-        guard let version = try? header.readUInt8(), let key = try? header.read32(PublicKey.self),
-            let signed = Self.signedPart(of: bytes, by: Fleet(key: key))
-        else { throw damaged }
-        var reader = ByteReader(signed.dropFirst(Self.magic.count + header.index))
-        guard key == fleet.key else {
-            throw DataError(
-                "\(path) is from fleet \(key.short), but this computer is in \(fleet.key.short).")
-        }
-        guard version == Self.version else {
-            throw DataError("\(path) was written by a newer version. Upgrade bored.")
-        }
-        do { try self.init(from: &reader, in: SwarmKey(name: fleet.swarmName)) } catch {
-            throw damaged
+        self = try Self.format.read(path, of: fleet) { reader, version throws(WireError) in
+            try OwnerStatement(from: &reader, version: version, in: SwarmKey(name: fleet.swarmName))
         }
     }
 
-    /// The bytes of a statement file before its signature, or nil if that signature is invalid.
-    private static func signedPart(of bytes: [UInt8], by fleet: Fleet) -> [UInt8]? {
-        [64, 64 + Delegation.byteCount].lazy.compactMap { count in
-            var reader = ByteReader(bytes.suffix(count))
-            let (body, signature) = (
-                Array(bytes.dropLast(count)), try? FleetSignature(from: &reader)
-            )
-            return signature?.isValid(for: body, in: fleet) == true ? body : nil
-        }.first
-    }
-
-    private init(from reader: inout ByteReader, in swarm: SwarmKey) throws(WireError) {
+    private init(from reader: inout ByteReader, version: UInt8, in swarm: SwarmKey)
+        throws(WireError)
+    {
         self.init(
             member: try reader.read32(NodeID.self),
             month: BillingMonth(containing: try reader.readDay()),
@@ -118,7 +101,10 @@ public struct OwnerStatement: Hashable, Sendable {
             else { throw .invalid }
             lines.append(line)
         }
+        if version > 1 { adjustments = try reader.readList(Adjustment.init(from:)) }
         try reader.finish()
-        guard currency.isPlain else { throw .invalid }
+        guard currency.isPlain, adjustments.allSatisfy({ $0.party == .member(member) }) else {
+            throw .invalid
+        }
     }
 }

@@ -5,7 +5,8 @@ import Primitives
 /// The output directory of `bored fleet statement`. Files are written to a hidden directory in it
 /// and moved into place when all are complete, the CSV files last.
 final class StatementFolder {
-    static let (invoices, payouts) = ("invoices.csv", "payouts.csv")
+    /// The file with the record of a closed month.
+    static let record = "month.record"
     private static let suffix = ".statement"
 
     private let path: String
@@ -44,7 +45,18 @@ final class StatementFolder {
         } catch { throw DataError(writing: path, error) }
     }
 
-    /// Writes a CSV file of invoices or payouts. It starts with a byte order mark, without which
+    func add(record bytes: [UInt8]) throws(DataError) {
+        do { try Files.write(bytes, to: staging + "/" + Self.record) } catch {
+            throw DataError(writing: path, error)
+        }
+    }
+
+    /// The paths of the members' statements in an output directory.
+    static func statements(in path: String) -> [String] {
+        Files.list(path + "/statements").filter(isStatement).map { "\(path)/statements/\($0)" }
+    }
+
+    /// Writes a CSV file. It starts with a byte order mark, without which
     /// Excel does not read UTF-8.
     func add(_ rows: [String], as name: String) throws(DataError) {
         let text = "\u{FEFF}" + rows.joined(separator: "\r\n") + "\r\n"
@@ -55,7 +67,9 @@ final class StatementFolder {
 
     /// Replaces the CSV files and statements of an earlier run with the new ones.
     func publish() throws(DataError) {
-        let (tables, folder) = ([Self.invoices, Self.payouts], path + "/statements")
+        let (tables, folder) = (
+            [Self.record] + StatementTables.File.allCases.map(\.name), path + "/statements"
+        )
         do throws(SystemError) {
             try Files.makeDirectory(folder)
             for name in tables { try Files.remove(path + "/" + name) }
@@ -65,7 +79,9 @@ final class StatementFolder {
             for name in Files.list(staging) where Self.isStatement(name) {
                 try Files.rename(staging + "/" + name, to: folder + "/" + name, isDurable: false)
             }
-            for name in tables { try Files.rename(staging + "/" + name, to: path + "/" + name) }
+            for name in tables where Files.byteCount(staging + "/" + name) != nil {
+                try Files.rename(staging + "/" + name, to: path + "/" + name)
+            }
         } catch { throw DataError(writing: path, error) }
     }
 

@@ -1,6 +1,6 @@
 import Identity
 import Platform
-import Primitives
+public import Primitives
 import Wire
 
 /// The sums of one month's invoices and payouts. Money is in millionths of the currency.
@@ -12,9 +12,12 @@ public struct StatementTotals: Hashable, Sendable {
     public var milliunits: Int128 = 0
     /// The part of a statement's work that was done in earlier months, in thousandths of a unit.
     public var lateMilliunits: Int128 = 0
-    /// The work that a statement leaves out because the fleet's policy no longer lists its payer
-    /// as a gateway, in thousandths of a unit.
-    public var withheldMilliunits: Int128 = 0
+    /// What a statement leaves out.
+    public var unpaid: [UnpaidWork] = []
+    /// The customers for whom work was done on days with token prices, but who have no tokens.
+    public var unmeteredCount = 0
+    /// What is to be transferred to owners, in whole coins.
+    public var payable: Int128 = 0
     public var invoiced: Int128 = 0
     public var paidOut: Int128 = 0
     public var customerCount = 0
@@ -22,6 +25,25 @@ public struct StatementTotals: Hashable, Sendable {
 
     /// What a fleet's operator keeps of a month's invoices, including all rounding differences.
     public var margin: Int128 { invoiced - paidOut }
+
+    /// Whether a statement neither bills nor pays anybody.
+    public var isEmpty: Bool { customerCount == 0 && memberCount == 0 }
+}
+
+/// The names that a statement gives a fleet's members, and how it writes numbers.
+public struct StatementStyle: Sendable {
+    public var names: [NodeID: String]
+    public var owners: [NodeID: String]
+    public var hasDecimalComma = false
+
+    public init(names: [NodeID: String] = [:], owners: [NodeID: String] = [:]) {
+        (self.names, self.owners) = (names, owners)
+    }
+
+    /// A member without an owner stands for itself.
+    func owner(of member: NodeID) -> String {
+        owners[member] ?? names[member].flatMap { $0.isEmpty ? nil : $0 } ?? member.description
+    }
 }
 
 /// Turns a month's vouchers, in order of payee, into invoices, payouts and signed statements. It
@@ -29,85 +51,126 @@ public struct StatementTotals: Hashable, Sendable {
 struct StatementWriter {
     private(set) var totals: StatementTotals
     private let folder: StatementFolder
-    private let month: BillingMonth
     private let signer: any FleetSigner
     private let fleet: Fleet
-    private let memberNames: [NodeID: String]
+    private let style: StatementStyle
+    private var record: MonthRecord
+    private var tables: StatementTables
     private var lines: [OwnerStatement.Line] = []
-    private var invoices: [CustomerID: (milliunits: Int128, amount: Money)] = [:]
-    private var payouts = ["month,member,name,units,amount,currency,status,statement"]
+    private var invoices = Invoices()
+    /// The adjustments of the members whose statements are still to be written.
+    private var adjustments: [NodeID: [Adjustment]] = [:]
+    private var earned: [NodeID: Int128] = [:]
+    private var unpaid: [[UInt8]: UnpaidWork] = [:]
 
+    /// - Parameter record: The month's terms and adjustments, and for a closed month what else was
+    ///   decided then.
     init(
-        to folder: StatementFolder, month: BillingMonth, isFinal: Bool, currency: String,
-        signer: any FleetSigner, fleet: Fleet, memberNames: [NodeID: String]
+        to folder: StatementFolder, record: MonthRecord, isFinal: Bool, signer: any FleetSigner,
+        fleet: Fleet,
+        style: StatementStyle
     ) {
-        (self.folder, self.month, self.memberNames) = (folder, month, memberNames)
+        (self.folder, self.record, self.style) = (folder, record, style)
         (self.signer, self.fleet) = (signer, fleet)
-        totals = StatementTotals(isFinal: isFinal, currency: currency)
+        totals = StatementTotals(isFinal: isFinal, currency: record.terms.currency)
+        tables = StatementTables(
+            month: record.month, currency: totals.currency, hasDecimalComma: style.hasDecimalComma)
+        for work in record.unpaid { leaveOut(work) }
+        for adjustment in record.adjustments {
+            switch adjustment.party {
+            case .customer(let customer): invoices.add(adjustment, to: customer)
+            case .member(let member): adjustments[member, default: []].append(adjustment)
+            }
+        }
     }
 
-    /// Credits the growth of one tab to its payee, and debits it to its customer.
+    /// Credits the growth of one tab to its payee, and debits it to its customer unless that one
+    /// pays for tokens.
     ///
     /// - Parameter earlier: The part of the voucher's total that earlier statements have paid.
-    mutating func add(_ voucher: Voucher, earlier: UInt64, at rate: PaymentTerms.Rate)
+    mutating func add(
+        _ voucher: Voucher, earlier: UInt64, at rate: PaymentTerms.Rate, isByToken: Bool
+    )
         throws(DataError)
     {
-        if lines.last?.voucher.tab.payee != voucher.tab.payee { try finishMember() }
-        let line = OwnerStatement.Line(voucher, earlier: earlier, payout: rate.payout)
+        if let member = lines.last?.voucher.tab.payee, member != voucher.tab.payee {
+            try finish(member)
+        }
+        let (line, customer) = (
+            OwnerStatement.Line(voucher, earlier: earlier, payout: rate.payout),
+            voucher.tab.customer
+        )
         lines.append(line)
-        var invoice = invoices[voucher.tab.customer] ?? (0, Money())
-        invoice.milliunits += Int128(line.milliunits)
-        invoice.amount += Money(milliunits: line.milliunits, rate: rate.price)
-        invoices[voucher.tab.customer] = invoice
+        invoices.add(
+            milliunits: line.milliunits, at: isByToken && customer != .owner ? nil : rate.price,
+            to: customer)
         totals.milliunits += Int128(line.milliunits)
-        if voucher.tab.day < month.days.lowerBound {
+        if voucher.tab.day < record.month.days.lowerBound {
             totals.lateMilliunits += Int128(line.milliunits)
         }
     }
 
-    /// Writes the last member's statement, and the CSV files of invoices and payouts.
-    mutating func finish(customerNames: [CustomerID: String]) throws(DataError) {
-        try finishMember()
-        var rows = ["month,customer,name,units,amount,currency,status"]
-        for (id, invoice) in invoices.sorted(by: { $0.key < $1.key }) {
-            let name = id == .owner ? "Own use" : customerNames[id] ?? id.description
-            let micros = try rounded(invoice.amount)
-            rows.append(row(id.description, name, invoice.milliunits, micros))
-            totals.invoiced += micros
-        }
-        totals.customerCount = invoices.count
-        try folder.add(rows, as: StatementFolder.invoices)
-        try folder.add(payouts, as: StatementFolder.payouts)
+    /// - Parameter price: Nil if the customer pays for units on that day.
+    mutating func add(_ entry: UsageEntry, at price: PaymentDetails.Price?) {
+        invoices.add(entry, at: price)
+        record.usage.append(entry)
     }
 
-    private mutating func finishMember() throws(DataError) {
-        guard let member = lines.first?.voucher.tab.payee else { return }
-        let statement = OwnerStatement(
-            member: member, month: month, isFinal: totals.isFinal, currency: totals.currency,
-            lines: lines)
-        lines = []
-        let micros = try rounded(statement.amount)
-        try folder.add(statement.signed(by: signer, of: fleet), for: member)
-        payouts.append(
-            row(member.description, memberNames[member] ?? "", statement.milliunits, micros) + ","
-                + StatementFolder.file(of: member))
-        totals.paidOut += micros
-        totals.memberCount += 1
+    mutating func leaveOut(_ work: UnpaidWork) {
+        unpaid[work.key] = unpaid[work.key].map { $0 + work } ?? work
     }
 
-    private func rounded(_ amount: Money) throws(DataError) -> Int128 {
-        guard amount.micros < .max else {
-            throw DataError("An amount is too large to bill. Check the rates in the policy.")
-        }
-        return Int128(amount.micros)
-    }
-
-    private func row(_ id: String, _ name: String, _ milliunits: Int128, _ micros: Int128) -> String
+    /// Writes the remaining files, and returns the month's record.
+    ///
+    /// - Parameters:
+    ///   - previous: The payouts of the month before, with their balances.
+    ///   - staysOpenIfEmpty: Whether an empty statement is provisional in any case.
+    mutating func finish(
+        customerNames: [CustomerID: String], after previous: [OwnerPayout], staysOpenIfEmpty: Bool
+    )
+        throws(DataError) -> MonthRecord
     {
-        [
-            month.description, SpreadsheetText.identifier(id), SpreadsheetText.name(name),
-            Figures.units(milliunits), Figures.money(micros), SpreadsheetText.name(totals.currency),
-            totals.isFinal ? "final" : "provisional",
-        ].joined(separator: ",")
+        if let member = lines.last?.voucher.tab.payee { try finish(member) }
+        for member in adjustments.keys.sorted() { try finish(member) }
+        for id in invoices.customers {
+            let lines = try invoices.lines(of: id)
+            tables.addInvoice(
+                lines, to: id, name: id == .owner ? "Own use" : customerNames[id] ?? id.description)
+            totals.invoiced += lines.reduce(0) { $0 + $1.micros }
+            totals.customerCount += 1
+            if lines.allSatisfy({ $0.item == .units && $0.price == nil }) {
+                totals.unmeteredCount += 1
+            }
+        }
+        let owners =
+            record.owners
+            ?? OwnerPayout.all(
+                earned: earned, after: previous, currency: totals.currency, owner: style.owner)
+        for owner in owners { tables.add(owner) }
+        totals.payable = owners.reduce(0) { $0 + $1.payable }
+        totals.unpaid = unpaid.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value)
+        for work in totals.unpaid { tables.add(work, gatewayName: style.names[work.gateway] ?? "") }
+        if staysOpenIfEmpty, totals.isEmpty { totals.isFinal = false }
+        for file in StatementTables.File.allCases {
+            try folder.add(tables.lines(of: file, isFinal: totals.isFinal), as: file.name)
+        }
+        (record.owners, record.unpaid, record.statementCount) = (
+            owners, totals.unpaid, totals.memberCount
+        )
+        if totals.isFinal { try folder.add(record: record.signed(by: signer, of: fleet)) }
+        return record
+    }
+
+    private mutating func finish(_ member: NodeID) throws(DataError) {
+        var statement = OwnerStatement(
+            member: member, month: record.month, isFinal: totals.isFinal, currency: totals.currency,
+            lines: exchange(&lines, with: []))
+        statement.adjustments = adjustments.removeValue(forKey: member) ?? []
+        guard statement.amount.micros < .max else { throw .amountTooLarge }
+        try folder.add(statement.signed(by: signer, of: fleet), for: member)
+        tables.add(statement, name: style.names[member] ?? "")
+        earned[member] = statement.totalMicros
+        totals.paidOut += statement.totalMicros
+        totals.memberCount += 1
     }
 }

@@ -29,7 +29,9 @@ public enum SequenceTask {
     }
 
     /// Describes an embedding or reranking task. The caller keeps the inputs within `Limits`.
-    public static func bundle(_ inputs: [TokenSequence], program: TaskProgram) -> TaskBundle {
+    public static func bundle(_ inputs: [TokenSequence], program: TaskProgram, work: UInt64 = 0)
+        -> TaskBundle
+    {
         var writer = ByteWriter()
         writer.writeVarint(inputs.count)
         for input in inputs {
@@ -37,7 +39,7 @@ public enum SequenceTask {
             if program.kind == RerankingWorkload.kind { writer.writeVarint(input.documentStart) }
             for id in input.ids { writer.writeVarint(id) }
         }
-        return TaskBundle(program: program, parameters: writer.bytes)
+        return TaskBundle(program: program, parameters: writer.bytes, workLimit: work)
     }
 
     /// Decodes the token sequences of an untrusted embedding or reranking task, and checks that the

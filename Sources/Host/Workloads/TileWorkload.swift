@@ -66,11 +66,13 @@ extension TileWorkload {
     public static func task(_ tile: Bitmap, program: TaskProgram, _ encoder: VisionEncoder)
         -> TaskBundle?
     {
-        guard cost(of: tile.size, encoder) != nil else { return nil }
+        guard let (work, _) = cost(of: tile.size, encoder) else { return nil }
         var writer = ByteWriter()
         writer.writeVarint(tile.size.width)
         writer.writeVarint(tile.size.height)
-        return TaskBundle(program: program, parameters: writer.bytes, inputs: [Blob(tile.pixels)])
+        return TaskBundle(
+            program: program, parameters: writer.bytes, inputs: [Blob(tile.pixels)], workLimit: work
+        )
     }
 
     /// Decodes the output of a tile task. Returns nil if the task failed, or if its output has the

@@ -71,7 +71,7 @@ public final class TrainingWorkload: Workload {
         guard let output = TrainingTask.output(loss: loss, numbers: numbers) else {
             return Self.failure(.notFinite)
         }
-        return .finished(TaskResult(work: model.multiplyAdds(of: task.work), output: output))
+        return .finished(TaskResult(work: task.work.multiplyAdds(in: model.shape), output: output))
     }
 
     private static func failure(_ status: SequenceTask.Status) -> TaskOutcome {

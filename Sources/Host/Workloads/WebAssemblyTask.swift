@@ -141,7 +141,8 @@ public struct WebAssemblyTask: Sendable {
             writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         }
         return TaskBundle(
-            program: program, parameters: writer.bytes, inputs: [module] + blobs.compactMap { $0 })
+            program: program, parameters: writer.bytes, inputs: [module] + blobs.compactMap { $0 },
+            workLimit: limits.fuel * WebAssemblyResult.workPerFuel)
     }
 
     /// Why a file is evidently not a WebAssembly module, judged by its first bytes, or nil.

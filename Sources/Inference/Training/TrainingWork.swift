@@ -1,7 +1,7 @@
 public import Adapters
 public import Primitives
 public import Tensors
-import Transformers
+public import Transformers
 
 /// What one training task computes for an adapter.
 public enum TrainingWork: Hashable, Sendable {
@@ -34,6 +34,16 @@ public enum TrainingWork: Hashable, Sendable {
 
     /// Whether a task's result has a number for each of the adapter's parameters.
     public var isTraining: Bool { if case .loss = self { false } else { true } }
+
+    /// A task's cost: the frozen matmuls of the layers and the head, twice if it has a gradient.
+    public func multiplyAdds(in shape: ModelShape) -> UInt64 {
+        let perRow = (0..<shape.layerCount).flatMap { layer in
+            AdapterTarget.allCases.compactMap { $0.size(in: shape, layer: layer) }
+        }.reduce(0) { $0 + $1.inputCount * $1.outputCount }
+        let layers = examples.reduce(0) { $0 + $1.rowCount } * perRow
+        let head = examples.targetCount * shape.vocabularySize * shape.hiddenSize
+        return UInt64(layers + head) * (isTraining ? 2 : 1)
+    }
 }
 
 extension TrainableModel {
@@ -42,17 +52,6 @@ extension TrainableModel {
         var memory = TrainingMemory(shape: shape, layout: layout, batches: work.batches)
         if case .localSteps = work { memory.hasOptimizer = true }
         return work.isTraining ? memory : memory.limited(to: 0)
-    }
-
-    /// A task's cost: the frozen matmuls of the layers and the head, twice if it has a gradient.
-    public func multiplyAdds(of work: TrainingWork) -> UInt64 {
-        let perRow = (0..<shape.layerCount).flatMap { layer in
-            AdapterTarget.allCases.compactMap { $0.size(in: shape, layer: layer) }
-        }.reduce(0) { $0 + $1.inputCount * $1.outputCount }
-        let examples = work.examples
-        let layers = examples.reduce(0) { $0 + $1.rowCount } * perRow
-        let head = examples.targetCount * shape.vocabularySize * shape.hiddenSize
-        return UInt64(layers + head) * (work.isTraining ? 2 : 1)
     }
 
     /// Does a task's work. Returns the summed loss and the gradient or change, if there is one. Nil

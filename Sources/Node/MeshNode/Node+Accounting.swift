@@ -28,6 +28,9 @@ extension Node {
     /// should wait briefly for them before the node leaves.
     public var hasUnsettledWork: Bool { accounting.hasUnsettledWork }
 
+    /// Whether the fleet pays for work, but not for what this client signs today.
+    public var isUnpaid: Bool { accounting.journal.terms != nil && !accounting.journal.isPaying }
+
     // MARK: both sides
 
     /// The ID under which a connected peer pays and is paid: its fleet member, or else its own.
@@ -139,6 +142,7 @@ extension Node {
         let proven = noteChain(of: id).filter(\.isProven).map(\.seat)
         accounting.client.delivered(
             positions, stepIndex: stepIndex, of: id.number, provenSeats: proven,
+            cachingSeat: pipelines.client.cachingSeat(of: id, upTo: positions.upperBound),
             &accounting.journal,
             at: now, into: &outgoing)
         if let isCanceled = accounting.isCanceled(draining: id),
@@ -146,6 +150,23 @@ extension Node {
         {
             endChain(of: id, isCanceled: isCanceled, at: now)
         }
+    }
+
+    mutating func pay(
+        _ worker: NodeID, forTask work: UInt64, of customer: CustomerID, at now: Instant
+    ) {
+        guard worker != id, keepsAccounts(worker) else { return }
+        accounting.client.pay(
+            worker, as: member(of: worker), forTask: work, of: customer, &accounting.journal,
+            at: now,
+            into: &outgoing)
+    }
+
+    /// How much of this client's work each node has, if the fleet pays for that work.
+    var workShares: WorkShares? {
+        guard accounting.journal.isPaying else { return nil }
+        let nodes = router.ids.flatMap { pipelines.client.chain(of: $0).map(\.node) }
+        return WorkShares(pay: accounting.client.recentPay, stageNodes: nodes)
     }
 
     /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps

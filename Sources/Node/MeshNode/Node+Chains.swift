@@ -40,8 +40,12 @@ extension Node {
             report(.failed(.unknownModel), of: id)
             return
         }
-        switch planner(for: request, at: now).firstChain() {
+        let planner = planner(for: request, at: now)
+        switch planner.firstChain() {
         case .stages(let stages):
+            if let peer = planner.neglectedCandidate() {
+                gossip.askOwnState(of: peer, into: &outgoing)
+            }
             router.stagesChosen(for: id)
             pipelines.client.open(
                 id, model: request.model, chain: stages,

@@ -242,6 +242,8 @@ extension Node {
             directory.inquiryTimedOut(at: address)
             note(ofPeer: .bootstrapSilent(address), at: now)
         case .reachedSelf(let address): directory.reachedSelf(at: address)
+        case .cloned(let peer):
+            if directory.noteClone(of: peer) { note(ofPeer: .cloned(peer), at: now) }
         case .keyUsed(let address): directory.keyUsedElsewhere(at: address)
         case .observed(let address, let voter): observed(address, by: voter, at: now)
         }

@@ -18,6 +18,16 @@ extension Node {
     /// The newest policy of its fleet that this node or client has received.
     public var policy: SignedPolicy? { policies.policy }
 
+    public var policyHistory: PolicyHistory { policies.history }
+
+    /// The models that the fleet's policy has its nodes serve, including those of the previous
+    /// rules during a rollout.
+    public var policyModels: [Digest] {
+        guard let rollout = try? Rollout(decoding: policy?.rules ?? []) else { return [] }
+        return (rollout.current.models + (rollout.percent < 100 ? rollout.previous.models : []))
+            .map(\.digest)
+    }
+
     /// Whether a connected peer may have a newer policy of the fleet than this node.
     public var isCatchingUpWithPolicy: Bool { policies.isCatchingUp }
 
@@ -49,6 +59,7 @@ extension Node {
         guard !isTransient, settings.sessions.door != nil else { return nil }
         var status = duties.status(of: catalog, aliases: sharing.aliases)
         (status.name, status.presence) = (settings.circle.name, presence)
+        status.clonedNodes = findings.clonedPeers
         let work = accounting.journal.counters
         (status.milliunits, status.tokenCount) = (work.milliunits, work.tokens)
         let counters = pipelines.counters
@@ -77,15 +88,25 @@ extension Node {
     mutating func handle(_ event: PolicyEvent, at now: Instant) {
         switch event {
         case .adopted(let policy):
-            emit(.policy(.keep(policy)))
-            setPaymentTerms(policy.payment)
+            takePolicyHistory()
             if !isTransient { obey(policy, at: now) }
+        case .historyGrew: takePolicyHistory()
         case .statusAsked(let peer):
             if let memberStatus {
                 outgoing.send(PolicyMessage.status(memberStatus).encoded, to: peer)
             }
         case .statusArrived(let status, let peer): statusPoll?.receive(status, from: peer)
         }
+    }
+
+    private mutating func takePolicyHistory() {
+        emit(.policy(.keep(policies.history)))
+        let (old, terms) = (accounting.journal.terms, policies.history.terms)
+        setPaymentTerms(terms)
+        guard !isTransient, let terms,
+            let rate = terms.rates.first(where: { old?.rates.contains($0) != true })
+        else { return }
+        note(.payout(old == nil ? terms.rates.last ?? rate : rate, currency: terms.currency))
     }
 
     // MARK: obeying

@@ -30,10 +30,12 @@ extension Node {
         }
         var request = request
         request.avoided += pipelines.client.nodesClosed(to: request.load.customer)
-        return ChainPlanner(
+        var planner = ChainPlanner(
             for: request, chain: chain, holders: holders,
             links: links(to: holders.nodeIDs + chain.map(\.node), at: now),
             policy: verifier.policy, rivals: rivals, at: now)
+        if chain.isEmpty { planner.shares = workShares }
+        return planner
     }
 
     func links(to peers: [NodeID], at now: Instant) -> LinkTable {

@@ -23,12 +23,14 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Starts or continues to download the layers of a model that a client's tasks need. Returns
-    /// false if the client may not ask for that, or if the layers would not fit.
+    /// Starts or continues to download the layers of a model that a client's tasks need, if the
+    /// node is idle. Returns false if the client may not ask for that, or if the layers would not
+    /// fit.
     public mutating func downloadModel(
         _ model: Digest, forTasksOf client: NodeID, at now: Instant
     ) -> Bool {
-        guard mayDownload(model, for: client), announcedPresence == .idle else { return false }
+        guard mayDownload(model, for: client) else { return false }
+        guard announcedPresence == .idle else { return true }
         guard let manifest = pieceCore.manifest(model)?.manifest else {
             pieceCore.findManifest(.digest(model), from: [client], at: now, into: &outgoing)
             return true
@@ -58,10 +60,11 @@ extension Node {
     ///   - publisher: The keys that vouch for the program to workers that trust them.
     ///   - patience: How long a task waits for a suitable worker before it fails.
     public mutating func openJob(
-        _ program: TaskProgram, scope: WorkerScope, publisher: NodeKeys? = nil, patience: Interval,
-        at now: Instant
+        _ program: TaskProgram, scope: WorkerScope, publisher: NodeKeys? = nil,
+        customer: CustomerID = .owner, patience: Interval, at now: Instant
     ) -> JobID? {
-        let job = tasks.openJob(program, publisher: publisher, patience: patience, at: now)
+        let job = tasks.openJob(
+            program, publisher: publisher, customer: customer, patience: patience, at: now)
         if let job { workerSearch.add(job, scope: scope, at: now) }
         return job
     }
@@ -186,7 +189,10 @@ extension Node {
                 {
                     directory.learn(source)
                 }
-            case .worked(let work): accounting.journal.addTask(multiplyAddCount: work)
+            case .worked(let work, let client):
+                accounting.stage.addTask(multiplyAddCount: work, for: client, &accounting.journal)
+            case .earned(let work, let worker, let customer):
+                pay(worker, forTask: work, of: customer, at: now)
             case .confirmed(let peers): note(.right, of: peers)
             case .timedOut(let peer): note(.late, of: [peer])
             case .misbehaved(let peer): note(.doubted, of: [peer])

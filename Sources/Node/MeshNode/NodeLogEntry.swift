@@ -19,6 +19,10 @@ public enum NodeLogEntry: Hashable, Sendable {
     case policyUnreadable(sequence: UInt64)
     /// The node has begun to serve a model because its fleet's policy lists it.
     case policyModel(String)
+    /// The fleet's payment terms have a new or corrected rate.
+    case payout(PaymentTerms.Rate, currency: String)
+    /// A peer's key is in use on two computers.
+    case cloned(NodeID)
     case bootstrapSilent(PeerAddress)
     case chosen(model: String, LayerRange)
     case fetching(model: String, pieceCount: Int)

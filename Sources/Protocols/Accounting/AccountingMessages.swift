@@ -88,10 +88,11 @@ public struct GroupClaim: Hashable, Sendable {
 public struct Payment: Hashable, Sendable {
     public var voucher: Voucher
     /// The request and the stage's number within it that a voucher pays for. Both are 0 if the
-    /// voucher is only being sent again.
+    /// voucher is for a task or a helper, or is only being sent again.
     public var number: UInt64
     public var seat: Int
-    /// All that a client has signed for one stage of one request, in thousandths of a unit.
+    /// All that a client has signed for one stage of one request or for one task, in thousandths of
+    /// a unit.
     public var milliunits: UInt64
 
     public init(_ voucher: Voucher, number: UInt64 = 0, seat: Int = 0, milliunits: UInt64 = 0) {

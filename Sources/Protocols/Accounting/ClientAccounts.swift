@@ -52,8 +52,9 @@ public struct ClientAccounts: Sendable {
         let customer: CustomerID
         let layers: [LayerWork]
         var seats = OrderedTable<Int, Seat>()
-        /// The latest steps of a request that came back from its chain, in order.
-        var steps: [(index: Int, positions: Range<Int>)] = []
+        /// The latest steps of a request that came back from its chain, in order, each with the
+        /// seat that must have had it in its prefix cache.
+        var steps: [(index: Int, positions: Range<Int>, cachingSeat: Int?)] = []
         /// When a client forgets the account of an ended request.
         var deadline = Instant.never
 
@@ -72,6 +73,8 @@ public struct ClientAccounts: Sendable {
     private var accounts = OrderedTable<UInt64, Account>()
     /// The newest voucher that a client has signed for each stage and customer.
     private var tabs = OrderedTable<TabKey, (voucher: Voucher, signedAt: Instant)>()
+    /// What each node has been paid lately.
+    public private(set) var recentPay = RecentPay()
     private var random: SeededRandom
     /// When a client next forgets the account of an ended request. It may be early.
     public private(set) var nextDeadline = Instant.never
@@ -143,19 +146,23 @@ public struct ClientAccounts: Sendable {
     /// Counts a step whose result has come back from a request's chain, and pays the claims that
     /// were waiting for it.
     ///
-    /// - Parameter provenSeats: The stages that this or an earlier result must have passed through.
+    /// - Parameters:
+    ///   - provenSeats: The stages that this or an earlier result must have passed through.
+    ///   - cachingSeat: The stage that got only the step's hashes, if one did.
     public mutating func delivered(
         _ positions: Range<Int>, stepIndex: Int, of number: UInt64, provenSeats: [Int],
-        _ journal: inout Journal, at now: Instant, into outgoing: inout MessageQueue
+        cachingSeat: Int? = nil, _ journal: inout Journal, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         accounts.update(number) { account in
             if account.steps.count == Limits.rememberedStepCount { account.steps.removeFirst() }
-            account.steps.append((stepIndex, positions))
+            account.steps.append((stepIndex, positions, cachingSeat))
             for index in account.seats.values.indices {
                 account.seats.update(at: index) { [steps = account.steps] seat in
                     seat.hasDelivered = seat.hasDelivered || provenSeats.contains(seat.stage.seat)
                     for step in steps where seat.uncounted.contains(step.index) {
-                        seat.meter.add(step.positions, as: .step)
+                        let isHit = step.cachingSeat == seat.stage.seat
+                        seat.meter.add(step.positions, as: isHit ? .cacheHit : .step)
                         seat.uncounted = step.index + 1..<seat.uncounted.upperBound
                     }
                 }
@@ -272,6 +279,19 @@ public struct ClientAccounts: Sendable {
         }
     }
 
+    /// Signs for a task whose result a worker has computed or confirmed.
+    public mutating func pay(
+        _ worker: NodeID, as payee: NodeID, forTask multiplyAddCount: UInt64,
+        of customer: CustomerID, _ journal: inout Journal, at now: Instant,
+        into outgoing: inout MessageQueue
+    ) {
+        let due = multiplyAddCount / 1_000_000
+        guard journal.terms != nil, due > 0 else { return }
+        let voucher = sign(
+            due, on: TabKey(stage: worker, customer: customer), to: payee, &journal, at: now)
+        outgoing.send(Payment(voucher, milliunits: due).encoded, to: worker)
+    }
+
     /// Adds work to the running total of a stage and a customer, and returns the new voucher.
     private mutating func sign(
         _ milliunits: UInt64, on key: TabKey, to payee: NodeID, _ journal: inout Journal,
@@ -292,6 +312,7 @@ public struct ClientAccounts: Sendable {
         }
         let voucher = Voucher(tab, milliunits: total, swarm: journal.swarm, payer: journal.member)
         tabs[key] = (voucher, now)
+        recentPay.add(milliunits, to: key.stage, at: now)
         journal.keep(voucher)
         journal.counters.vouchersSigned += 1
         journal.counters.signedMilliunits += milliunits

@@ -41,13 +41,6 @@ public struct Journal: Sendable {
     /// Whether the fleet pays for the vouchers that this node signs today.
     public var isPaying: Bool { isGateway(member.id) }
 
-    /// Books a task that a node has run for another. No client signs for tasks.
-    public mutating func addTask(multiplyAddCount: UInt64) {
-        var tally = WorkTally()
-        (tally.requestCount, tally.milliunits) = (1, multiplyAddCount / 1_000_000)
-        add(tally)
-    }
-
     mutating func add(_ tally: WorkTally) {
         work += tally
         counters.tokens += tally.tokenCount

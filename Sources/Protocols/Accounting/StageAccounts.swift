@@ -95,6 +95,8 @@ public struct StageAccounts: Sendable {
     private var tabs = OrderedTable<Digest, Tab>()
     /// For each of the fleet's gateways, the tokens of its ended requests that it never signed for.
     private var debts = OrderedTable<NodeID, Int>()
+    /// For each client, the work of its tasks that it has not signed for.
+    private var unsignedTasks = OrderedTable<NodeID, UInt64>()
     private var forgivenOn = CalendarDay.first
     /// When a stage next has to send a claim or close an account. It may be early.
     public private(set) var nextDeadline = Instant.never
@@ -206,6 +208,19 @@ public struct StageAccounts: Sendable {
         return false
     }
 
+    /// Books a task that this node has run for another.
+    public mutating func addTask(
+        multiplyAddCount: UInt64, for client: NodeID, _ journal: inout Journal
+    ) {
+        var tally = WorkTally()
+        (tally.requestCount, tally.milliunits) = (1, multiplyAddCount / 1_000_000)
+        journal.add(tally)
+        if !unsignedTasks.contains(client), unsignedTasks.count == Limits.tabCount {
+            unsignedTasks = OrderedTable()
+        }
+        unsignedTasks[client] = (unsignedTasks[client] ?? 0) &+ tally.milliunits
+    }
+
     private func claim(
         _ account: inout Account, isFinal: Bool, _ journal: inout Journal,
         into outgoing: inout MessageQueue
@@ -277,7 +292,10 @@ public struct StageAccounts: Sendable {
         }
         let request = Request(client: client, number: payment.number)
         var confirmed: UInt64 = 0
-        if var account = running[request], account.seat == payment.seat {
+        if payment.number == 0, let unsigned = unsignedTasks[client] {
+            confirmed = spend(min(unsigned, payment.milliunits), of: payment.voucher, at: now)
+            unsignedTasks[client] = unsigned > confirmed ? unsigned - confirmed : nil
+        } else if var account = running[request], account.seat == payment.seat {
             confirmed = apply(payment, to: &account, at: now)
             running[request] = account
         } else if let index = ended.firstIndex(where: {
@@ -314,9 +332,18 @@ public struct StageAccounts: Sendable {
     private mutating func apply(_ payment: Payment, to account: inout Account, at now: Instant)
         -> UInt64
     {
-        let (id, total) = (payment.voucher.tabID, payment.voucher.milliunits)
-        let due =
-            max(account.paid, min(payment.milliunits, account.milliunits)) - account.paid
+        let due = max(account.paid, min(payment.milliunits, account.milliunits)) - account.paid
+        let amount = spend(due, of: payment.voucher, at: now)
+        let unsigned = account.unsignedTokenCount
+        account.paid += amount
+        let signed = unsigned - account.unsignedTokenCount
+        forgive(signed / AccountingSettings.signedTokensPerForgivenToken, of: payment.voucher.payer)
+        return amount
+    }
+
+    /// Takes up to `due` from the part of a voucher's total that no other work has used.
+    private mutating func spend(_ due: UInt64, of voucher: Voucher, at now: Instant) -> UInt64 {
+        let (id, total) = (voucher.tabID, voucher.milliunits)
         if !tabs.contains(id), tabs.count == Limits.tabCount {
             let oldest = tabs.values.indices.min { tabs.values[$0].usedAt < tabs.values[$1].usedAt }
             _ = oldest.map { tabs.remove(tabs.keys[$0]) }
@@ -327,10 +354,6 @@ public struct StageAccounts: Sendable {
         let amount = min(due, tab.total - tab.spent)
         (tab.spent, tab.usedAt) = (tab.spent + amount, now)
         tabs[id] = tab
-        let unsigned = account.unsignedTokenCount
-        account.paid += amount
-        let signed = unsigned - account.unsignedTokenCount
-        forgive(signed / AccountingSettings.signedTokensPerForgivenToken, of: payment.voucher.payer)
         return amount
     }
 }

@@ -114,6 +114,15 @@ public struct ChainClient: ~Copyable {
         senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
     }
 
+    /// The seat of a request's first stage, if that was sent only hashes for the tokens before
+    /// `end`. Once their result is back, it must have had them in its prefix cache.
+    public func cachingSeat(of id: RequestID, upTo end: Int) -> Int? {
+        guard senders[id.number]?.hasMoved == false, end <= prefixCacheUse(of: id).rowCount else {
+            return nil
+        }
+        return requests[id.number]?.stages.first?.seat
+    }
+
     /// The number of a request's leading tokens that every stage took from its prefix cache.
     public func cachedRowCount(of id: RequestID) -> Int {
         requests[id.number]?.stages.map(\.cachedRowCount).min() ?? 0

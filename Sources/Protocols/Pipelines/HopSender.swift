@@ -21,6 +21,8 @@ struct HopSender: Sendable {
     /// The number of tokens for which the next stage got only prefix cache hashes and has not asked
     /// for the activations.
     private(set) var cachedRowCount = 0
+    /// Whether the next stage has been replaced, so that `cachedRowCount` is not about this one.
+    private(set) var hasMoved = false
 
     init(
         _ request: RequestID, seat: Int, hop: StageHop, precision: Precision,
@@ -89,7 +91,7 @@ struct HopSender: Sendable {
     mutating func aim(at hop: StageHop, into outgoing: inout MessageQueue) -> Bool {
         kept.aim(at: hop)
         packer.forgetSentRows()
-        (hashes, hasHashed) = (nil, false)
+        (hashes, hasHashed, hasMoved) = (nil, false, hasMoved || cachedRowCount > 0)
         guard kept.hasSteps, kept.hasReplays else { return false }
         for step in steps(from: hop.resumeIndex) { put(step, into: &outgoing) }
         return replay(into: &outgoing)

@@ -30,6 +30,8 @@ public struct MemberStatus: Hashable, Sendable {
     /// The stages and steps that a node has refused since it started, plus the stages that expired.
     public var failureCount: UInt64 = 0
     public var models: [Model] = []
+    /// The peers whose keys the node has seen in use on two computers at once.
+    public var clonedNodes: [NodeID] = []
 
     public init() {}
 
@@ -50,6 +52,9 @@ public struct MemberStatus: Hashable, Sendable {
             guard lower <= upper, upper <= Limits.layerCount else { throw .invalid }
             models.append(Model(digest, name: name, layers: LayerRange(lower, upper)))
         }
+        for _ in 0..<((try? reader.readCount(limit: Limits.clonedNodeCount)) ?? 0) {
+            if let node = try? reader.read32(NodeID.self) { clonedNodes.append(node) }
+        }
     }
 
     var encoded: [UInt8] {
@@ -69,6 +74,8 @@ public struct MemberStatus: Hashable, Sendable {
             writer.write(UInt16(model.layers.lower))
             writer.write(UInt16(model.layers.upper))
         }
+        if !clonedNodes.isEmpty { writer.writeVarint(clonedNodes.count) }
+        for node in clonedNodes { writer.write(node) }
         return writer.bytes
     }
 }

@@ -23,6 +23,9 @@ public struct PaymentPlan: Hashable, Sendable {
     public var servesOnlyGateways: Bool
     /// The gateways whose keys were stolen, with the days whose vouchers are void.
     public var stolen: [PaymentTerms.Gateway] = []
+    /// What customers pay for tokens. If there are no prices, they pay for units.
+    public var prices: [PaymentDetails.Price] = []
+    public var gatewayNames: [NodeID: String] = [:]
 
     public init(
         currency: String, price: UInt64, payout: UInt64, gateways: [NodeID],
@@ -40,54 +43,107 @@ public struct PaymentPlan: Hashable, Sendable {
             currency: terms.currency, price: rate.price, payout: rate.payout,
             gateways: terms.gateways.filter { $0.days.upperBound == .last }.map(\.member),
             servesOnlyGateways: terms.servesOnlyGateways)
+        (prices, gatewayNames) = (terms.prices(on: .last), terms.details?.names ?? [:])
     }
 
     /// Continues a fleet's payment terms. A first rate and a new gateway start today, a changed
-    /// rate starts tomorrow, and a removed gateway ends today. Past days change only for a stolen
-    /// gateway.
-    public func applied(to old: PaymentTerms?, on today: CalendarDay) throws(Conflict)
-        -> PaymentTerms
+    /// rate starts tomorrow, and a removed gateway ends today. No entry is ever deleted, so that a
+    /// missing one shows that a signer did not know of it.
+    ///
+    /// - Parameter since: A day up to today from which the plan applies instead. If that changes
+    ///   past rates or prices, the terms record a correction.
+    public func applied(to old: PaymentTerms?, on today: CalendarDay, since: CalendarDay? = nil)
+        throws(Conflict) -> PaymentTerms
     {
         var terms = old ?? PaymentTerms(currency: currency, rates: [], gateways: [])
-        let changes =
-            terms.rates.enumerated().map { $0 == 0 ? $1.from : $1.from + -1 }
-            + terms.gateways.map {
-                $0.days.upperBound == .last ? $0.days.lowerBound : $0.days.upperBound
-            }
-        if let latest = changes.max(), latest > today { throw .clockBehind(latest) }
+        if since == nil, let latest = terms.latestChange, latest > today {
+            throw .clockBehind(latest)
+        }
         guard terms.currency == currency || terms.rates.allSatisfy({ $0.from >= today }) else {
             throw .currency(terms.currency)
         }
         (terms.currency, terms.servesOnlyGateways) = (currency, servesOnlyGateways)
-        terms.rates.removeAll { $0.from > today }
-        if terms.rates.last.map({ ($0.price, $0.payout) != (price, payout) }) ?? true {
-            let from = terms.rates.isEmpty ? today : today + 1
-            terms.rates.append(PaymentTerms.Rate(from: from, price: price, payout: payout))
+        var details = terms.details ?? PaymentDetails()
+        let start = since ?? (terms.rates.isEmpty ? today : today + 1)
+        if let replaced = firstRateThatDiffers(in: terms, from: start, through: today) {
+            details.corrections.append(.init(on: today, replaced: replaced))
         }
-        terms.gateways = continued(terms.gateways, on: today).compactMap { gateway in
-            let thefts = stolen.filter { $0.member == gateway.member }.map(\.days.lowerBound)
-            guard let day = thefts.min(), day <= gateway.days.upperBound else { return gateway }
-            let first = gateway.days.lowerBound
-            return day > first ? .init(member: gateway.member, days: first...day + -1) : nil
+        terms.rates.apply(.init(from: start, price: price, payout: payout), from: \.from)
+        if !prices.isEmpty || !details.priceLists.isEmpty {
+            details.priceLists.apply(.init(from: start, prices: prices), from: \.from)
         }
-        guard terms.rates.count <= PaymentTerms.rateCountLimit,
-            terms.gateways.count <= PaymentTerms.gatewayCountLimit
-        else { throw .historyFull }
+        details.thefts += stolen.filter { !terms.isVoid($0.member, on: $0.days.lowerBound) }
+        details.names.merge(gatewayNames) { $1 }
+        terms.details = details
+        terms.gateways = continued(terms.gateways, on: today, since: since ?? today)
+        terms.voidThefts()
+        guard terms.isWithinLimits else { throw .historyFull }
         return terms
     }
 
-    private func continued(_ old: [PaymentTerms.Gateway], on today: CalendarDay)
+    private func firstRateThatDiffers(
+        in terms: PaymentTerms, from start: CalendarDay, through today: CalendarDay
+    ) -> PaymentTerms.Rate? {
+        let changes = terms.rates.map(\.from) + (terms.details?.priceLists ?? []).map(\.from)
+        for day in ([start] + changes).sorted() where start <= day && day <= today {
+            guard var rate = terms.rates.last(where: { $0.from <= day }),
+                (rate.price, rate.payout) != (price, payout) || terms.prices(on: day) != prices
+            else { continue }
+            rate.from = day
+            return rate
+        }
+        return nil
+    }
+
+    private func continued(_ old: [PaymentTerms.Gateway], on today: CalendarDay, since: CalendarDay)
         -> [PaymentTerms.Gateway]
     {
         var all = old
         for index in all.indices where all[index].days.upperBound >= today {
-            let last = gateways.contains(all[index].member) ? .last : today
-            all[index].days = all[index].days.lowerBound...last
+            let first = all[index].days.lowerBound
+            all[index].days =
+                first...(gateways.contains(all[index].member) ? .last : max(first, today))
         }
-        for member in gateways
-        where !all.contains(where: { $0.member == member && $0.days.contains(today) }) {
-            all.append(PaymentTerms.Gateway(member: member, days: today ... .last))
+        for member in gateways {
+            // The first day from `since` on that no entry covers.
+            var next: CalendarDay? = since
+            let ranges = all.filter { $0.member == member }.map(\.days)
+            for days in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+                guard let day = next, day <= days.upperBound else { continue }
+                if day < days.lowerBound {
+                    all.append(.init(member: member, days: day...days.lowerBound + -1))
+                }
+                next = days.upperBound == .last ? nil : days.upperBound + 1
+            }
+            if let next { all.append(.init(member: member, days: next ... .last)) }
         }
         return all
+    }
+}
+
+extension PaymentTerms {
+    /// The latest day on which the terms must have been changed.
+    fileprivate var latestChange: CalendarDay? {
+        let ends = gateways.map {
+            $0.days.upperBound == .last ? $0.days.lowerBound : $0.days.upperBound
+        }
+        return (rates.enumerated().map { $0 == 0 ? $1.from : $1.from + -1 } + ends).max()
+    }
+}
+
+extension Array where Element: Equatable {
+    /// Makes an entry's values apply from its first day on, in a list that is ordered by day.
+    fileprivate mutating func apply(
+        _ entry: Element, from day: WritableKeyPath<Element, CalendarDay>
+    ) {
+        func moved(to other: Element) -> Element {
+            var copy = entry
+            copy[keyPath: day] = other[keyPath: day]
+            return copy
+        }
+        let start = firstIndex { $0[keyPath: day] >= entry[keyPath: day] } ?? count
+        for index in start..<count { self[index] = moved(to: self[index]) }
+        let isCovered = start > 0 && self[start - 1] == moved(to: self[start - 1])
+        if !isCovered, !contains(entry) { insert(entry, at: start) }
     }
 }

@@ -6,6 +6,8 @@ public import Wire
 public enum PolicyEvent: Hashable, Sendable {
     /// A policy that the fleet's key signed has replaced an older one, or is the first.
     case adopted(SignedPolicy)
+    /// An earlier policy has supplied payment terms that the newest one lacks.
+    case historyGrew
     case statusAsked(by: NodeID)
     case statusArrived(MemberStatus, from: NodeID)
 }
@@ -18,12 +20,13 @@ public struct PolicyCore: MessageCore, Sendable {
         /// The version of the fleet's policy that a peer claims to have, or nil until it says.
         var version: PolicyVersion?
         var isToldVersion = false
+        var hasEarlierPolicies = false
         /// How often a peer has been asked for the policy that it claims, and when that last was.
         var askCount = 0
         var askedAt = Instant.origin
     }
 
-    public private(set) var policy: SignedPolicy?
+    public private(set) var history = PolicyHistory()
     public private(set) var counters = PolicyCounters()
     /// The fleet's revoked IDs, which may include administrators. Their policies are refused.
     public var revokedIDs: Set<NodeID> = []
@@ -38,6 +41,8 @@ public struct PolicyCore: MessageCore, Sendable {
 
     /// Creates the policy protocol of a node or client. Outside a fleet, it ignores all messages.
     public init(fleet: Fleet?, suite: CryptoSuite) { (self.fleet, self.suite) = (fleet, suite) }
+
+    public var policy: SignedPolicy? { history.newest }
 
     public mutating func nextEvent() -> PolicyEvent? { events.isEmpty ? nil : events.removeFirst() }
 
@@ -69,20 +74,25 @@ public struct PolicyCore: MessageCore, Sendable {
         askForNewer(at: now, into: &outgoing)
     }
 
-    /// Adopts a policy if it is newer than this node's and the fleet's key signed it, and starts
-    /// telling the peers. The policy may come from a peer, from disk or from the key's holder.
+    /// Takes a policy that the fleet's key signed, if it is newer than this node's or has payment
+    /// terms that are missing here, and starts telling the peers. The policy may come from a peer,
+    /// from disk or from the key's holder.
     public mutating func offer(_ offered: SignedPolicy, at now: Instant) {
         let newer = PolicyVersion(of: offered)
-        guard let fleet, newer > version else { return }
+        var grown = history
+        guard let fleet, grown.add(offered, revoked: revokedIDs) else { return }
         let isRevoked = offered.signature.delegation.map { revokedIDs.contains($0.id) } ?? false
         guard !isRevoked, offered.isOf(fleet, suite: suite) else {
             counters.forged += 1
             return
         }
-        (policy, version) = (offered, newer)
-        counters.adopted += 1
-        events.append(.adopted(offered))
-        for index in peers.keys.indices { peers.update(at: index) { $0.isToldVersion = false } }
+        history = grown
+        events.append(newer > version ? .adopted(offered) : .historyGrew)
+        if newer > version { counters.adopted += 1 }
+        version = max(version, newer)
+        for index in peers.keys.indices {
+            peers.update(at: index) { ($0.isToldVersion, $0.hasEarlierPolicies) = (false, false) }
+        }
         nextAnnouncement = now
     }
 
@@ -99,6 +109,7 @@ public struct PolicyCore: MessageCore, Sendable {
             // Messages can be reordered, and a version never decreases within a session.
             guard peers[peer]?.version.map({ $0 < claimed }) ?? true else { return }
             peers.update(peer) { ($0.version, $0.askCount) = (claimed, 0) }
+            sendEarlierPolicies(to: peer, into: &outgoing)
         case .askPolicy:
             if let policy { outgoing.send(PolicyMessage.policy(policy).encoded, to: peer) }
         case .policy(let offered):
@@ -126,8 +137,20 @@ public struct PolicyCore: MessageCore, Sendable {
         for index in untold.prefix(count) {
             peers.update(at: index) { $0.isToldVersion = true }
             outgoing.send(message, to: peers.keys[index])
+            sendEarlierPolicies(to: peers.keys[index], into: &outgoing)
         }
         nextAnnouncement = untold.count > count ? now + interval : .never
+    }
+
+    /// Sends the earlier policies once a peer has the newest, so that it never follows their rules.
+    private mutating func sendEarlierPolicies(to peer: NodeID, into outgoing: inout MessageQueue) {
+        guard peers[peer]?.version == version, peers[peer]?.hasEarlierPolicies == false else {
+            return
+        }
+        peers.update(peer) { $0.hasEarlierPolicies = true }
+        for policy in history.earlier {
+            outgoing.send(PolicyMessage.policy(policy).encoded, to: peer)
+        }
     }
 
     /// Asks a peer that claims a newer policy to send it. Peers take turns whatever they claim, so

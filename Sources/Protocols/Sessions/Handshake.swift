@@ -243,13 +243,14 @@ extension SessionCore {
             return
         case .welcome: break
         }
-        guard let request = openInitiation(packet, remoteIndex: readUInt32(bytes, at: 4)) else {
-            return
-        }
+        guard let request = openInitiation(packet, remoteIndex: readUInt32(bytes, at: 4), at: now)
+        else { return }
         answer(request, from: address, at: now, into: &outbox)
     }
 
-    private mutating func openInitiation(_ packet: [UInt8], remoteIndex: UInt32) -> Request? {
+    private mutating func openInitiation(_ packet: [UInt8], remoteIndex: UInt32, at now: Instant)
+        -> Request?
+    {
         var noise = NoiseIK(
             respondingWith: keys.agreementSecret, staticKey: keys.agreementKey,
             ephemeralSecret: context.entropy.next32(),
@@ -270,6 +271,7 @@ extension SessionCore {
             return nil
         }
         let mark = Session.InitiationMark(sequence: record.sequence, counter: counter)
+        if isOfClone(record, at: now) { context.events.append(.cloned(record.id)) }
         if let last = sessions.lastInitiation(of: record.id), mark <= last {
             context.counters.droppedReplayed += 1
             return nil
@@ -289,6 +291,19 @@ extension SessionCore {
         return Request(
             noise: noise, remoteIndex: remoteIndex, mark: mark, continuedIndex: continued,
             record: record, certificate: certificate)
+    }
+
+    /// Whether a handshake's record shows that a connected peer's key is on a second computer. One
+    /// computer never signs two records with the same number, and never returns to an earlier one.
+    private func isOfClone(_ record: NodeRecord, at now: Instant) -> Bool {
+        guard let slot = sessions.slot(of: record.id), sessions.entries[slot].phase == .established,
+            let known = sessions.entries[slot].record, known.encoded != record.encoded,
+            known.agreementKey == record.agreementKey
+        else { return false }
+        // A delayed initiation can have the record before the latest change.
+        return known.sequence == record.sequence
+            || known.sequence > record.sequence && known.sequence - record.sequence > 16
+                && now.since(sessions.entries[slot].current?.createdAt ?? now) > .seconds(1)
     }
 
     private mutating func answer(

@@ -43,6 +43,8 @@ public enum SessionEvent: Sendable {
     /// Asked for its node record, the node at an address replied with this node's own identity key,
     /// so two nodes share that key.
     case keyUsed(at: PeerAddress)
+    /// A second computer has started a handshake with the key of a connected peer.
+    case cloned(NodeID)
     /// A peer reported the address from which it sees this node's packets, as a STUN server would.
     case observed(PeerAddress, by: NodeID)
     /// This node answered an unsolicited handshake from a host that it had not dialed.

@@ -44,6 +44,7 @@ struct Job: Sendable {
     }
 
     let program: TaskProgram
+    let customer: CustomerID
     let signature: ProgramSignature?
     /// How long a task waits for a suitable worker before it fails.
     let patience: Interval
@@ -124,6 +125,11 @@ struct Job: Sendable {
         for ticket in task.tickets { close(ticket, at: now, &out) }
         if task.isQueued { queue.removeAll { $0 == number } }
         reports.append(TaskReport(number: number, result: result, worker: worker))
+        guard case .success(let taken) = result else { return }
+        let work = min(taken.work, task.bundle.workLimit)
+        for vote in task.ballot.votes where vote.receipt.result == task.ballot.winner {
+            out.emit(.earned(work, worker: vote.worker.id, customer: customer))
+        }
     }
 
     mutating func fire(at now: Instant, _ out: inout TaskOutput) {

@@ -226,13 +226,14 @@ public struct TaskCore: Sendable {
     ///   - publisher: The keys that vouch for the program to workers that trust them.
     ///   - patience: How long a task waits for a suitable worker before it fails.
     public mutating func openJob(
-        _ program: TaskProgram, publisher: NodeKeys?, patience: Interval, at now: Instant
+        _ program: TaskProgram, publisher: NodeKeys?, customer: CustomerID = .owner,
+        patience: Interval, at now: Instant
     ) -> JobID? {
         guard jobs.count < Limits.jobCount else { return nil }
         let id = JobID(number: nextJobNumber)
         nextJobNumber &+= 1
         jobs[id] = Job(
-            program: program,
+            program: program, customer: customer,
             signature: publisher.map { ProgramSignature(of: program, for: keys.id, by: $0) },
             patience: patience, nextTicket: UInt64(id.number) << 32,
             nextDeadline: now + TaskSettings.tickInterval)

@@ -75,9 +75,14 @@ public struct TaskDescription: Hashable, Sendable {
 public struct TaskBundle: Sendable {
     public let description: TaskDescription
     public let inputs: [Blob]
+    /// The most multiply-adds that the client pays for, whatever a result says. It is not sent.
+    public var workLimit: UInt64 = 0
 
     /// Describes a task. The caller keeps the parameters and blobs within `Limits`.
-    public init(program: TaskProgram, parameters: [UInt8], inputs: [Blob] = []) {
+    public init(
+        program: TaskProgram, parameters: [UInt8], inputs: [Blob] = [], workLimit: UInt64 = 0
+    ) {
+        self.workLimit = workLimit
         precondition(parameters.count <= Limits.taskParameterByteCount)
         precondition(inputs.count <= Limits.taskBlobCount)
         precondition(inputs.allSatisfy { $0.bytes.count <= Limits.blobByteCount })

@@ -48,7 +48,9 @@ public enum TaskEvent: Sendable {
     /// verified.
     case referred(NodeRecord)
     /// This node has finished a task for another node, at this cost in multiply-adds.
-    case worked(UInt64)
+    case worked(UInt64, client: NodeID)
+    /// A worker has computed or confirmed the result that a job has taken, at this cost.
+    case earned(UInt64, worker: NodeID, customer: CustomerID)
     /// These workers' results for a task were confirmed by an independent worker.
     case confirmed([NodeID])
     /// A worker signed a result that other workers have refuted.

@@ -213,7 +213,7 @@ struct TaskWorker: Sendable {
             let receipt = TaskReceipt(of: task.description, result: result.reference, keys: keys)
             tasks.update(token) { $0.phase = .finished(receipt, BlobUpload([result])) }
             out.counters.run += 1
-            if token.client != keys.id { out.emit(.worked(work)) }
+            if token.client != keys.id { out.emit(.worked(work, client: token.client)) }
             out.send(.taskDone(ticket: token.ticket, receipt), to: token.client)
         case .stopped: drop(token, status: .refused(.busy), &out)
         case .gaveUp(let reason):

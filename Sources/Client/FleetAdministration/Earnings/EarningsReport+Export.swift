@@ -41,6 +41,15 @@ extension EarningsReport {
         line.add("currency", raw: nullable(currency))
         line.add("total", object(total))
         line.add("days", days.map { object($0.earnings, on: $0.day) })
+        line.add("unpaid_units", raw: Self.units(total.unpaidMilliunits))
+        line.add(
+            "rates",
+            rates.map { rate -> JSONLine in
+                var object = JSONLine()
+                object.add("from", rate.from.description)
+                object.add("payout", raw: Money.text(ofRate: rate.payout))
+                return object
+            })
         line.add("problem", raw: nullable(problem))
         return line
     }

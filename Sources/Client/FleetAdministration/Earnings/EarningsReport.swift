@@ -3,10 +3,11 @@ import Glibc
 import Identity
 public import Ledger
 public import Platform
+import Policies
 public import Primitives
 import Runtime
 import Store
-import Wire
+public import Wire
 
 /// What `bored earnings` and the web UI show: a data directory's earnings on a range of days.
 public struct EarningsReport {
@@ -16,8 +17,9 @@ public struct EarningsReport {
     public private(set) var days: [(day: CalendarDay, earnings: Earnings)] = []
     public private(set) var total = Earnings()
     public private(set) var electricity: Electricity
-    /// The currency that the node's fleet pays in, or nil if no fleet has set a rate.
-    public private(set) var currency: String?
+    /// What the node's fleet pays, or nil if no fleet has set a rate.
+    public private(set) var terms: PaymentTerms?
+    public var currency: String? { terms?.currency }
     public private(set) var isInFleet = false
     /// Why the running node can't write its ledger, or nil if it can or none is running.
     public let problem: String?
@@ -38,10 +40,9 @@ public struct EarningsReport {
         let ledger = try Ledger.existing(in: directory, lockWait: lockWait)
         let memberships = try Self.membership(in: directory) + (ledger?.memberships() ?? [])
         let terms = memberships.lazy.compactMap {
-            DataDirectory.policy(of: $0.fleet, in: directory)
-        }
-        .first?.payment
-        (currency, isInFleet) = (terms?.currency, !memberships.isEmpty)
+            DataDirectory.policies(of: $0.fleet, in: directory).terms
+        }.first
+        (self.terms, isInFleet) = (terms, !memberships.isEmpty)
         guard let ledger else { return }
         let saved = try ledger.electricity()
         electricity = Electricity(
@@ -49,6 +50,16 @@ public struct EarningsReport {
         days = try ledger.earnings(on: range, of: Set(memberships.map(\.member)), terms: terms)
             .map { (day: $0.key, earnings: $0.value) }.sorted { $0.day < $1.day }
         for (_, earnings) in days { total += earnings }
+    }
+
+    /// The rates that apply on the report's days, and those that are announced.
+    public var rates: [PaymentTerms.Rate] {
+        let all = terms?.rates ?? []
+        let start =
+            all.lastIndex { $0.from <= max(range.lowerBound, days.first?.day ?? .first) } ?? 0
+        return all.indices.filter {
+            $0 == start || $0 > start && all[$0].payout != all[$0 - 1].payout
+        }.map { all[$0] }
     }
 
     /// Reads a node's recent earnings for the web UI's chart. It gives up quickly on a locked

@@ -52,6 +52,19 @@ extension Roster {
         }
     }
 
+    /// Gives a member a name that no other current member has.
+    public mutating func rename(_ ids: Set<NodeID>, to name: String, at now: UInt64)
+        throws(FleetError)
+    {
+        for index in members.indices where ids.contains(members[index].id) {
+            members[index].name = ""
+        }
+        try requireUnused(name, at: now)
+        for index in members.indices where ids.contains(members[index].id) {
+            members[index].name = name
+        }
+    }
+
     /// An invite code that admits the holder of `secret` for a day, without listing it as a member.
     public func temporaryInvitation(secret: Bytes32, at now: UInt64) -> Invitation {
         var invitation = Invitation(swarm: fleet.swarmName, addresses: [])

@@ -1,4 +1,5 @@
 public import Policies
+public import Primitives
 public import Store
 public import Wire
 
@@ -7,19 +8,24 @@ public struct PolicyDraft: Equatable {
     public private(set) var rollout = Rollout()
     public private(set) var payment: PaymentTerms?
 
-    /// Decodes a fleet's signed policy. Without one, the contents are empty.
-    init(_ policy: SignedPolicy?) throws(FleetError) {
-        guard let policy else { return }
+    /// Decodes a fleet's newest policy. Without one, the contents are empty.
+    init(_ history: PolicyHistory) throws(FleetError) {
+        guard let policy = history.newest else { return }
         guard let rollout = try? Rollout(decoding: policy.rules) else {
             throw .policyTooNew(sequence: policy.sequence)
         }
-        (self.rollout, payment) = (rollout, policy.payment)
+        (self.rollout, payment) = (rollout, history.terms)
     }
 
-    /// Replaces the whole policy with what a policy file says, at a time in Unix seconds.
-    public mutating func apply(_ file: PolicyFile, in roster: Roster, at now: UInt64) throws {
+    /// Replaces the policy with what a policy file says, at a time in Unix seconds. A file without
+    /// payment terms leaves them as they are.
+    ///
+    /// - Parameter since: A past day from which the file's payment terms apply.
+    public mutating func apply(
+        _ file: PolicyFile, in roster: Roster, at now: UInt64, since: CalendarDay? = nil
+    ) throws {
         rollout = rollout.advanced(to: file.rules, percent: file.percent)
-        payment = try file.terms(after: payment, in: roster, at: now)
+        payment = try file.terms(after: payment, in: roster, at: now, since: since)
     }
 
     /// Returns to the previous rules, and keeps the payment terms.

@@ -1,5 +1,6 @@
 import JSON
 import Primitives
+import Statements
 import TextInput
 import Wire
 
@@ -77,21 +78,12 @@ struct PolicyField {
 
     /// An amount of money in a policy file, in millionths of its currency. It is never rounded.
     func micros() throws -> UInt64 {
-        let micros = text.map(Self.micros(of:)) ?? value.number.flatMap(Self.micros(of:))
+        let micros = text.map(Figures.micros(of:)) ?? value.number.flatMap(Self.micros(of:))
         guard let micros, micros <= PaymentTerms.priceLimit else {
             throw expected(
                 "an amount from 0 to a billion with at most six decimal places, such as \"0.02\"")
         }
         return micros
-    }
-
-    private static func micros(of text: String) -> UInt64? {
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-        let fraction = (parts.count == 2 ? parts[1] : "") + "000000"
-        guard parts.count <= 2, text.contains(where: \.isNumber),
-            parts.joined().allSatisfy(\.isNumber), fraction.dropFirst(6).allSatisfy({ $0 == "0" })
-        else { return nil }
-        return UInt64(parts[0] + fraction.prefix(6))
     }
 
     /// The millionths that a JSON number stands for. Parsing and division both round to the nearest

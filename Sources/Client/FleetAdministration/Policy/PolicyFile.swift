@@ -47,6 +47,8 @@ public struct PolicyFile {
         if let payment = root["payment"] { try readPayment(payment, at: now) }
     }
 
+    public var hasPayment: Bool { payment != nil }
+
     private mutating func readModel(_ model: PolicyField) throws {
         let isBare = model.text != nil
         if !isBare {
@@ -75,15 +77,20 @@ public struct PolicyFile {
 
     private mutating func readPayment(_ field: PolicyField, at now: UInt64) throws {
         try field.requireKeys(among: [
-            "currency", "price", "payout", "gateways", "only_gateways", "stolen",
+            "currency", "price", "prices", "payout", "gateways", "only_gateways", "stolen",
         ])
         let currency = try field.required("currency")
         guard let code = currency.text?.uppercased(), code.isPlain,
             (1...8).contains(code.utf8.count)
         else { throw currency.expected("a code of at most eight bytes, such as \"EUR\"") }
+        let (prices, payout) = (try field["prices"].map(Self.prices), try field.required("payout"))
+        guard prices == nil || field["price"] == nil else {
+            throw field.fault("has both price, for units, and prices, for tokens. Remove one.")
+        }
         var plan = PaymentPlan(
-            currency: code, price: try field.required("price").micros(),
-            payout: try field.required("payout").micros(), gateways: [])
+            currency: code, price: try (prices == nil ? field.required("price") : payout).micros(),
+            payout: try payout.micros(), gateways: [])
+        plan.prices = prices ?? []
         guard plan.payout <= plan.price else {
             throw field.fault("has a payout above its price. Raise the price or lower the payout.")
         }
@@ -106,20 +113,44 @@ public struct PolicyFile {
         payment = plan
     }
 
-    /// Continues a fleet's payment terms as a policy file says. A file without `payment` ends the
-    /// days of all gateways, and keeps the history that statements need.
-    func terms(after old: PaymentTerms?, in roster: Roster, at seconds: UInt64) throws
-        -> PaymentTerms?
+    private static func prices(_ field: PolicyField) throws -> [PaymentDetails.Price] {
+        let limit = PaymentDetails.pricedModelCountLimit
+        guard let models = field.value.object?.keys, (1...limit).contains(models.count) else {
+            throw field.expected("an object with the prices of 1 to \(limit) models, by name")
+        }
+        return try models.sorted().map { name in
+            let (own, model) = (try field.required(name), String(name.trimmingSpaces))
+            guard model.isPlain, (1...PaymentDetails.nameByteCountLimit).contains(model.utf8.count),
+                Bytes32(hexadecimal: model) == nil
+            else { throw own.fault("must be a model's name, or \"*\" for all other models.") }
+            try own.requireKeys(
+                among: ["input", "cached_input", "output"],
+                hints: ["prompt": "input", "cached": "cached_input", "completion": "output"])
+            let input = try own.required("input").micros()
+            return PaymentDetails.Price(
+                model: model, input: input, cachedInput: try own["cached_input"]?.micros() ?? input,
+                output: try own.required("output").micros())
+        }
+    }
+
+    /// Continues a fleet's payment terms as a policy file says.
+    func terms(after old: PaymentTerms?, in roster: Roster, at seconds: UInt64, since: CalendarDay?)
+        throws -> PaymentTerms?
     {
-        guard var plan = payment ?? PaymentPlan(latestOf: old) else { return nil }
-        plan.servesOnlyGateways = payment?.servesOnlyGateways ?? false
+        guard var plan = payment else { return old }
         plan.gateways = try gateways.flatMap { field in
-            try Self.members(
-                meantBy: field, in: roster, known: old?.gateways.map(\.member) ?? [], at: seconds)
+            try Self.members(meantBy: field, in: roster, known: old, at: seconds)
+        }
+        for member in roster.members
+        where plan.gateways.contains(member.id) && member.name.isPlain
+            && (1...PaymentDetails.nameByteCountLimit).contains(member.name.utf8.count)
+        {
+            plan.gatewayNames[member.id] = member.name
         }
         for (field, since) in stolen {
             let word = field.text?.lowercased() ?? ""
-            let ids = Set(roster.members(named: word).map(\.id))
+            let ids = Set(
+                roster.members(named: word).map(\.id) + (old?.gateways(named: word) ?? []))
             let meant = (old?.gateways ?? []).map(\.member).filter {
                 ids.contains($0) || word.count >= 8 && $0.description.hasPrefix(word)
             }
@@ -132,7 +163,7 @@ public struct PolicyFile {
             plan.stolen += meant.map { PaymentTerms.Gateway(member: $0, days: since ... .last) }
         }
         do throws(PaymentPlan.Conflict) {
-            return try plan.applied(to: old, on: CalendarDay(unixSeconds: seconds))
+            return try plan.applied(to: old, on: CalendarDay(unixSeconds: seconds), since: since)
         } catch {
             throw FleetError.paymentConflict(error)
         }
@@ -141,9 +172,10 @@ public struct PolicyFile {
     /// The member IDs under which the gateway that a policy file names can sign vouchers. A member
     /// that was invited and later renewed has two.
     ///
-    /// - Parameter known: The gateways of the current policy, which a restored roster may lack.
+    /// - Parameter known: The current terms, whose gateways a restored roster or another
+    ///   administrator's may lack.
     private static func members(
-        meantBy field: PolicyField, in roster: Roster, known: [NodeID], at now: UInt64
+        meantBy field: PolicyField, in roster: Roster, known: PaymentTerms?, at now: UInt64
     )
         throws -> [NodeID]
     {
@@ -156,7 +188,13 @@ public struct PolicyFile {
             guard ids.count <= 1 else { throw field.fault("matches several IDs. Use more digits.") }
             found = roster.members.filter { !ids.isDisjoint(with: $0.ids) }
         }
-        if found.isEmpty, let id = known.first(where: { $0.description == word }) { return [id] }
+        if found.isEmpty, let known {
+            let (named, lasting) = (
+                known.gateways(named: word), PaymentPlan(latestOf: known)?.gateways
+            )
+            let current = named.filter { lasting?.contains($0) == true }
+            if !named.isEmpty { return current.isEmpty ? named : current }
+        }
         let shown = ControlCharacters.escaped(field.text ?? "")
         guard !found.isEmpty else {
             let advice = nearest(to: word, among: roster.members.map { $0.name.lowercased() })
@@ -170,5 +208,14 @@ public struct PolicyFile {
         // A name can be used again once its member has expired.
         let current = found.filter { !$0.isRevoked && $0.until > now }
         return (current.isEmpty ? found.filter { !$0.isRevoked }.suffix(1) : current).map(\.id)
+    }
+}
+
+extension PaymentTerms {
+    /// The gateways, past or present, that have a name in lowercase, or this ID.
+    fileprivate func gateways(named word: String) -> [NodeID] {
+        Set(gateways.map(\.member)).filter {
+            $0.description == word || details?.names[$0]?.lowercased() == word
+        }.sorted()
     }
 }

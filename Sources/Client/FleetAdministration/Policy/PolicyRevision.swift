@@ -1,5 +1,5 @@
 import Identity
-import Policies
+public import Policies
 public import Store
 public import Wire
 
@@ -10,21 +10,27 @@ public struct PolicyRevision {
     /// The sequence number of the policy that is being changed, or 0 if the fleet has none.
     public let oldSequence: UInt64
     private let roster: Roster
-    private let isForeign: Bool
+    private let needsSignature: Bool
 
-    public init(of newest: SignedPolicy?, in roster: Roster) throws(FleetError) {
-        old = try PolicyDraft(newest)
+    public init(of history: PolicyHistory, in roster: Roster) throws(FleetError) {
+        let newest = history.newest
+        old = try PolicyDraft(history)
         (draft, oldSequence, self.roster) = (old, newest?.sequence ?? 0, roster)
-        isForeign = newest?.signature.delegation.map { $0 != roster.delegation } ?? false
+        let isForeign = newest?.signature.delegation.map { $0 != roster.delegation } ?? false
+        needsSignature = isForeign || !history.earlier.isEmpty
     }
 
     /// Whether there is something to sign. Another administrator's policy is re-signed, in case
-    /// that administrator is revoked.
-    public var isChanged: Bool { draft != old || isForeign }
+    /// that administrator is revoked, and so is one that lacks a part of the payment history.
+    public var isChanged: Bool { draft != old || needsSignature }
 
-    public func signed() -> SignedPolicy {
-        SignedPolicy(
-            sequence: oldSequence + 1, payment: draft.payment, rules: draft.rollout.encoded,
+    public func signed() throws(FleetError) -> SignedPolicy {
+        let policy = SignedPolicy(
+            sequence: oldSequence + 1, terms: draft.payment, rollout: draft.rollout,
             fleet: roster.signer)
+        guard policy.encoded.count <= SignedPolicy.byteCountLimit else {
+            throw .paymentConflict(.historyFull)
+        }
+        return policy
     }
 }

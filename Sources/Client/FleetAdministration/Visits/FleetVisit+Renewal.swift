@@ -16,11 +16,11 @@ extension FleetVisit {
     public mutating func renew(
         _ roster: inout Roster, with renewal: inout Renewal, save: (Roster) throws -> Void
     ) throws -> Renewal.Outcome {
-        let nodes = session.loop.node.knownStates.map(\.state.id)
+        let nodes = surveyed.map(\.id)
         var (renewedCount, failed) = (0, [NodeID]())
         for start in stride(from: 0, to: nodes.count, by: Limits.renewalBatchCount) {
             let batch = Array(nodes[start...].prefix(Limits.renewalBatchCount))
-            for id in batch { session.loop.with { $0.reach(id, at: $1, into: &$2) } }
+            for record in surveyed[start...].prefix(batch.count) { dial(record) }
             try session.wait(atMost: timeout) { node in
                 batch.allSatisfy { node.hasPeer($0) }
             }
@@ -65,16 +65,19 @@ extension FleetVisit {
 }
 
 extension Roster {
-    /// Gives each fleet member without a name the one that its node reports, unless that is taken.
+    /// Gives each fleet member without a name the one that its node reports. If that is taken,
+    /// as on machines from one disk image, the start of the member's ID is added.
     fileprivate mutating func nameMembers(
         of presented: [(node: NodeID, certificate: Certificate)], _ names: NodeNames
     ) {
         var taken = Set(members.map { $0.name.lowercased() })
         for index in members.indices where members[index].name.isEmpty {
             guard let node = presented.first(where: { $0.certificate.member == members[index].id }),
-                let name = names[node.node], taken.insert(name.lowercased()).inserted
+                let name = names[node.node]
             else { continue }
-            members[index].name = name
+            members[index].name =
+                [name, "\(name.prefix(48))-\(members[index].id.short)"]
+                .first { taken.insert($0.lowercased()).inserted } ?? ""
         }
     }
 }

@@ -14,6 +14,8 @@ public struct FleetVisit: ~Copyable {
     let peers: BootstrapPeers
     /// How long each step waits for the fleet's nodes.
     let timeout: Interval
+    /// The nodes that `survey` has found. In a large fleet, gossip forgets some before it ends.
+    private(set) var surveyed: [NodeRecord] = []
 
     /// - Parameter session: An observer that joins the fleet through `peers`.
     public init(_ session: consuming MeshSession, through peers: BootstrapPeers, timeout: Interval)
@@ -61,9 +63,17 @@ public struct FleetVisit: ~Copyable {
 
     /// Finds all the nodes that can be reached. Throws if none responds.
     public mutating func survey() throws {
-        guard try session.health(within: timeout, isSurvey: true) != nil else {
+        guard let states = try session.survey(within: timeout, nodeLimit: Limits.fleetNodeCount)
+        else {
             throw FleetError.noResponse(peers)
         }
+        surveyed = states.map(\.record)
+    }
+
+    /// Starts a session with a surveyed node, unless there is one.
+    mutating func dial(_ record: NodeRecord) {
+        guard !session.loop.node.hasPeer(record.id) else { return }
+        session.loop.with { $0.send(SurveyQuery.dial(record), at: $1, into: &$2) }
     }
 
     /// Asks each node that `discover` connects to for its status, and leaves the fleet.

@@ -26,7 +26,8 @@ public struct VoucherCollection {
         on visit: inout FleetVisit, into books: borrowing FleetBooks, signer: any FleetSigner,
         today: CalendarDay, isComplete: Bool, onForgery: (NodeID) -> Void
     ) throws {
-        let records = visit.session.loop.node.knownStates.map(\.record)
+        let records = visit.surveyed
+        let recordsByID = Dictionary(records.map { ($0.id, $0) }) { $1 }
         collector = VoucherCollector(
             try records.filter { $0.flags.contains(.keepsAccounts) }.map { record in
                 let since = try books.firstUncollectedDay(of: record.id, today: today)
@@ -36,6 +37,7 @@ public struct VoucherCollection {
         while !visit.session.isInterrupted {
             let due = collector.next(at: SystemClock.now()) { visit.session.loop.node.hasPeer($0) }
             for (peer, position) in due {
+                if let record = recordsByID[peer] { visit.dial(record) }
                 let query = VoucherQuery(after: position, permit: permit)
                 visit.session.loop.with { node, now, outbox in
                     node.send(query, to: peer, at: now, into: &outbox)

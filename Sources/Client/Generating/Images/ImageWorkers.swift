@@ -100,7 +100,9 @@ struct ImageWorkers: Sendable {
         // This computer's cores are already working on the image.
         let others =
             tiles.count > 1
-            ? session.openPool(for: program, localWorker: .none, subject: "image") : nil
+            ? session.openPool(
+                for: program, localWorker: .none, customer: job.key.customer, subject: "image")
+            : nil
         var feed = TileFeed(tiles, job.vision.encoder, program: program, pool: others)
         var reportedAt = SystemClock.now()
         let outputs = feed.outputs(

@@ -102,7 +102,8 @@ public final class SequenceFeed<Tag> {
     private func seal() {
         guard !open.inputs.isEmpty else { return }
         let group = exchange(&open, with: Group())
-        feed.add(SequenceTask.bundle(group.inputs, program: model.program), for: group)
+        let work = model.weights.work(of: group.inputs)
+        feed.add(SequenceTask.bundle(group.inputs, program: model.program, work: work), for: group)
     }
 }
 

@@ -93,13 +93,16 @@ public struct TrainingRun {
     ) throws {
         let tasks = state.step < plan.stepCount ? plan.tasks(ofRoundAt: state.step) : []
         let heldOut = state.needsHeldOutLoss(plan) ? plan.heldOutTasks : []
-        let finished = try workers.run(tasks + heldOut, state.adapter, of: job.manifest.digest) {
+        let finished = try workers.run(tasks + heldOut, state.adapter, of: job) {
             try report(.waiting, state)
         }
         let results = finished.map(\.result)
         if !heldOut.isEmpty {
             state.recordHeldOut(Array(results[tasks.count...]), plan)
-            if state.history.best?.step == state.step { try storage.saveBest(state) }
+            // A new adapter changes nothing before its first step.
+            if state.history.best?.step == state.step, state.step > 0 || job.start != nil {
+                try storage.saveBest(state)
+            }
             try report(.measuredHeldOutLoss, state)
         }
         guard !tasks.isEmpty else { return }

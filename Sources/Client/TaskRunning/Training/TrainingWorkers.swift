@@ -3,6 +3,7 @@ import Primitives
 public import Tasks
 import Tensors
 import Training
+import Wire
 import Workloads
 
 /// Runs the tasks of a training run's rounds on a pool, and on this computer those that fail there.
@@ -44,13 +45,15 @@ public final class TrainingWorkers {
     ///
     /// - Parameter tick: Is called about ten times a second, and throws to give up.
     func run(
-        _ tasks: [TrainingWork], _ adapter: Adapter, of model: Digest, tick: () throws -> Void
+        _ tasks: [TrainingWork], _ adapter: Adapter, of job: TrainingJob, tick: () throws -> Void
     ) throws -> [Finished] {
         guard let blob = BFloat16Array.encode(adapter.parameters).map(Blob.init) else {
             throw TrainingError.diverged
         }
         let round = tasks.enumerated().map { index, work in
-            let task = TrainingTask(work, for: adapter).bundle(model: model, adapter: blob)
+            var task = TrainingTask(work, for: adapter).bundle(
+                model: job.manifest.digest, adapter: blob)
+            task.workLimit = work.multiplyAdds(in: job.shape)
             return Work(index: index, work: work, layout: adapter.layout, task: task)
         }
         var results = [Finished?](repeating: nil, count: tasks.count)

@@ -6,7 +6,7 @@ import Synchronization
 /// The customers of an API server: their keys and quotas in memory, and the thread that keeps them
 /// in step with the data directory. Only the initializer and `finish` wait for the database.
 public final class CustomerAccounts: Sendable {
-    private let registry: CustomerRegistry
+    let registry: CustomerRegistry
     private let sync: CustomerSync
     private let thread: WorkerThread
 
@@ -36,11 +36,12 @@ public final class CustomerAccounts: Sendable {
     }
 
     /// Creates the usage meter for a customer's request to run a model. Throws if the model is not
-    /// allowed or a quota is used up.
+    /// allowed or a limit is reached. The caller must end the meter.
     func meter(for customer: Customer, model name: String) throws(GatewayError) -> UsageMeter {
         try customer.check(requestedModel: name)
         try registry.state.withLock { state throws(GatewayError) in
             try state.quotas.check(customer.id, at: SystemClock.wallSeconds())
+            try state.admission.open(for: customer, at: SystemClock.now())
         }
         return account(of: customer)
     }

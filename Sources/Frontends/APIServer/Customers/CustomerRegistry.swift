@@ -1,5 +1,6 @@
 import Customers
 import Gateway
+import Generating
 import Platform
 import Primitives
 import Synchronization
@@ -11,14 +12,17 @@ final class CustomerRegistry: Sendable {
     struct State {
         var keys = CustomerKeys()
         var quotas = Quotas()
+        var admission = CustomerAdmission(capacity: Limits.openRequestCount)
         /// The modification time and size of the API key database when it was last read.
         var stamp: [Int] = []
     }
 
     let directory: String
     let state = Mutex(State())
+    /// Its lock is taken before that of `state`.
+    let journal: UsageJournal
 
-    init(directory: String) { self.directory = directory }
+    init(directory: String) { (self.directory, journal) = (directory, UsageJournal(in: directory)) }
 
     /// The modification time and size of the API key database; empty if there is none.
     var fileStamp: [Int] {

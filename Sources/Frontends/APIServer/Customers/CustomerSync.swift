@@ -3,6 +3,7 @@ import Gateway
 import Platform
 import Primitives
 import Synchronization
+import Wire
 
 /// Keeps the API server's customers in step with `api-keys.db`: it saves their usage and reads
 /// changed keys. After its first round, only one worker thread uses it.
@@ -34,7 +35,7 @@ final class CustomerSync: @unchecked Sendable {
         }
         do throws(DataError) {
             let store = try open()
-            if isLast || nextSave <= SystemClock.now(), save(to: store) {
+            if isLast || nextSave <= SystemClock.now(), save(to: store, isLast: isLast) {
                 stamp = registry.fileStamp
             }
             try read(store, stamp: stamp)
@@ -60,20 +61,17 @@ final class CustomerSync: @unchecked Sendable {
     }
 
     /// Writes customers' unsaved usage to disk, and returns whether there was any. After a failure
-    /// it stays in memory, where it goes on counting against the quotas.
-    private func save(to store: CustomerStore) -> Bool {
-        let entries = registry.state.withLock { $0.quotas.takeUnsaved() }
-        guard !entries.isEmpty else { return false }
-        nextSave = SystemClock.now() + GatewaySettings.usageSaveInterval
+    /// it stays in memory, where it still counts against the quotas.
+    private func save(to store: CustomerStore, isLast: Bool) -> Bool {
         do throws(DataError) {
-            try store.add(entries.map { ($0.customer, $0.day, StoredUsage($0.usage)) })
+            guard try registry.journal.save(to: store, isLast: isLast) else { return false }
             if isUnwritable { log("customers' usage is being saved again") }
             isUnwritable = false
         } catch {
-            registry.state.withLock { $0.quotas.keepUnsaved(entries) }
             if !isUnwritable { log("customers' usage is counted only in memory: \(error)") }
             isUnwritable = true
         }
+        nextSave = SystemClock.now() + GatewaySettings.usageSaveInterval
         return true
     }
 
@@ -93,10 +91,16 @@ final class CustomerSync: @unchecked Sendable {
         let loaded = stored.map {
             (customer: Customer($0.customer), usage: CustomerUsage($0.usage))
         }
-        registry.state.withLock { state in
-            state.keys.load(loaded.map(\.customer))
-            state.quotas.load(loaded, on: today)
-            state.stamp = stamp
+        registry.journal.withUnsaved { rows in
+            registry.state.withLock { state in
+                state.keys.load(loaded.map(\.customer))
+                state.quotas.load(loaded, on: today)
+                for row in rows {
+                    state.quotas.add(
+                        unsaved: CustomerUsage(row.tokens), of: row.key.customer, on: row.key.day)
+                }
+                state.stamp = stamp
+            }
         }
     }
 }
@@ -107,6 +111,8 @@ extension Customer {
         let terms = stored.terms
         (tokenLimit, requestLimit) = (terms.tokenLimit, terms.requestLimit)
         (period, lastDay, models) = (terms.isDaily ? .day : .month, terms.lastDay, terms.models)
+        (concurrentLimit, rateLimit) = (terms.concurrentLimit, terms.rateLimit)
+        if let old = stored.oldKey { oldKeys[old.hash] = old.lastDay }
     }
 }
 
@@ -116,12 +122,11 @@ extension CustomerUsage {
             requestCount: stored.requestCount, promptTokenCount: stored.promptTokenCount,
             responseTokenCount: stored.responseTokenCount)
     }
-}
 
-extension StoredUsage {
-    fileprivate init(_ usage: CustomerUsage) {
+    init(_ tokens: ServedTokens) {
         self.init(
-            requestCount: usage.requestCount, promptTokenCount: usage.promptTokenCount,
-            responseTokenCount: usage.responseTokenCount)
+            requestCount: tokens.requestCount,
+            promptTokenCount: tokens.inputCount + tokens.cachedCount,
+            responseTokenCount: tokens.outputCount)
     }
 }

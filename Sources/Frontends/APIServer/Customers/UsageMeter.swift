@@ -1,16 +1,37 @@
 import Chats
+import Customers
 import Gateway
 import Generating
 import Platform
 import Primitives
 import Synchronization
+import Wire
 
-/// Charges the tokens of one API request to a customer's quota. One thread uses it at a time: the
-/// mesh client's event loop, or the thread that computes embeddings.
-final class UsageMeter: RequestAccount, @unchecked Sendable {
+/// Counts the tokens of one API request, and charges its customer when it ends. The thread that
+/// computes the request and the one that sends its response share it.
+final class UsageMeter: RequestAccount {
+    /// How a request has ended.
+    enum Outcome {
+        /// The customer has received the whole response, with its `usage`.
+        case delivered
+        /// The customer has closed a stream.
+        case canceled
+        /// The customer has received an error, or nothing.
+        case failed
+    }
+
+    private struct State {
+        var reservation: Quotas.Reservation?
+        var hasEnded = false
+        var model = ""
+        var cachedCount = 0
+        /// What the response's `usage` reports.
+        var reported = ServedTokens(requestCount: 1)
+    }
+
     let customer: Customer
     private let registry: CustomerRegistry
-    private var reservation: Quotas.Reservation?
+    private let state = Mutex(State())
 
     init(_ customer: Customer, _ registry: CustomerRegistry) {
         self.customer = customer
@@ -18,40 +39,74 @@ final class UsageMeter: RequestAccount, @unchecked Sendable {
     }
 
     var customerID: CustomerID { customer.id }
+    var hasOwnModels: Bool { !customer.models.isEmpty }
+    var refusal: any Error { customer.refusal }
 
     func checkAccess(to model: ModelTraits) throws(GatewayError) {
         try customer.check(model: model.name, digest: model.digest)
     }
 
-    /// Sets aside quota for a request whose prompts have the given token counts, or throws if too
-    /// little is left. The caller must call `settle` when the request ends.
-    func reserve(prompts: [Int], responseCount: Int) throws(GatewayError) {
-        let id = customer.id
-        reservation = try registry.state.withLock { state throws(GatewayError) in
-            try state.quotas.reserve(
-                prompts: prompts, responseCount: responseCount, for: id,
-                at: SystemClock.wallSeconds())
+    func reserve(prompts: [Int], responseCount: Int, model: String) throws(GatewayError) {
+        try state.withLock { state throws(GatewayError) in
+            guard !state.hasEnded else { return }
+            state.model = model
+            state.reservation = try registry.state.withLock {
+                [old = state.reservation.take()] shared throws(GatewayError) in
+                if let old { shared.quotas.release(old, on: .ofQuotas) }
+                return try shared.quotas.reserve(
+                    prompts: prompts, responseCount: responseCount, for: customer.id,
+                    at: SystemClock.wallSeconds())
+            }
         }
     }
 
-    /// Charges the customer for one of a request's prompts, whose computation starts.
-    func begin(prompt index: Int) {
-        guard var held = reservation else { return }
-        registry.state.withLock { $0.quotas.begin(prompt: index, of: &held, on: .ofQuotas) }
-        reservation = held
+    func begin(prompt index: Int) { change { $0.begin(prompt: index, of: &$1) } }
+
+    func take(responseTokenCount count: Int, cachedCount: Int) -> Bool {
+        state.withLock { $0.cachedCount += cachedCount }
+        return change { $0.take(responseTokenCount: count, for: &$1, on: .ofQuotas) } ?? false
     }
 
-    /// Charges the customer for generated tokens. Returns false if the response must end.
-    func charge(responseTokenCount count: Int) -> Bool {
-        let id = customer.id
-        return registry.state.withLock {
-            $0.quotas.charge(responseTokenCount: count, to: id, on: .ofQuotas)
+    @discardableResult
+    private func change<Value: Sendable>(_ body: (inout Quotas, inout Quotas.Reservation) -> Value)
+        -> Value?
+    {
+        state.withLock { state in
+            guard var held = state.reservation else { return nil }
+            defer { state.reservation = held }
+            return registry.state.withLock { body(&$0.quotas, &held) }
         }
     }
 
-    /// Releases the quota that a finished, failed or canceled request reserved and did not use.
-    func settle() {
-        guard let held = reservation.take() else { return }
-        registry.state.withLock { $0.quotas.release(held) }
+    /// Notes tokens that the response's `usage` includes.
+    func report(_ tokens: ServedTokens) { state.withLock { $0.reported += tokens } }
+
+    /// Frees the request's place and quota, and charges the customer. Called once.
+    func end(_ outcome: Outcome) {
+        let ended = state.withLock { state in
+            defer { (state.hasEnded, state.reservation) = (true, nil) }
+            return state
+        }
+        let (id, today) = (customer.id, CalendarDay.ofQuotas)
+        registry.state.withLock { $0.admission.close(for: id) }
+        guard let held = ended.reservation else { return }
+        func release(_ billed: CustomerUsage) {
+            registry.state.withLock { $0.quotas.release(held, charging: billed, on: today) }
+        }
+        var tokens = ended.reported
+        switch outcome {
+        case .delivered: break
+        case .canceled where held.taken.responseTokenCount > 0:
+            tokens = ServedTokens(
+                requestCount: 1,
+                inputCount: max(0, held.taken.promptTokenCount - ended.cachedCount),
+                cachedCount: ended.cachedCount, outputCount: held.taken.responseTokenCount)
+        case .canceled, .failed: return release(CustomerUsage())
+        }
+        registry.journal.add(
+            tokens, of: id, model: ended.model, isCanceled: outcome == .canceled, on: today
+        ) {
+            release(CustomerUsage(tokens))
+        }
     }
 }

@@ -36,7 +36,7 @@ extension EarningsReport {
     var notes: [String] {
         guard !days.isEmpty else {
             let period = range == .first ... .last ? "yet" : "for these days"
-            return ["No work is recorded in \(directory) \(period)."]
+            return ["No work is recorded in \(directory) \(period)."] + rateNotes
         }
         let confirmed = Self.units(total.sums.work.confirmedMilliunits)
         var notes = [
@@ -45,6 +45,7 @@ extension EarningsReport {
         ]
         if currency != nil {
             notes.append("The fleet pays for \(Self.units(total.paidMilliunits)) units.")
+            notes += rateNotes
         } else {
             notes.append(isInFleet ? "The fleet has set no rate." : "Only fleets pay for work.")
         }
@@ -54,6 +55,37 @@ extension EarningsReport {
             notes.append("~ marks an estimate from CPU time, at \(decimal(watts, 0)) W full load.")
         }
         if electricity.price == nil { notes.append("For the energy's cost, pass --price.") }
+        return notes
+    }
+
+    /// What the fleet pays, and why that may come to little.
+    private var rateNotes: [String] {
+        guard let terms else { return [] }
+        func text(_ rate: PaymentTerms.Rate) -> String {
+            "\(Money.text(ofRate: rate.payout)) \(terms.currency) from \(rate.from)"
+        }
+        var notes = [
+            "A million units earn \(rates.suffix(6).map(text).joined(separator: ", then "))."
+        ]
+        for correction in (terms.details?.corrections ?? []).suffix(3)
+        where correction.day >= range.lowerBound {
+            notes.append(
+                "On \(correction.day), the operator corrected the rates, which were "
+                    + "\(text(correction.replaced))."
+            )
+        }
+        if total.unpaidMilliunits > 0 {
+            notes.append(
+                "\(Self.units(total.unpaidMilliunits)) units are unpaid, because the policy does "
+                    + "not list their client as a gateway on that day.")
+        }
+        if !terms.gateways.contains(where: { $0.days.upperBound == .last }) {
+            notes.append("The fleet has stopped paying: its policy has no gateway.")
+        } else if total.paidMilliunits == 0 {
+            notes.append(
+                "A computer earns only while it is idle and holds a model that customers ask for, "
+                    + "and not if others are much faster. bored status shows its state and models.")
+        }
         return notes
     }
 }

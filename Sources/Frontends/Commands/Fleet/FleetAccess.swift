@@ -40,7 +40,7 @@ struct FleetAccess {
     func visit(through peers: BootstrapPeers, isSurvey: Bool = false) throws -> FleetVisit {
         let timeout = try settings.seconds("wait")
         let session = try settings.joinMesh(
-            through: peers.addresses, stateLimit: isSurvey ? Limits.surveyNodeCount : nil,
+            through: peers.addresses, stateLimit: isSurvey ? Limits.fleetNodeCount : nil,
             isObserver: true)
         return FleetVisit(session, through: peers, timeout: timeout)
     }

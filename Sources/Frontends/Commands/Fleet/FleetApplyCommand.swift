@@ -2,7 +2,9 @@ import FleetAdministration
 import JSON
 import MeshSession
 import Platform
+import Policies
 import Primitives
+import Runtime
 import Store
 import Wire
 
@@ -10,10 +12,17 @@ import Wire
 enum FleetApplyCommand: Command {
     static let specification = CommandSpecification(
         "fleet apply", "set the fleet's models, hours, limits and rates", operands: "FILE",
-        operandCount: 1...1, options: PolicyUpdate.options,
+        operandCount: 1...1,
+        options: [
+            .init(
+                "since", .value("DAY"),
+                "apply the payment terms from this past day, as a correction",
+                variable: "payment-since")
+        ] + PolicyUpdate.options,
         notes: [
             "FILE is JSON with the keys models, hours, limits, rollout and payment, or - for "
-                + "standard input. It replaces the whole policy. An owner's own limits always win.",
+                + "standard input. It replaces the whole policy, but without payment the terms "
+                + "stay as they are. An owner's own limits always win.",
             "example: bored fleet apply policy.json --dry-run",
         ])
 
@@ -22,9 +31,40 @@ enum FleetApplyCommand: Command {
         let file = try PolicyFile(
             Array(try TextFile.read(path).utf8), named: path == "-" ? "Standard input" : path,
             at: WallTime.now().seconds)
-        return try PolicyUpdate.run(settings) { draft, roster in
-            try draft.apply(file, in: roster, at: WallTime.now().seconds)
+        let since = try settings.string("since").map { text in
+            guard let day = CalendarDay(text.trimmingSpaces),
+                day <= CalendarDay(unixSeconds: WallTime.now().seconds), file.hasPayment
+            else {
+                throw UsageError(
+                    "--since takes a date up to today, such as 2027-01-10, and needs a file with "
+                        + "payment.")
+            }
+            return day
         }
+        return try PolicyUpdate.run(settings) { draft, roster in
+            try draft.apply(file, in: roster, at: WallTime.now().seconds, since: since)
+            guard !file.hasPayment, PaymentPlan(latestOf: draft.payment)?.gateways.isEmpty == false
+            else { return }
+            Console.note(
+                "(The file has no payment, so its terms stay as they are. To stop paying, give it "
+                    + "an empty list of gateways.)")
+        }
+    }
+}
+
+/// `bored fleet policy`: prints the fleet's policy as a file for `bored fleet apply`.
+enum FleetPolicyCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet policy", "print the fleet's policy, as a file for bored fleet apply",
+        options: Admission.ways, notes: ["example: bored fleet policy > policy.json"])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        var update = PolicyUpdate(isDryRun: true)
+        let delivery = try update.perform(settings) { draft, _ in Console.line(draft.file.text) }
+        if case .failed(let reason) = delivery {
+            Console.note("(This is this computer's copy of the policy. \(reason))")
+        }
+        return 0
     }
 }
 
@@ -47,7 +87,7 @@ private struct PolicyUpdate {
         [.init("dry-run", .flag, "show what would change, and sign nothing")] + Admission.ways
 
     /// Whether the fleet has received its newest policy.
-    private enum Delivery {
+    enum Delivery {
         case confirmed(nodeCount: Int)
         /// No node has confirmed it, for the reason in this sentence.
         case failed(String)
@@ -63,44 +103,50 @@ private struct PolicyUpdate {
         -> Int32
     {
         var update = PolicyUpdate(isDryRun: settings.flag("dry-run"))
-        let delivery = try FleetKeyDirectory(settings).use { directory in
-            let roster = try directory.currentRoster(at: WallTime.now().seconds)
-            let lock = try directory.lockRoster()
-            let saved = DataDirectory.policy(of: roster.fleet, in: directory.path)
-            let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
-            let delivery = try exchange(saved, through: access) { newest in
-                if let newest, newest != saved {
-                    Console.note("(Continuing from the fleet's newer policy \(newest.sequence).)")
-                }
-                let policy = try update.sign(after: newest, roster, change)
-                if let policy { try directory.keep(policy) }
-                return policy
-            }
-            _ = consume lock
-            return delivery
-        }
+        let delivery = try update.perform(settings, change: change)
         if settings.wantsJSON { Console.line(update.json(delivery).text) }
         update.show(delivery, isQuiet: settings.wantsJSON)
         return 0
     }
 
+    mutating func perform(_ settings: Settings, change: (inout PolicyDraft, Roster) throws -> Void)
+        throws -> Delivery
+    {
+        try FleetKeyDirectory(settings).use { directory in
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
+            let lock = try directory.lockRoster()
+            let saved = DataDirectory.policies(of: roster.fleet, in: directory.path)
+            let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
+            let delivery = try Self.exchange(saved, through: access) { history in
+                if let newest = history.newest, newest != saved.newest {
+                    Console.note("(Continuing from the fleet's newer policy \(newest.sequence).)")
+                }
+                let policy = try sign(after: history, roster, change)
+                if let policy { try directory.keep([policy], of: roster.fleet) }
+                return policy
+            }
+            _ = consume lock
+            return delivery
+        }
+    }
+
     private mutating func sign(
-        after newest: SignedPolicy?, _ roster: Roster,
+        after history: PolicyHistory, _ roster: Roster,
         _ change: (inout PolicyDraft, Roster) throws -> Void
     ) throws -> SignedPolicy? {
-        var revision = try PolicyRevision(of: newest, in: roster)
+        var revision = try PolicyRevision(of: history, in: roster)
         try change(&revision.draft, roster)
         changes = revision.draft.changes(from: revision.old, in: roster)
         isChanged = revision.isChanged
-        let policy = isChanged && !isDryRun ? revision.signed() : nil
+        let policy = isChanged && !isDryRun ? try revision.signed() : nil
         sequence = policy?.sequence ?? revision.oldSequence
         return policy
     }
 
     /// Exchanges policies with the fleet. If no node is found, `revise` gets the saved policy.
     private static func exchange(
-        _ saved: SignedPolicy?, through access: FleetAccess,
-        revise: (SignedPolicy?) throws -> SignedPolicy?
+        _ saved: PolicyHistory, through access: FleetAccess,
+        revise: (PolicyHistory) throws -> SignedPolicy?
     ) throws -> Delivery {
         // An invalid --wait is reported even if no node is found.
         _ = try access.settings.seconds("wait")

@@ -73,7 +73,8 @@ extension FleetError {
                 + "change. Keep it, or create a new fleet."
         case .clockBehind(let day):
             "The payment terms were changed on \(day), which this computer's clock has not "
-                + "reached. Set the clock."
+                + "reached. Set the clock. If the other clock was wrong, add --since with today's "
+                + "date."
         case .historyFull:
             "A policy holds at most \(PaymentTerms.rateCountLimit) rates and "
                 + "\(PaymentTerms.gatewayCountLimit) gateways, past ones included. Keep the "

@@ -3,9 +3,12 @@ import Identity
 import JSON
 import MeshSession
 import Platform
+import Policies
 import Primitives
+import Runtime
 import Statements
 import Store
+import Wire
 
 /// `bored fleet export`: writes a member's vouchers and customer names to a file, for the fleet's
 /// administrator.
@@ -16,8 +19,8 @@ enum FleetExportCommand: Command {
         options: [.init("since", .value("DAY"), "first day to export, such as 2027-01-01")]
             + FleetLedger.options,
         notes: [
-            "On a gateway, the file also has the customers' names. Pass it to bored fleet import "
-                + "where the fleet key is."
+            "On a gateway, the file also has the customers' names and usage. Pass it to bored "
+                + "fleet import where the fleet key is."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -25,15 +28,31 @@ enum FleetExportCommand: Command {
         guard let since = typed.map({ UTCTime.seconds(ofDate: $0.trimmingSpaces) }) ?? 0 else {
             throw UsageError("--since takes a date such as 2027-01-01, not '\(typed ?? "")'.")
         }
+        guard settings.operands[0] != "-" else {
+            throw UsageError("bored fleet export needs a file's name, not -.")
+        }
         let (ledger, path) = (try FleetLedger(settings), settings.operands[0])
         let (fleet, now) = (ledger.membership.fleet, SystemClock.wallSeconds())
         let days = CalendarDay(unixSeconds: since) ... .last
         var pages = try ledger.directory.change { try LedgerPages(in: $0.path, days: days) }
-        let customers = try ledger.directory.change { try CustomerName.all(in: $0.path) }.map {
-            CustomerName(
-                $0.name, of: $0.id, seconds: now, fleet: fleet, gateway: ledger.membership.member)
+        let (records, terms) = try ledger.directory.change {
+            (
+                try GatewayRecords(in: $0.path, days: days),
+                DataDirectory.policies(of: fleet, in: $0.path).terms
+            )
         }
-        let count = try ExportFile.write(to: path, fleet: fleet, customers: customers) {
+        let member = ledger.membership.member
+        let customers = records.names.map {
+            CustomerName($0.name, of: $0.id, seconds: now, fleet: fleet, gateway: member)
+        }
+        // An administrator whose policy has no details runs a release that can't read usage.
+        let isGateway =
+            !customers.isEmpty || terms?.gateways.contains { $0.member == member.id } == true
+        let usage =
+            terms?.details != nil && isGateway
+            ? UsagePage.pages(of: records.usage, seconds: now, fleet: fleet, gateway: member) : []
+        let count = try ExportFile.write(to: path, fleet: fleet, customers: customers, usage: usage)
+        {
             () throws(DataError) in try pages.next()
         }
         var line = JSONLine()
@@ -52,14 +71,17 @@ enum FleetImportCommand: Command {
         "fleet import", "add exported vouchers to the fleet's books", operands: "FILE...",
         operandCount: 1...Int.max, options: [.data, .config, .json],
         notes: [
-            "Importing a file again changes nothing. The valid parts of a faulty file are kept.",
+            "Importing a file again changes nothing. The valid parts of a faulty file are kept. "
+                + "After a restore, also import the directories of the statements that were issued "
+                + "since the backup.",
             "exit codes: 0 all files are valid, 1 one is forged, incomplete or of another fleet.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (counts, problems) = try FleetKeyDirectory(settings).use { directory in
             try directory.books(of: try directory.currentRoster(at: WallTime.now().seconds))
-                .importFiles(settings.operands)
+                .importFiles(
+                    settings.operands, on: CalendarDay(unixSeconds: SystemClock.wallSeconds()))
         }
         var line = counts.json
         line.add("problems", problems)

@@ -4,6 +4,7 @@ import JSON
 import MeshSession
 import Platform
 import Primitives
+import Statements
 import Store
 
 /// `bored fleet list`: shows the fleet's key and members.
@@ -13,18 +14,18 @@ enum FleetListCommand: Command {
         notes: ["If a node is reachable, the list also shows which nodes use each invite code."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let roster = try FleetKeyDirectory(settings).use { directory in
+        let (roster, owners) = try FleetKeyDirectory(settings).use { directory in
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
             try? FleetAccess(to: roster, from: directory, settings, looksAround: false)
                 .update(&roster)
-            return roster
+            return (roster, try directory.statementStyle(of: roster).owners)
         }
-        show(roster, settings)
+        show(roster, owners: owners, settings)
         return 0
     }
 
-    static func show(_ roster: Roster, _ settings: Settings) {
-        guard !settings.wantsJSON else { return Console.line(json(roster).text) }
+    static func show(_ roster: Roster, owners: [NodeID: String] = [:], _ settings: Settings) {
+        guard !settings.wantsJSON else { return Console.line(json(roster, owners: owners).text) }
         var lines = ["fleet     \(roster.name)", "key       \(roster.fleet.key)"]
         let now = WallTime.now().seconds
         let ends = Dictionary(roster.members.map { ($0.id, $0.until) }, uniquingKeysWith: max)
@@ -41,7 +42,10 @@ enum FleetListCommand: Command {
             let nodes = member.nodes.map(\.short).joined(separator: ", ")
             let cells = [member.id.short, end, member.region, member.name]
             lines.append(
-                (cells + [nodes.isEmpty ? "" : "used by \(nodes)"]).filter { !$0.isEmpty }
+                (cells + [
+                    nodes.isEmpty ? "" : "used by \(nodes)",
+                    owners[member.id].map { "owned by \($0)" } ?? "",
+                ]).filter { !$0.isEmpty }
                     .joined(separator: "  "))
         }
         // Each write waits for the output thread, which adds up in a large fleet.
@@ -52,20 +56,24 @@ enum FleetListCommand: Command {
                 + "\(MembershipStatus.warningDayCount) days. Renew with bored fleet renew.)")
     }
 
-    private static func json(_ roster: Roster) -> JSONLine {
+    private static func json(_ roster: Roster, owners: [NodeID: String]) -> JSONLine {
         var line = JSONLine()
         line.add("name", roster.name)
         line.add("key", roster.fleet.key.description)
-        line.add("members", raw: "[" + roster.members.map(json).joined(separator: ",") + "]")
+        line.add(
+            "members",
+            raw: "[" + roster.members.map { json($0, owner: owners[$0.id]) }.joined(separator: ",")
+                + "]")
         return line
     }
 
     /// Formats a fleet member as a JSON object. Escaping only the fields that need it makes the
     /// list of a large fleet much faster.
-    private static func json(_ member: Roster.Member) -> String {
+    private static func json(_ member: Roster.Member, owner: String?) -> String {
         var texts = JSONLine()
         texts.add("name", member.name)
         texts.add("region", member.region)
+        if let owner { texts.add("owner", owner) }
         let until = member.until == .max ? "" : dateText(member.until)
         let nodes = member.nodes.map { "\"\($0.description)\"" }.joined(separator: ",")
         return "{\"id\":\"\(member.id.description)\",\(texts.text.dropFirst().dropLast()),"

@@ -37,6 +37,14 @@ enum FleetRevokeCommand: Command {
                 throw error
             }
             FleetListCommand.show(roster, settings)
+            let tokens = try directory.delegations().filter { $0.role == .enrollment }.map(\.id)
+            if !roster.isHome,
+                roster.members(named: word).contains(where: { tokens.contains($0.id) })
+            {
+                Console.note(
+                    "(Machines that enrolled with this token are shut out too, unless bored fleet "
+                        + "renew has replaced their certificates. Give them a new token.)")
+            }
             if roster.name == Roster.homeName, !settings.wantsJSON, !word.hasPrefix("invite-") {
                 Console.note(
                     "(Whoever has a code from bored invite can still join. To withdraw one, revoke "

@@ -13,37 +13,59 @@ enum FleetStatementCommand: Command {
             .init("month", .value("MONTH"), "the month to bill, in UTC, such as 2027-01"),
             .init("output", .value("DIR"), "directory for the CSV files and the statements"),
             .init("provisional", .flag, "preview a month that is over, without closing it"),
+            .init(
+                "force", .flag, "close the month even if the books may be incomplete",
+                variable: "force-closing"),
+            .init("decimal-comma", .flag, "write 1,5 and separate cells by semicolons"),
             .data, .config, .json,
         ],
         notes: [
             "Run bored fleet collect or bored fleet import first. The first statement after a "
                 + "month has ended closes it, and later vouchers go into the next month. Until "
                 + "then, statements are provisional.",
+            "exit codes: 0 written, 1 not, or the month stays open because the books may be "
+                + "incomplete.",
             "example: bored fleet statement --month 2027-01 --output january",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard let typed = settings.string("month"), let output = settings.string("output"),
+        guard let month = try settings.billingMonth(), let output = settings.string("output"),
             !output.isEmpty
         else { throw UsageError("bored fleet statement needs --month MONTH and --output DIR.") }
-        guard let month = BillingMonth(typed) else {
-            throw UsageError("--month takes a year and a month, such as 2027-01, not '\(typed)'.")
-        }
-        let isOver = month.days.upperBound < CalendarDay(unixSeconds: SystemClock.wallSeconds())
-        let totals = try FleetKeyDirectory(settings).use { directory in
+        let today = CalendarDay(unixSeconds: SystemClock.wallSeconds())
+        let closes = month.days.upperBound < today && !settings.flag("provisional")
+        let (totals, doubts) = try FleetKeyDirectory(settings).use { directory in
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
-            return try directory.books(of: roster).writeStatements(
-                for: month, closes: isOver && !settings.flag("provisional"), to: output,
-                signer: roster.signer,
-                memberNames: Dictionary(roster.members.map { ($0.id, $0.name) }) { $1 })
+            let books = try directory.books(of: roster)
+            var style = try directory.statementStyle(of: roster)
+            style.hasDecimalComma = settings.flag("decimal-comma")
+            let doubts =
+                closes && !settings.flag("force") ? try books.doubts(aboutClosing: month) : []
+            let totals = try books.writeStatements(
+                for: month, closes: closes && doubts.isEmpty, to: output, signer: roster.signer,
+                style: style, on: today)
+            return (totals, doubts.map { sentence(for: $0, names: style.names) })
         }
         Console.line(settings.wantsJSON ? json(totals, of: month).text : text(totals, of: month))
-        if totals.withheldMilliunits > 0 {
+        if !totals.unpaid.isEmpty {
+            let tokenCount = totals.unpaid.reduce(0) { $0 + $1.tokenCount }
             Console.note(
-                "(\(Figures.units(totals.withheldMilliunits)) units are withheld, because the "
-                    + "policy no longer pays for their gateway on that day.)")
+                "(\(Figures.units(totals.unpaidMilliunits)) units and \(tokenCount) tokens are "
+                    + "left out, and stay in the books. unpaid.csv says why.)")
         }
-        if totals.memberCount == 0, !totals.isFinal {
+        if totals.unmeteredCount > 0 {
+            Console.note(
+                "(Work was done for \(counted(totals.unmeteredCount, "customer")) without tokens "
+                    + "to bill. Unless those requests failed, upgrade the gateway and import its "
+                    + "export.)")
+        }
+        guard doubts.isEmpty || totals.isEmpty else {
+            throw CommandError(
+                "\(month) stays open, so don't bill or pay these amounts. "
+                    + doubts.prefix(3).joined(separator: " ")
+                    + " To close it anyway, pass --force.")
+        }
+        if totals.isEmpty, !totals.isFinal {
             Console.note(
                 "(The books have no work for \(month). Run bored fleet collect or bored fleet "
                     + "import.)")
@@ -51,6 +73,19 @@ enum FleetStatementCommand: Command {
             Console.note("(\(month) is still open, so don't bill or pay these amounts yet.)")
         }
         return 0
+    }
+
+    private static func sentence(for doubt: FleetBooks.Doubt, names: [NodeID: String]) -> String {
+        switch doubt {
+        case .stale(let gateway, let day):
+            "The books have " + (day.map { "nothing after \($0)" } ?? "no export")
+                + " from gateway "
+                + "\(names[gateway] ?? gateway.short): run bored fleet export there, and import "
+                + "the file."
+        case .restored(let day):
+            "The books were restored on \(day): if this month was issued before, run bored fleet "
+                + "import with its directory."
+        }
     }
 
     private static func text(_ totals: StatementTotals, of month: BillingMonth) -> String {
@@ -73,12 +108,33 @@ enum FleetStatementCommand: Command {
         line.add("currency", totals.currency)
         line.add("units", raw: Figures.units(totals.milliunits))
         line.add("late_units", raw: Figures.units(totals.lateMilliunits))
-        line.add("withheld_units", raw: Figures.units(totals.withheldMilliunits))
+        line.add("withheld_units", raw: Figures.units(totals.milliunits(unpaid: { $0 != .future })))
+        line.add("unpaid_units", raw: Figures.units(totals.unpaidMilliunits))
+        line.add("payable", raw: Figures.money(totals.payable))
         line.add("invoiced", raw: Figures.money(totals.invoiced))
         line.add("paid_out", raw: Figures.money(totals.paidOut))
         line.add("margin", raw: Figures.money(totals.margin))
         line.add("customers", totals.customerCount)
         line.add("members", totals.memberCount)
         return line
+    }
+}
+
+extension StatementTotals {
+    fileprivate func milliunits(unpaid isCounted: (UnpaidWork.Reason) -> Bool) -> Int128 {
+        unpaid.reduce(0) { $0 + (isCounted($1.reason) ? $1.milliunits : 0) }
+    }
+
+    fileprivate var unpaidMilliunits: Int128 { milliunits { _ in true } }
+}
+
+extension Settings {
+    /// The value of `--month`.
+    func billingMonth() throws(UsageError) -> BillingMonth? {
+        guard let typed = string("month") else { return nil }
+        guard let month = BillingMonth(typed) else {
+            throw UsageError("--month takes a year and a month, such as 2027-01, not '\(typed)'.")
+        }
+        return month
     }
 }

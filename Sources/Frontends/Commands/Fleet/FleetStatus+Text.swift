@@ -37,7 +37,16 @@ extension FleetStatus {
             "member", "node", "state", "version", "policy", "owner overrides", "layers", "units",
             "requests", "failures",
         ]
-        return ([title, ""] + columns([header] + rows.map(cells))).joined(separator: "\n") + "\n"
+        let clones = clonedNodes.map {
+            "Two computers have the key of node \($0.short), as after a disk was cloned. Delete "
+                + "the files key and certificate in the data directory of one."
+        }
+        return ([title, ""] + columns([header] + rows.map(cells)) + clones).joined(separator: "\n")
+            + "\n"
+    }
+
+    private var clonedNodes: [NodeID] {
+        Set(rows.flatMap { $0.report?.status?.clonedNodes ?? [] }).sorted()
     }
 
     private func cells(_ row: Row) -> [String] {
@@ -79,6 +88,7 @@ extension FleetStatus {
         line.add("onlineCount", onlineCount)
         line.add("sampled", isSample)
         if let estimate { line.add("onlineEstimate", estimate.value) }
+        line.add("clonedNodes", clonedNodes.map(\.description))
         line.add("members", rows.map(Self.json))
         return line
     }

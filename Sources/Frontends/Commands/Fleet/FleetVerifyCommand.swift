@@ -2,7 +2,9 @@ import Identity
 import JSON
 import MeshSession
 import Platform
+import Policies
 import Primitives
+import Runtime
 import Statements
 import Store
 import Wire
@@ -22,8 +24,10 @@ enum FleetVerifyCommand: Command {
         let (fleet, member) = (ledger.membership.fleet, ledger.membership.member.id)
         let statement = try OwnerStatement(at: path, of: fleet)
         let check = try ledger.directory.change { directory in
-            let terms = DataDirectory.policy(of: fleet, in: directory.path)?.payment
-            let check = try StatementCheck(statement, ledgerIn: directory.path, terms: terms)
+            let terms = DataDirectory.policies(of: fleet, in: directory.path).terms
+            let check = try StatementCheck(
+                statement, ledgerIn: directory.path, terms: terms,
+                on: CalendarDay(unixSeconds: SystemClock.wallSeconds()))
             // A renewal can have changed the member's ID since the statement's month.
             guard statement.member == member || check.isPayeeInLedger else {
                 throw CommandError(
@@ -34,7 +38,7 @@ enum FleetVerifyCommand: Command {
                 Console.note(
                     "(This computer has not received the fleet's rates, so they are not checked.)")
             }
-            try check.restore(toLedgerIn: directory.path)
+            try check.restore(toLedgerIn: directory.path, of: fleet)
             return check
         }
         Console.line(settings.wantsJSON ? json(statement, check).text : text(statement, check))
@@ -65,7 +69,19 @@ enum FleetVerifyCommand: Command {
         lines.append(
             "It pays \(statement.amount) \(statement.currency) for "
                 + "\(Figures.units(statement.milliunits)) units"
-                + (check.isShort ? "." : ", which covers all work in the ledger."))
+                + (check.isShort || !check.unpaid.isEmpty
+                    ? "." : ", which covers all work in the ledger."))
+        for work in check.unpaid {
+            lines.append(
+                "Unpaid: \(Figures.units(work.milliunits)) units of \(work.days.lowerBound) to "
+                    + "\(work.days.upperBound), \(work.reason.text).")
+        }
+        for adjustment in statement.adjustments {
+            lines.append(
+                "Adjustment: \(Figures.money(Int128(adjustment.micros))) \(statement.currency), "
+                    + "\(adjustment.reason)"
+            )
+        }
         return lines.joined(separator: "\n")
     }
 
@@ -81,6 +97,8 @@ enum FleetVerifyCommand: Command {
         line.add("owed", raw: check.owed.description)
         line.add("missing_units", raw: Figures.units(days.reduce(0) { $0 + $1.value.missing }))
         line.add("restored_units", raw: Figures.units(days.reduce(0) { $0 + $1.value.restored }))
+        line.add("unpaid_units", raw: Figures.units(check.unpaid.reduce(0) { $0 + $1.milliunits }))
+        line.add("adjusted_amount", raw: Figures.money(statement.totalMicros))
         line.add("ok", !check.isShort)
         line.add(
             "days",

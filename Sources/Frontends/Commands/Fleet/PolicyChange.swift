@@ -36,15 +36,29 @@ extension PolicyDraft {
             ("rate", payment.flatMap(Self.rate)),
             ("requests from", payment?.servesOnlyGateways == true ? "gateways" : "all members"),
         ]
-        let gateways = payment?.gateways ?? []
-        for (index, gateway) in gateways.enumerated()
-        where !gateways[(index + 1)...].contains(where: { $0.member == gateway.member }) {
-            let name = roster.members.first { $0.id == gateway.member }?.name ?? ""
-            let (first, last) = (gateway.days.lowerBound, gateway.days.upperBound)
+        for price in payment?.prices(on: .last) ?? [] {
+            let amounts = [price.input, price.cachedInput, price.output].map(Money.text(ofRate:))
             all.append(
                 (
-                    "gateway \(gateway.member.short)" + (name.isEmpty ? "" : " (\(name))"),
-                    "paid from \(first)" + (last == .last ? "" : " through \(last)")
+                    "price of \(price.model)",
+                    "input \(amounts[0]), cached \(amounts[1]), output \(amounts[2])"
+                ))
+        }
+        for (index, correction) in (payment?.details?.corrections ?? []).enumerated() {
+            all.append(("correction \(index + 1)", "the rates from \(correction.replaced.from) on"))
+        }
+        let gateways = (payment?.gateways ?? []).sorted { $0.days.lowerBound < $1.days.lowerBound }
+        for member in Set(gateways.map(\.member)).sorted() {
+            let name =
+                roster.members.first { $0.id == member }?.name ?? payment?.details?.names[member]
+            let periods = gateways.filter { $0.member == member }.map(\.days).map {
+                "from \($0.lowerBound)"
+                    + ($0.upperBound == .last ? "" : " through \($0.upperBound)")
+            }
+            all.append(
+                (
+                    "gateway \(member.short)" + (name?.isEmpty ?? true ? "" : " (\(name ?? ""))"),
+                    "paid " + periods.joined(separator: ", ")
                 ))
         }
         return all.compactMap { name, value in value.map { (name, $0) } }
@@ -52,12 +66,11 @@ extension PolicyDraft {
 
     private static func rate(of terms: PaymentTerms) -> String? {
         func amount(_ micros: UInt64) -> String {
-            var text = Money(micros: micros).description
-            for _ in 0..<4 where text.hasSuffix("0") { text.removeLast() }
-            return "\(text) \(terms.currency)"
+            "\(Money.text(ofRate: micros)) \(terms.currency)"
         }
         return terms.rates.last.map {
-            "price \(amount($0.price)), payout \(amount($0.payout)) from \($0.from)"
+            (terms.prices(on: .last).isEmpty ? "price \(amount($0.price)), " : "")
+                + "payout \(amount($0.payout)) from \($0.from)"
         }
     }
 }

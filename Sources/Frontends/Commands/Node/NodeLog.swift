@@ -51,6 +51,17 @@ struct NodeLog {
             write("policy", "following the fleet's policy \(sequence)\(rules)")
         case .policyUnreadable(let sequence):
             write("policy", "cannot read the rules of the fleet's policy \(sequence): update bored")
+        case .payout(let rate, let currency):
+            write(
+                "policy",
+                "the fleet pays \(Money.text(ofRate: rate.payout)) \(currency) for a million units "
+                    + "from \(rate.from)")
+        case .cloned(let peer):
+            write(
+                "key",
+                "two computers have the same key, \(peer.short), as after a disk was cloned, so "
+                    + "only one of them can work. Delete the files key and certificate in the "
+                    + "other's data directory")
         case .policyModel(let model): write("policy", "serving \(model)")
         case .bootstrapSilent(let address):
             write("silent", "no node of swarm \(swarm) responds at \(address)")

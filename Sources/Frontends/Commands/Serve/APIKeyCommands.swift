@@ -2,6 +2,7 @@ import Customers
 import JSON
 import Platform
 import Primitives
+import Statements
 import Store
 
 /// `bored api-key add`: creates a customer's API key and shows it once.
@@ -9,35 +10,20 @@ enum APIKeyAddCommand: Command {
     static let specification = CommandSpecification(
         "api-key add", "create an API key for a customer of bored serve", operands: "NAME",
         operandCount: 1...1,
-        options: [
-            .init(
-                "tokens", .value("N"), "quota of prompt and response tokens per period",
-                variable: "key-tokens"),
-            .init(
-                "requests", .value("N"), "quota of requests per period", variable: "key-requests"),
-            .init(
-                "per", .value("PERIOD"), "period of the quotas in UTC: day or month",
-                standard: "month", variable: "key-per"),
-            .init(
-                "until", .value("DAY"), "last day on which the key works, such as 2027-01-31",
-                variable: "key-until"),
-            .init(
-                "model", .list("NAME"), "allow only this model, given by name or digest",
-                variable: "key-models"),
-        ] + KeyDatabase.options,
+        options: KeyTerms.options + KeyDatabase.options,
         notes: [
             "The key is shown only once, and works without a restart. From then on, the server",
-            "refuses requests without a key. To replace a key, revoke it and add the name again:",
-            "the customer keeps its usage.",
+            "refuses requests without a key.",
             "example: bored api-key add acme --tokens 5000000 --per month",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let (name, terms) = (try name(settings.operands[0]), try terms(settings))
-        let today = KeyDatabase.today
-        let (key, customer) = try KeyDatabase(settings).change {
+        let (name, chosen) = (try name(settings.operands[0]), try KeyTerms(settings))
+        let (today, terms, database) = (KeyDatabase.today, chosen.terms, try KeyDatabase(settings))
+        let (key, customer) = try database.change {
             try $0.addKey(for: name, terms: terms, on: today)
         }
+        chosen.noteUnknownModels(in: database.target)
         if customer.isExpired(on: today) {
             Console.note("(This key has already expired, because --until is in the past.)")
         }
@@ -48,8 +34,7 @@ enum APIKeyAddCommand: Command {
             return 0
         }
         Console.note(
-            "Added a key for \(customer.name) (quota: \(terms.quotaText); last day: "
-                + "\(terms.lastDayText); models: \(terms.modelsText)). It is not shown again:")
+            "Added a key for \(customer.name) (\(terms.summary)). It is not shown again:")
         Console.line(key)
         return 0
     }
@@ -66,37 +51,64 @@ enum APIKeyAddCommand: Command {
         }
         return name
     }
+}
 
-    private static func terms(_ settings: Settings) throws -> StoredCustomer.Terms {
-        var terms = StoredCustomer.Terms()
-        terms.tokenLimit = try settings.integer("tokens", in: 0...1_000_000_000_000_000)
-        terms.requestLimit = try settings.integer("requests", in: 0...1_000_000_000_000_000)
-        let period = (settings.string("per") ?? "").trimmingSpaces.lowercased()
-        guard period == "day" || period == "month" else {
-            throw UsageError("--per takes day or month, not '\(period)'.")
+/// `bored api-key set`: changes the limits of a customer's API key.
+enum APIKeySetCommand: Command {
+    static let specification = CommandSpecification(
+        "api-key set", "change the limits of a customer's API key", operands: "NAME",
+        operandCount: 1...1, options: KeyTerms.options + KeyDatabase.options,
+        notes: [
+            "Only the limits that you pass change. To lift one, pass none, or all for --model.",
+            "example: bored api-key set acme --tokens 10000000 --until none",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        guard KeyTerms.options.contains(where: { settings.typedNames.contains($0.name) }) else {
+            throw UsageError("bored api-key set needs a limit to change, such as --tokens N.")
         }
-        terms.isDaily = period == "day"
-        if let text = settings.string("until") {
-            guard let seconds = UTCTime.seconds(ofDate: text.trimmingSpaces) else {
-                throw UsageError("--until takes a date such as 2027-01-31, not '\(text)'.")
-            }
-            terms.lastDay = CalendarDay(unixSeconds: seconds)
+        let (chosen, database) = (try KeyTerms(settings), try KeyDatabase(settings))
+        let customer = try database.change(settings) { store, name in
+            try store.changeTerms(of: name) { chosen.apply(settings.typedNames, to: &$0) }
         }
-        // In a configuration file, `model` is the default model of other commands.
-        let isChosen =
-            settings.typedNames.contains("model")
-            || environmentValue("BORED_KEY_MODELS")?.isEmpty == false
-        for typed in isChosen ? settings.list("model") : [] {
-            let model = String(typed.trimmingSpaces)
-            guard !model.isEmpty, model.isPlain else {
-                throw UsageError("--model takes a name or digest that bored model list shows.")
-            }
-            if ModelName.find(model, among: terms.models) == nil { terms.models.append(model) }
+        chosen.noteUnknownModels(in: database.target)
+        Console.line(
+            settings.wantsJSON
+                ? customer.json(on: KeyDatabase.today).text
+                : "Changed the key of \(customer.name) (\(customer.terms.summary)).")
+        return 0
+    }
+}
+
+/// `bored api-key rotate`: gives a customer a new API key, and lets the old one expire.
+enum APIKeyRotateCommand: Command {
+    static let specification = CommandSpecification(
+        "api-key rotate", "give a customer a new API key, without an outage", operands: "NAME",
+        operandCount: 1...1,
+        options: [
+            .init(
+                "until", .value("DAY"), "last day on which the old key works (default: in a week)",
+                variable: "old-key-until")
+        ] + KeyDatabase.options,
+        notes: [
+            "Both keys share the customer's limits and usage. Any key before them stops working."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let lastDay = try KeyTerms.lastDay(settings) ?? KeyDatabase.today + 7
+        let (key, customer) = try KeyDatabase(settings).change(settings) {
+            try $0.rotateKey(of: $1, keepingOldThrough: lastDay)
         }
-        guard terms.models.count <= Limits.keyModelCount else {
-            throw UsageError("A key can name at most \(Limits.keyModelCount) models.")
+        var line = customer.json(on: KeyDatabase.today)
+        line.add("key", key)
+        if !settings.wantsJSON {
+            Console.note(
+                "The old key of \(customer.name) works through \(lastDay). The new one is not "
+                    + "shown again:"
+            )
         }
-        return terms
+        Console.line(settings.wantsJSON ? line.text : key)
+        return 0
     }
 }
 
@@ -104,21 +116,28 @@ enum APIKeyAddCommand: Command {
 enum APIKeyListCommand: Command {
     static let specification = CommandSpecification(
         "api-key list", "show the customers of bored serve, their limits and their usage",
-        options: KeyDatabase.options)
+        options: [.init("month", .value("MONTH"), "show the usage of this month, such as 2027-01")]
+            + KeyDatabase.options)
 
     static func run(_ settings: Settings) throws -> Int32 {
         let today = KeyDatabase.today
-        let found = try KeyDatabase(settings).changeIfThere {
-            (try $0.currentUsage(on: today), try $0.usage(in: CalendarDay.first...CalendarDay.last))
+        let month = try settings.billingMonth()
+        let found = try KeyDatabase(settings).changeIfThere { store in
+            (
+                try store.currentUsage(on: today),
+                try store.usage(in: CalendarDay.first...CalendarDay.last),
+                try month.map { try store.usage(in: $0.days) }
+            )
         }
-        let (customers, totals) = found ?? ([], [:])
+        let (customers, totals, monthly) = found ?? ([], [:], nil)
         var rows = [
             [
                 "name", "status", "quota", "requests", "tokens", "total requests", "total tokens",
                 "last day", "models",
             ]
         ]
-        for (customer, usage) in customers {
+        for (customer, current) in customers {
+            let usage = monthly.map { $0[customer.id] ?? StoredUsage() } ?? current
             let (terms, total) = (customer.terms, totals[customer.id] ?? StoredUsage())
             if settings.wantsJSON {
                 var line = customer.json(on: today)
@@ -150,12 +169,7 @@ enum APIKeyRevokeCommand: Command {
         notes: ["The key stops working without a restart. The customer's usage is kept."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let name = String(settings.operands[0].trimmingSpaces)
-        let database = try KeyDatabase(settings)
-        guard let customer = try database.changeIfThere({ try $0.revokeKey(of: name) }) else {
-            throw CommandError(
-                "\(database.target.path) has no API keys. Give the server's --data or --service.")
-        }
+        let customer = try KeyDatabase(settings).change(settings) { try $0.revokeKey(of: $1) }
         Console.line(
             settings.wantsJSON
                 ? customer.json(on: KeyDatabase.today).text
@@ -192,9 +206,21 @@ private struct KeyDatabase {
 
     /// Runs `body` on the API key database, or returns nil without creating one if there is none.
     func changeIfThere<Value>(_ body: (CustomerStore) throws -> Value) throws -> Value? {
-        try target.change { directory in
-            guard Files.stamp(CustomerStore.path(in: directory.path)) != nil else { return nil }
-            return try body(try CustomerStore(in: directory.path))
+        try target.change { try CustomerStore.existing(in: $0.path).map(body) }
+    }
+
+    /// Runs `body` with the customer's name that is a command's operand.
+    func change<Value>(_ settings: Settings, _ body: (CustomerStore, String) throws -> Value) throws
+        -> Value
+    {
+        guard
+            let value = try changeIfThere({
+                try body($0, String(settings.operands[0].trimmingSpaces))
+            })
+        else {
+            throw CommandError(
+                "\(target.path) has no API keys. Give the server's --data or --service.")
         }
+        return value
     }
 }

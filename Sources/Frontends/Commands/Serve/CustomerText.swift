@@ -18,6 +18,10 @@ extension StoredCustomer {
         line.add("per", terms.period)
         line.add("until", raw: terms.lastDay.map { JSONText.quoted($0.description) } ?? "null")
         line.add("models", terms.models)
+        line.add("concurrentLimit", raw: terms.concurrentLimit?.description ?? "null")
+        line.add("rateLimit", raw: terms.rateLimit?.description ?? "null")
+        line.add(
+            "oldKeyUntil", raw: oldKey.map { JSONText.quoted($0.lastDay.description) } ?? "null")
         return line
     }
 }
@@ -27,12 +31,17 @@ extension StoredCustomer.Terms {
     var lastDayText: String { lastDay?.description ?? "none" }
     var modelsText: String { models.isEmpty ? "all" : models.joined(separator: ", ") }
 
+    var summary: String { "quota: \(quotaText); last day: \(lastDayText); models: \(modelsText)" }
+
     var quotaText: String {
         let limits = [
             requestLimit.map { counted($0, "request") }, tokenLimit.map { counted($0, "token") },
         ].compactMap(\.self)
-        guard !limits.isEmpty else { return "unlimited" }
-        return limits.joined(separator: " and ") + " per \(period)"
+        let parts = [
+            limits.isEmpty ? "unlimited" : limits.joined(separator: " and ") + " per \(period)",
+            concurrentLimit.map { "\($0) at once" }, rateLimit.map { "\($0) per minute" },
+        ]
+        return parts.compactMap(\.self).joined(separator: ", ")
     }
 }
 

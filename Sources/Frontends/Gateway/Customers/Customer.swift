@@ -22,8 +22,13 @@ public struct Customer: Hashable, Sendable {
     public var period = Period.month
     /// The last day on which a customer's API key is valid; nil if it does not expire.
     public var lastDay: CalendarDay?
-    /// The names or digests of the models that a customer may use; empty for all.
+    /// The names or digests of the models that a customer may use; empty for all that are on offer.
     public var models: [String] = []
+    /// The most requests that may be open at once, and that may arrive in a minute.
+    public var concurrentLimit: Int?
+    public var rateLimit: Int?
+    /// The hashes of replaced API keys, each with the last day on which it works.
+    public var oldKeys: [Digest: CalendarDay] = [:]
 
     public init(id: CustomerID, name: String, keyHash: Digest?) {
         self.id = id
@@ -56,17 +61,23 @@ public struct Customer: Hashable, Sendable {
         }
     }
 
-    /// An error as a customer may see it. For a key that is restricted to some models, the error
-    /// for an unknown model must not list the others.
+    /// An error as a customer may see it, without the fleet's machines and its other models.
     public func disclosing(_ error: GatewayError) -> GatewayError {
-        guard !models.isEmpty, error.code == "model_not_found" else { return error }
         var error = error
-        error.message = "That model is not available. " + allowance
+        if error.code == "model_not_found" {
+            error.message = "That model is not available. " + allowance
+        } else if error.kind == .unavailable || error.kind == .failed {
+            error.message = "The server could not complete this request. Try again shortly."
+        }
         return error
     }
 
     private var digestPrefixes: [String] { models.filter(isDigest).map(ModelName.folded) }
-    private var allowance: String { "This API key may use: \(models.joined(separator: ", "))." }
+    private var allowance: String {
+        models.isEmpty
+            ? "GET /v1/models lists those on offer."
+            : "This API key may use: \(models.joined(separator: ", "))."
+    }
 
     /// The error for a model that a customer may not use.
     public var refusal: GatewayError {
@@ -100,5 +111,12 @@ public struct CustomerUsage: Hashable, Sendable {
         sum.requestCount += more.requestCount
         sum.promptTokenCount += more.promptTokenCount
         sum.responseTokenCount += more.responseTokenCount
+    }
+
+    /// Stops at zero, because a customer that was missing from the file for a while starts there.
+    static func -= (sum: inout CustomerUsage, less: CustomerUsage) {
+        sum.requestCount = max(0, sum.requestCount - less.requestCount)
+        sum.promptTokenCount = max(0, sum.promptTokenCount - less.promptTokenCount)
+        sum.responseTokenCount = max(0, sum.responseTokenCount - less.responseTokenCount)
     }
 }

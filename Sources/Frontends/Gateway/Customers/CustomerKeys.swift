@@ -16,6 +16,10 @@ public struct CustomerKeys: Sendable {
         (isRequired, isReadable, byHash) = (isRequired || !customers.isEmpty, true, [:])
         for customer in customers {
             if let hash = customer.keyHash { byHash[hash] = customer }
+            for (hash, lastDay) in customer.oldKeys {
+                byHash[hash] = customer
+                byHash[hash]?.lastDay = min(lastDay, customer.lastDay ?? .last)
+            }
         }
     }
 

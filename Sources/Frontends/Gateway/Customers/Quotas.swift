@@ -2,14 +2,16 @@ public import Primitives
 
 /// Counts what each customer of the API server uses, and decides whether a request fits its quota.
 ///
-/// A request reserves its prompts before it is queued, and is charged for each when its computation
-/// starts. Generated tokens are charged as they appear, and a response ends when none are left.
-/// Whatever a request has not used by its end is released.
+/// A request reserves its prompts before it is queued, and takes each when its computation starts.
+/// Generated tokens are taken as they appear, and a response ends when none are left. When the
+/// request ends, it is charged for what the customer has received, and the rest is released.
 public struct Quotas: Sendable {
-    /// The part of a customer's quota that is set aside for one request and not yet charged.
+    /// The part of a customer's quota that one request holds until it ends.
     public struct Reservation: Sendable {
         fileprivate let customer: CustomerID
-        /// For each prompt of a request, the number of tokens that are not yet charged.
+        /// What the request has computed so far.
+        public fileprivate(set) var taken = CustomerUsage()
+        /// For each prompt of a request, the number of tokens that are not yet taken.
         fileprivate var prompts: [Int]
         /// One request, until the computation of a reservation's first prompt starts; then zero.
         fileprivate var requestCount = 1
@@ -21,13 +23,6 @@ public struct Quotas: Sendable {
                 requestCount: requestCount, promptTokenCount: prompts.reduce(0, +),
                 responseTokenCount: responseCount)
         }
-    }
-
-    /// What one customer used on one day, and has yet to be written to disk.
-    public struct Entry: Hashable, Sendable {
-        public let customer: CustomerID
-        public let day: CalendarDay
-        public var usage = CustomerUsage()
     }
 
     /// What one customer has used since the API server started, for its metrics.
@@ -43,6 +38,8 @@ public struct Quotas: Sendable {
         var customer: Customer
         var days: ClosedRange<CalendarDay>
         var used = CustomerUsage()
+        /// What running requests have taken, and what is set aside for their rest.
+        var taken = CustomerUsage()
         var reserved = CustomerUsage()
         var tally: Tally
 
@@ -50,6 +47,12 @@ public struct Quotas: Sendable {
         mutating func advance(to today: CalendarDay) {
             guard today > days.upperBound else { return }
             (days, used) = (customer.period.days(around: today), CustomerUsage())
+        }
+
+        var held: CustomerUsage {
+            var sum = taken
+            sum += reserved
+            return sum
         }
 
         /// Whether a customer's quotas have room for `wanted` in addition to what it has used.
@@ -61,14 +64,13 @@ public struct Quotas: Sendable {
 
     private var accounts: [CustomerID: Account] = [:]
     private var order: [CustomerID] = []
-    private var unsaved: [Entry] = []
 
     public init() {}
 
     // MARK: storage
 
-    /// Replaces the customers whose quotas are enforced. Each comes with the usage that is on disk
-    /// for its current period, to which unsaved usage is added.
+    /// Replaces the customers whose quotas are enforced. Each comes with its usage in its current
+    /// period.
     public mutating func load(
         _ customers: [(customer: Customer, usage: CustomerUsage)], on today: CalendarDay
     ) {
@@ -77,27 +79,15 @@ public struct Quotas: Sendable {
         for (customer, usage) in customers {
             accounts[customer.id] = Account(
                 customer: customer, days: customer.period.days(around: today), used: usage,
+                taken: old[customer.id]?.taken ?? CustomerUsage(),
                 reserved: old[customer.id]?.reserved ?? CustomerUsage(),
                 tally: old[customer.id]?.tally ?? Tally(name: customer.name))
         }
-        for entry in unsaved where accounts[entry.customer]?.days.contains(entry.day) == true {
-            accounts[entry.customer]?.used += entry.usage
-        }
     }
 
-    /// Removes and returns the customers' usage that has yet to be written to disk.
-    public mutating func takeUnsaved() -> [Entry] { exchange(&unsaved, with: []) }
-
-    /// Takes back customers' usage that could not be written to disk, to try again later.
-    public mutating func keepUnsaved(_ entries: [Entry]) {
-        for entry in exchange(&unsaved, with: entries) { note(entry) }
-    }
-
-    private mutating func note(_ entry: Entry) {
-        let index = unsaved.lastIndex { $0.customer == entry.customer && $0.day == entry.day }
-        if let index { return unsaved[index].usage += entry.usage }
-        if unsaved.count >= Limits.unsavedUsageCount { unsaved.removeFirst() }
-        unsaved.append(entry)
+    /// Counts usage that was not yet on disk when the customers were loaded.
+    public mutating func add(unsaved usage: CustomerUsage, of id: CustomerID, on day: CalendarDay) {
+        if accounts[id]?.days.contains(day) == true { accounts[id]?.used += usage }
     }
 
     /// Each customer's usage since the API server started, oldest customer first.
@@ -120,64 +110,70 @@ public struct Quotas: Sendable {
     ) throws(GatewayError) -> Reservation {
         let reservation = Reservation(customer: id, prompts: prompts, responseCount: responseCount)
         try require(reservation.usage, of: id, at: seconds)
-        var reserved = accounts[id]?.reserved ?? CustomerUsage()
-        reserved += reservation.usage
-        guard accounts[id]?.hasRoom(for: reserved) == true else {
+        var held = accounts[id]?.held ?? CustomerUsage()
+        held += reservation.usage
+        guard accounts[id]?.hasRoom(for: held) == true else {
             accounts[id]?.tally.refusedCount += 1
             throw GatewayError(
                 .busy(retryAfter: 5),
-                "The rest of this API key's quota is reserved for its queued requests. Try again "
+                "The rest of this API key's quota is reserved for its open requests. Try again "
                     + "shortly.")
         }
-        accounts[id]?.reserved = reserved
+        accounts[id]?.reserved += reservation.usage
         return reservation
     }
 
-    /// Charges a customer for a reserved prompt whose computation starts, and for the request if
-    /// that is its first. A prompt with several responses is charged once.
-    public mutating func begin(
-        prompt index: Int, of reservation: inout Reservation, on today: CalendarDay
-    ) {
-        let charged = CustomerUsage(
+    /// Takes a reserved prompt whose computation starts, and the request if that is its first. A
+    /// prompt with several responses counts once.
+    public mutating func begin(prompt index: Int, of reservation: inout Reservation) {
+        var usage = CustomerUsage(
             requestCount: exchange(&reservation.requestCount, with: 0),
             promptTokenCount: exchange(&reservation.prompts[index], with: 0))
-        charge(charged, to: reservation.customer, on: today)
-        var freed = charged
-        freed.responseTokenCount = min(1, reservation.responseCount)
-        reservation.responseCount -= freed.responseTokenCount
-        free(freed, of: reservation.customer)
+        reservation.taken += usage
+        accounts[reservation.customer]?.taken += usage
+        usage.responseTokenCount = min(1, reservation.responseCount)
+        reservation.responseCount -= usage.responseTokenCount
+        accounts[reservation.customer]?.reserved -= usage
     }
 
-    /// Charges a customer for generated tokens. Returns false if the response must end, because the
-    /// token quota is used up or the API key was revoked.
-    public mutating func charge(
-        responseTokenCount count: Int, to id: CustomerID, on today: CalendarDay
+    /// Takes generated tokens. Returns false if the response must end, because the token quota is
+    /// used up or the API key was revoked.
+    public mutating func take(
+        responseTokenCount count: Int, for reservation: inout Reservation, on today: CalendarDay
     ) -> Bool {
-        charge(CustomerUsage(responseTokenCount: count), to: id, on: today)
-        guard let account = accounts[id], account.customer.keyHash != nil else { return false }
-        let taken = account.used.tokenCount + account.reserved.tokenCount
-        return taken < account.customer.tokenLimit ?? .max
-    }
-
-    /// Returns the uncharged rest of a reservation to the customer's quota.
-    public mutating func release(_ reservation: consuming Reservation) {
-        free(reservation.usage, of: reservation.customer)
-    }
-
-    private mutating func charge(_ usage: CustomerUsage, to id: CustomerID, on today: CalendarDay) {
+        let id = reservation.customer
+        reservation.taken.responseTokenCount += count
         accounts[id]?.advance(to: today)
-        accounts[id]?.used += usage
-        accounts[id]?.tally.usage += usage
-        note(Entry(customer: id, day: today, usage: usage))
+        accounts[id]?.taken.responseTokenCount += count
+        guard let account = accounts[id], account.customer.keyHash != nil else { return false }
+        return account.used.tokenCount + account.held.tokenCount < account.customer.tokenLimit
+            ?? .max
     }
 
-    private mutating func free(_ usage: CustomerUsage, of id: CustomerID) {
-        guard let reserved = accounts[id]?.reserved else { return }
-        // A customer that was missing from the file for a while has lost its reservations.
-        accounts[id]?.reserved = CustomerUsage(
-            requestCount: max(0, reserved.requestCount - usage.requestCount),
-            promptTokenCount: max(0, reserved.promptTokenCount - usage.promptTokenCount),
-            responseTokenCount: max(0, reserved.responseTokenCount - usage.responseTokenCount))
+    /// Returns all that a request holds to the customer's quota, and charges `billed` instead.
+    public mutating func release(
+        _ reservation: consuming Reservation, charging billed: CustomerUsage = CustomerUsage(),
+        on today: CalendarDay
+    ) {
+        let id = reservation.customer
+        accounts[id]?.advance(to: today)
+        accounts[id]?.reserved -= reservation.usage
+        accounts[id]?.taken -= reservation.taken
+        accounts[id]?.used += billed
+        accounts[id]?.tally.usage += billed
+    }
+
+    /// What is left of a customer's quotas, and the day on which they renew.
+    public mutating func rest(of id: CustomerID, on today: CalendarDay) -> (
+        tokenCount: Int?, requestCount: Int?, renewal: CalendarDay
+    )? {
+        accounts[id]?.advance(to: today)
+        guard let account = accounts[id] else { return nil }
+        return (
+            account.customer.tokenLimit.map { max(0, $0 - account.used.tokenCount) },
+            account.customer.requestLimit.map { max(0, $0 - account.used.requestCount) },
+            account.days.upperBound + 1
+        )
     }
 
     /// Throws the API's error for an exceeded quota unless a customer has room for `wanted`.

@@ -88,6 +88,8 @@ package struct PeerDirectory: Sendable {
         findings.keyUsedElsewhere(at: address)
     }
 
+    mutating func noteClone(of peer: NodeID) -> Bool { findings.noteClone(of: peer) }
+
     // MARK: sessions
 
     /// Whether the node has had a session since it last began to contact its bootstrap peers.

@@ -39,6 +39,8 @@ package struct ChainPlanner: Sendable {
 
     /// The request's current stages, including lost ones. Empty until its first chain is chosen.
     let chain: [StageAssignment]
+    /// Nil unless the request's work is paid.
+    var shares: WorkShares?
     private let request: RoutedRequest
     private let holders: ModelHolders
     private let held: [ChainCandidate]
@@ -122,8 +124,43 @@ package struct ChainPlanner: Sendable {
     package func firstChain() -> Choice {
         if let stages = preferredChain() { return .stages(stages) }
         let choice = choose(request.layers, among: candidates())
-        if case .stages = choice { return choice }
+        if case .stages(let stages) = choice { return .stages(spread(stages)) }
         return choose(request.layers, among: candidates(allowsSuspects: true))
+    }
+
+    /// Gives each stage of the fastest chain to the node with the least work that is about as fast.
+    private func spread(_ fastest: [StageAssignment]) -> [StageAssignment] {
+        guard let shares else { return fastest }
+        var stages = fastest
+        let ranked = shares.ranked(candidates().filter { $0.id != own })
+        for place in stages.indices {
+            let (stage, gap) = (stages[place], Gap(place..<place + 1, of: stages))
+            func time(_ candidate: ChainCandidate) -> Int? {
+                let choice = links.chooseChain(
+                    for: request, layers: stage.layers, among: [candidate], ends: gap.ends,
+                    excluded: [], settings: ChainSettings())
+                return if case .chain(_, let microseconds) = choice { microseconds } else { nil }
+            }
+            let able = ranked.filter { candidate in
+                candidate.holding.layers.contains(stage.layers)
+                    && (candidate.id == stage.node || !stages.contains { $0.node == candidate.id })
+            }
+            guard let least = able.first(where: { $0.id == stage.node }).flatMap(time),
+                let node = shares.first(of: able, near: least, time: time),
+                let record = links[node]?.record
+            else { continue }
+            stages[place] = StageAssignment(record: record, layers: stage.layers)
+        }
+        return stages
+    }
+
+    /// One of the candidates with little paid work that look slow only because this node has not
+    /// been in touch with them. Requests take turns among them.
+    func neglectedCandidate() -> NodeID? {
+        let neglected = (shares?.ranked(candidates()) ?? []).prefix(8).map(\.id).filter {
+            $0 != own && (links[$0]?.measuredRoundTrip == nil || links.setupTime(of: $0) > .zero)
+        }
+        return neglected.isEmpty ? nil : neglected[Int(request.id.number % UInt64(neglected.count))]
     }
 
     /// The chain with the request's cached prefix, if its nodes are still eligible and not crowded.

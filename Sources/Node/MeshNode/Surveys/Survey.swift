@@ -22,16 +22,20 @@ public struct Survey: Sendable {
     public private(set) var isDone = false
     /// When a swarm survey next checks for replies and timeouts, unless a packet arrives earlier.
     public private(set) var nextDeadline: Instant
-    private let end: Instant
+    private var end: Instant
+    private let nodeLimit: Int
     private var newest = OrderedTable<NodeID, SignedState>()
     private var progress = OrderedTable<NodeID, Progress>()
 
     /// Starts a survey of all nodes in a swarm.
     ///
-    /// - Parameter answered: Peers that have just sent their node states, and would ignore a second
-    ///   request so soon.
-    public init(answered: [NodeID], at now: Instant) {
-        nextDeadline = now
+    /// - Parameters:
+    ///   - answered: Peers that have just sent their node states, and would ignore a second request
+    ///     so soon.
+    ///   - nodeLimit: The most nodes to find. Above the usual limit, the survey takes as long as
+    ///     its nodes need.
+    public init(answered: [NodeID], nodeLimit: Int = Limits.surveyNodeCount, at now: Instant) {
+        (nextDeadline, self.nodeLimit) = (now, nodeLimit)
         end = now + Limits.surveyTime
         for peer in answered { progress[peer] = .done }
     }
@@ -44,7 +48,7 @@ public struct Survey: Sendable {
 
     /// Adds node states from gossip to a swarm survey, keeping the newest state of each node.
     package mutating func take(_ found: [SignedState]) {
-        for signed in found where newest.count < Limits.surveyNodeCount {
+        for signed in found where newest.count < nodeLimit {
             let known = newest[signed.state.id]
             if known.map({ $0.state.sequence < signed.state.sequence }) ?? true {
                 newest[signed.state.id] = signed
@@ -74,15 +78,18 @@ public struct Survey: Sendable {
                 if end <= now { progress[id] = .done } else { openCount += 1 }
             }
         }
-        for signed in newest.values where openCount < Limits.surveyAskCount {
+        // Each turn reads all states, so a large survey has fewer turns and does more in each.
+        let scale = 1 + newest.count / Limits.surveyNodeCount
+        for signed in newest.values where openCount < Limits.surveyAskCount * min(scale, 8) {
             guard progress[signed.state.id] == nil else { continue }
             progress[signed.state.id] = .connecting(
                 until: now + Limits.surveyAnswerTime, nextDial: now + Limits.surveyDialInterval)
             queries.append(.dial(signed.record))
+            if nodeLimit > Limits.surveyNodeCount { end = now + Limits.surveyTime }
             openCount += 1
         }
         isDone = openCount == 0 || end <= now
-        nextDeadline = min(end, now + Self.pollInterval)
+        nextDeadline = min(end, now + Self.pollInterval * scale)
         return queries
     }
 }

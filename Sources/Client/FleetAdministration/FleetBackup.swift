@@ -1,0 +1,171 @@
+import Customers
+import Database
+import Glibc
+import Platform
+import Policies
+import Primitives
+import Runtime
+import Statements
+public import Store
+
+/// A directory with copies of all that a fleet can't replace in one data directory: keys, members,
+/// policies, books, API keys and the ledger.
+public struct FleetBackup {
+    /// Runs a step on the data directory, as the user who owns it. Another user may own the backup.
+    public typealias Access = ((DataDirectory) throws -> Void) throws -> Void
+
+    /// The file that is written last, and marks a directory as a complete backup.
+    private static let mark = "bored-backup"
+    private static let databases = ["fleet/books.db", "ledger.db", "api-keys.db"]
+    private static let names =
+        databases + [
+            "fleet/roster", "fleet/delegations", "fleet/owners", "fleet/seen", "policy",
+            "policy-earlier", "revoked",
+            "revoked-earlier", "key", "key.pub", "sequence", "joined", "certificate", "circle",
+            "member", "swarm",
+        ]
+    /// The files that other users on the computer may read.
+    private static let publicNames = [
+        "policy", "policy-earlier", "revoked", "revoked-earlier", "key.pub", "certificate",
+        "circle", "member", "swarm",
+    ]
+
+    /// An open file, which stays readable whichever user the process acts as.
+    private final class Source {
+        let file: File
+
+        init(_ path: String) throws(SystemError) { file = try File(path, O_RDONLY) }
+
+        func copy(to path: String, mode: mode_t) throws(SystemError) {
+            try Files.makeDirectory(Files.parent(of: path), mode: 0o700)
+            var copy = try NewFile(at: path + ".new", mode: mode, isDurable: true)
+            var offset = 0
+            while case let bytes = try file.read(at: offset, count: 1 << 20), !bytes.isEmpty {
+                try copy.append(bytes)
+                offset += bytes.count
+            }
+            try copy.name(path)
+        }
+    }
+
+    private let path: String
+
+    public init(at path: String) {
+        self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
+    }
+
+    private static func isBackup(_ path: String) -> Bool {
+        Files.byteCount(path + "/" + mark) != nil
+    }
+
+    /// Writes the backup while nodes and servers run, and returns the names of its files. An
+    /// earlier backup is replaced once the new one is complete.
+    public func write(from access: Access) throws -> [String] {
+        guard
+            Self.isBackup(path) || Files.permissions(path) == nil
+                || Files.isDirectory(path) && Files.list(path).isEmpty
+        else {
+            throw DataError("\(path) exists and is not an earlier backup. Choose another name.")
+        }
+        var sources: [(name: String, source: Source)] = []
+        try access { directory in
+            // This also recovers the usage of an API server that was killed.
+            _ = try CustomerStore.existing(in: directory.path)
+            for name in Self.names where Files.byteCount(directory.file(name)) != nil {
+                guard Self.databases.contains(name) else {
+                    sources.append((name, try Source(directory.file(name))))
+                    continue
+                }
+                let copy = directory.file("\(name).\(getpid()).copy")
+                defer { try? Files.remove(copy) }
+                try Files.write([], to: copy, mode: 0o600, isDurable: false)
+                try Database.copy(directory.file(name), to: copy)
+                sources.append((name, try Source(copy)))
+            }
+            guard
+                sources.contains(where: {
+                    ["fleet/roster", "joined", "api-keys.db"].contains($0.name)
+                })
+            else {
+                throw DataError(
+                    "\(directory.path) has no fleet to back up. Pass its --data or --service.")
+            }
+        }
+        let (partial, old) = (path + ".partial", path + ".old")
+        for leftover in [partial, old] where Files.list(leftover).allSatisfy(Self.isOwn) {
+            Files.removeAll(leftover)
+        }
+        try Files.makeDirectory(partial, mode: 0o700)
+        for (name, source) in sources { try source.copy(to: partial + "/" + name, mode: 0o600) }
+        try Files.write(
+            Array(sources.map { $0.name + "\n" }.joined().utf8), to: partial + "/" + Self.mark)
+        guard Self.isBackup(path) else {
+            try Files.rename(partial, to: path)
+            return sources.map(\.name)
+        }
+        guard Files.list(path).allSatisfy(Self.isOwn) else {
+            Files.removeAll(partial)
+            throw DataError("\(path) has other files besides its backup. Choose another name.")
+        }
+        try Files.rename(path, to: old)
+        try Files.rename(partial, to: path)
+        Files.removeAll(old)
+        return sources.map(\.name)
+    }
+
+    private static func isOwn(_ name: String) -> Bool {
+        (names + [mark, "fleet"]).contains { name == $0 || name == $0 + ".new" }
+    }
+
+    /// Copies the backup into a data directory. Returns the names of its files, and the directory
+    /// to which it has moved those that it replaced.
+    ///
+    /// - Parameter replaces: Whether the data directory may already have a fleet's key or
+    ///   databases.
+    public func restore(to access: Access, replaces: Bool, at seconds: UInt64) throws -> (
+        names: [String], replaced: String?
+    ) {
+        guard let list = Files.text(path + "/" + Self.mark) else {
+            throw DataError(
+                "Cannot read a backup in \(path). Give a directory from bored fleet backup.")
+        }
+        let names = Self.names.filter { list.split(separator: "\n").contains($0[...]) }
+        let sources = try names.map { try Source(path + "/" + $0) }
+        var replaced: String?
+        try access { directory in
+            let lock = try directory.lock(
+                otherwise: "A node is running in \(directory.path). Stop it first.")
+            let present = (Self.names + Self.databases.map { $0 + "-journal" }).filter {
+                Files.byteCount(directory.file($0)) != nil
+            }
+            if !replaces,
+                let name = present.first(where: (Self.databases + ["fleet/roster"]).contains)
+            {
+                throw DataError(
+                    "\(directory.file(name)) exists, and may be newer than the backup. To move it "
+                        + "aside, stop any bored serve and pass --force.")
+            }
+            let aside = directory.file("replaced-\(seconds)")
+            for name in present {
+                try Files.makeDirectory(aside + "/fleet", mode: 0o700)
+                try Files.rename(directory.file(name), to: aside + "/" + name)
+                replaced = aside
+            }
+            for (name, source) in zip(names, sources) {
+                try source.copy(
+                    to: directory.file(name), mode: Self.publicNames.contains(name) ? 0o644 : 0o600)
+            }
+            for list in DataDirectory.revocations(in: aside) { try directory.keep(list) }
+            if let roster = try directory.roster() {
+                try directory.keep(
+                    DataDirectory.policies(of: roster.fleet, in: aside).all, of: roster.fleet)
+                if DataDirectory.policies(of: roster.fleet, in: directory.path).terms != nil {
+                    try directory.books(of: roster).noteRestored(
+                        on: CalendarDay(unixSeconds: seconds))
+                }
+            }
+            _ = consume lock
+        }
+        return (names, replaced)
+    }
+}

@@ -1,0 +1,93 @@
+import FleetAdministration
+import JSON
+import Platform
+import Primitives
+import Statements
+import Store
+import Wire
+
+/// `bored fleet adjust`: corrects a customer's invoice or a member's payout on the next statement.
+enum FleetAdjustCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet adjust", "correct an invoice or a payout on the next statement", operands: "NAME",
+        operandCount: 1...1,
+        options: [
+            .init(
+                "credit", .value("AMOUNT"), "lower a customer's invoice, or raise a member's payout"
+            ),
+            .init(
+                "charge", .value("AMOUNT"), "raise a customer's invoice, or lower a member's payout"
+            ),
+            .init("reason", .value("TEXT"), "what the customer or owner reads"), .data, .config,
+            .json,
+        ],
+        notes: [
+            "NAME is a name or an ID from invoices.csv or payouts.csv. To undo an adjustment, "
+                + "enter its opposite.",
+            "example: bored fleet adjust acme --credit 12.50 --reason 'outage on January 9'",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let (credit, charge) = (settings.string("credit"), settings.string("charge"))
+        guard let typed = credit ?? charge, credit == nil || charge == nil,
+            let micros = Figures.micros(of: String(typed.trimmingSpaces)),
+            (1...PaymentTerms.priceLimit).contains(micros)
+        else {
+            throw UsageError(
+                "bored fleet adjust needs either --credit or --charge, with an amount such as "
+                    + "12.50."
+            )
+        }
+        let reason = String((settings.string("reason") ?? "").trimmingSpaces)
+        guard reason.isPlain, (1...Adjustment.reasonByteCountLimit).contains(reason.utf8.count)
+        else {
+            throw UsageError(
+                "--reason takes one line of 1 to \(Adjustment.reasonByteCountLimit) bytes.")
+        }
+        let word = String(settings.operands[0].trimmingSpaces)
+        try FleetKeyDirectory(settings).use { directory in
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
+            let books = try directory.books(of: roster)
+            let party = try party(word.lowercased(), among: try books.customerNames(), roster)
+            let isCustomer = if case .customer = party { true } else { false }
+            let change = isCustomer == (credit == nil) ? Int64(micros) : -Int64(micros)
+            let id = SystemEntropy.bytes(8).reduce(0) { $0 << 8 | UInt64($1) }
+            try books.add(Adjustment(id: id, party: party, micros: change, reason: reason))
+            var line = JSONLine()
+            line.add("party", isCustomer ? "customer" : "member")
+            line.add("amount", raw: Figures.money(Int128(change)))
+            let sentence =
+                "The next statement \(change > 0 ? "raises" : "lowers") the "
+                + "\(isCustomer ? "invoice" : "payout") of \(word) by "
+                + "\(Money.text(ofRate: micros)) \(books.terms.currency)."
+            Console.line(settings.wantsJSON ? line.text : sentence)
+        }
+        return 0
+    }
+
+    private static func party(
+        _ word: String, among customers: [CustomerID: String], _ roster: Roster
+    ) throws -> Adjustment.Party {
+        var found = customers.filter { $1.lowercased() == word || $0.description == word }.keys.map(
+            Adjustment.Party.customer)
+        if let ids = try? roster.ids(meantBy: word, at: WallTime.now().seconds) {
+            // A renewed member is paid under its latest ID.
+            let known = roster.members.map(\.id).filter(ids.contains)
+            if let id = known.first(where: { $0.description.hasPrefix(word) && word.count >= 8 })
+                ?? known.last
+            {
+                found.append(.member(id))
+            }
+        }
+        guard found.count == 1 else {
+            throw CommandError(
+                found.isEmpty
+                    ? "No customer or member is named '\(word)'. The books know a customer once "
+                        + "its gateway's export is imported."
+                    : "Several customers or members are named '\(word)'. Give the ID from "
+                        + "invoices.csv or payouts.csv."
+            )
+        }
+        return found[0]
+    }
+}

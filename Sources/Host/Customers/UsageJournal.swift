@@ -1,0 +1,125 @@
+import Glibc
+public import Platform
+public import Primitives
+import Synchronization
+public import Wire
+
+/// The running totals of one API server's process. The database is too slow to be written for each
+/// request, so each total also has a place in a file that is not synced. If the process is killed,
+/// the next one that opens the database recovers that file.
+public final class UsageJournal: Sendable {
+    private struct Entry {
+        var total = ServedTokens()
+        var saved = ServedTokens()
+        let offset: Int
+    }
+
+    private struct State: ~Copyable {
+        let serial = randomPositiveNumber()
+        var entries: [UsageRow.Key: Entry] = [:]
+        var byteCount = 0
+        /// The file is locked for as long as its process writes to it.
+        var lock: FileLock?
+
+        var unsaved: [UsageRow] {
+            entries.filter { $1.total != $1.saved }.map { UsageRow($0, $1.total) }
+        }
+    }
+
+    /// The room for a total's four counts, as varints of up to 41 bits.
+    private static let countsByteCount = 24
+
+    private let folder: String
+    private let state = Mutex(State())
+
+    public init(in directory: String) { folder = Self.folder(in: directory) }
+
+    private static func folder(in directory: String) -> String { directory + "/api-keys.journal" }
+
+    /// Counts a request. `then` runs before another thread can see the new total.
+    public func add(
+        _ tokens: ServedTokens, of customer: CustomerID, model: String, isCanceled: Bool,
+        on day: CalendarDay, then: () -> Void = {}
+    ) {
+        state.withLock { state in
+            if state.entries.count >= Limits.journalRowCount { state = State() }
+            let key = UsageRow.Key(
+                serial: state.serial, day: day, customer: customer, model: model,
+                isCanceled: isCanceled)
+            var entry = state.entries[key] ?? Entry(offset: state.byteCount)
+            entry.total += tokens
+            state.entries[key] = entry
+            let row = UsageRow(key, entry.total).encoded
+            var slot = ByteWriter()
+            slot.writeBlob(
+                row
+                    + repeatElement(
+                        0, count: max(0, key.encoded.count + Self.countsByteCount - row.count)))
+            state.byteCount = max(state.byteCount, entry.offset + slot.count)
+            if state.lock == nil { state.lock = try? create(state.serial) }
+            // If the disk fails, `save` reports it.
+            try? state.lock?.file.write(slot.bytes, at: entry.offset)
+            then()
+        }
+    }
+
+    /// Locks a new file before it gets the name under which `recover` looks for it.
+    private func create(_ serial: UInt64) throws(SystemError) -> FileLock? {
+        try Files.makeDirectory(folder, mode: 0o700)
+        let path = "\(folder)/\(serial)"
+        let lock = FileLock(try File(path + ".new", O_RDWR | O_CREAT, mode: 0o600))
+        try Files.rename(path + ".new", to: path, isDurable: false)
+        return lock
+    }
+
+    /// The totals that are not yet in the database.
+    public var rows: [UsageRow] { state.withLock { $0.unsaved } }
+
+    /// Calls `body` with what each total has grown by since it was saved. None grows meanwhile.
+    public func withUnsaved(_ body: ([UsageRow]) -> Void) {
+        state.withLock { state in
+            body(
+                state.entries.filter { $1.total != $1.saved }.map { key, entry in
+                    UsageRow(
+                        key,
+                        ServedTokens(counts: zip(entry.total.counts, entry.saved.counts).map(-)))
+                })
+        }
+    }
+
+    /// Writes the totals that have grown to the database, and returns whether there were any.
+    ///
+    /// - Parameter isLast: Whether the process is about to end.
+    @discardableResult
+    public func save(to store: CustomerStore, isLast: Bool = false) throws(DataError) -> Bool {
+        let rows = rows
+        if !rows.isEmpty { try store.keep(rows) }
+        state.withLock { state in
+            for row in rows { state.entries[row.key]?.saved = row.tokens }
+            guard isLast || state.entries.count >= Limits.journalRowCount / 2, state.unsaved.isEmpty
+            else { return }
+            try? Files.remove("\(folder)/\(state.serial)")
+            state = State()
+        }
+        return !rows.isEmpty
+    }
+
+    /// Moves the totals of processes that have ended into the database. After a failure they stay.
+    static func recover(in directory: String, to store: CustomerStore) {
+        for name in Files.list(folder(in: directory)) {
+            let path = folder(in: directory) + "/" + name
+            guard let serial = UInt64(name), let file = try? File(path, O_RDWR),
+                let lock = FileLock(file),
+                let bytes = try? FileBytes.read(path, limit: Limits.journalRowCount * 2_048)
+            else { continue }
+            var (reader, rows) = (ByteReader(bytes), [UsageRow]())
+            while var slot = try? ByteReader(reader.readBlob(limit: bytes.count)) {
+                if let row = try? UsageRow(from: &slot), row.key.serial == serial {
+                    rows.append(row)
+                }
+            }
+            if (try? store.keep(rows)) != nil { try? Files.remove(path) }
+            _ = consume lock
+        }
+    }
+}

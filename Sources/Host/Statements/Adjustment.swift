@@ -1,0 +1,47 @@
+public import Primitives
+
+/// A correction of an invoice or a payout, which the next statement shows to both sides.
+public struct Adjustment: Hashable, Sendable {
+    public enum Party: Hashable, Sendable {
+        case customer(CustomerID)
+        case member(NodeID)
+    }
+
+    public static let reasonByteCountLimit = 1_024
+
+    /// A random number, by which restored books recognize the adjustment.
+    public var id: UInt64
+    public var party: Party
+    /// What is added to the invoice or payout, in millionths of the currency. It can be negative.
+    public var micros: Int64
+    public var reason: String
+
+    public init(id: UInt64, party: Party, micros: Int64, reason: String) {
+        (self.id, self.party, self.micros, self.reason) = (id, party, micros, reason)
+    }
+
+    init(from reader: inout ByteReader) throws(WireError) {
+        id = try reader.readUInt64()
+        party =
+            try reader.readUInt8() == 0
+            ? .customer(CustomerID(rawValue: try reader.readUInt64()))
+            : .member(try reader.read32(NodeID.self))
+        micros = Int64(bitPattern: try reader.readUInt64())
+        reason = try reader.readString(limit: Self.reasonByteCountLimit)
+        guard reason.isPlain else { throw .invalid }
+    }
+
+    var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(id)
+        switch party {
+        case .customer(let customer):
+            writer.write(UInt8(0))
+            writer.write(customer.rawValue)
+        case .member(let member): writer.write([1] + member.bytes)
+        }
+        writer.write(UInt64(bitPattern: micros))
+        writer.writeString(reason)
+        return writer.bytes
+    }
+}

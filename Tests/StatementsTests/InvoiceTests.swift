@@ -1,0 +1,111 @@
+import FleetAdministration
+import Identity
+import Platform
+import Primitives
+import Statements
+import Store
+import Testing
+import Wire
+
+/// Tests invoices for tokens, payouts to owners, and what keeps a month from being closed.
+struct InvoiceTests {
+    private let office: Office
+
+    init() throws {
+        office = try Office()
+        var details = PaymentDetails()
+        details.priceLists = [
+            .init(
+                from: .first,
+                prices: [
+                    .init(model: "small", input: 200_000, cachedInput: 20_000, output: 1_500_000)
+                ])
+        ]
+        office.terms.details = details
+    }
+
+    private func export(_ model: String, onDay day: Int) throws {
+        let key = UsageRow.Key(
+            serial: 1, day: Office.newYear, customer: CustomerID(rawValue: 1), model: model,
+            isCanceled: false)
+        let row = UsageRow(key, ServedTokens(counts: [9, 3_000_000, 500_000, 1_001]))
+        let pages = UsagePage.pages(
+            of: [row], seconds: UInt64((Office.newYear + day).number) * 86_400, fleet: Office.fleet,
+            gateway: Office.gateway)
+        _ = try office.books.importFiles(
+            [office.export([Office.voucher(5_000_000)], usage: pages)], on: office.today)
+    }
+
+    @Test func `a customer pays for tokens, and a model without a price is billed once it has one`()
+        throws
+    {
+        for model in ["small", "large"] { try export(model, onDay: 31) }
+        let totals = try office.bill()
+        #expect(
+            try office.table("invoice-lines.csv").map { $0[3...7].joined(separator: " ") } == [
+                "small input 3000000 0.200000 0.600000",
+                "small cached input 500000 0.020000 0.010000",
+                "small output 1001 1.500000 0.001501", " units 5000.000  0.000000",
+            ])
+        #expect(totals.invoiced == 611_501 && totals.paidOut == 10_000)
+        #expect(totals.unpaid.map(\.reason) == [.noPrice])
+        office.terms.details?.priceLists[0].prices.append(
+            .init(model: "*", input: 1_000_000, cachedInput: 0, output: 0))
+        #expect(try office.bill(Office.january.next).invoiced == 3_000_000)
+    }
+
+    @Test func `a month is in doubt until its gateway has exported after its end`() throws {
+        try export("small", onDay: 30)
+        #expect(
+            try office.books.doubts(aboutClosing: Office.january) == [
+                .stale(gateway: Office.gateway.id, Office.newYear + 30)
+            ])
+        try export("small", onDay: 31)
+        #expect(try office.books.doubts(aboutClosing: Office.january) == [])
+    }
+
+    @Test func `an owner gets whole cents for all machines, and the rest next month`() throws {
+        office.owners = [Office.member(4): "Depot", Office.member(6): "Depot"]
+        try office.add([
+            Office.voucher(8_000_000), Office.voucher(1_500_000, to: 6),
+            Office.voucher(600_000, to: 6, day: 31),
+        ])
+        try office.bill()
+        #expect(
+            try office.table("owners.csv").map { Array($0[1...6]) } == [
+                ["Depot", "2", "0.019000", "0.000000", "0.01", "0.009000"]
+            ])
+        try office.books.add(
+            Adjustment(id: 1, party: .member(Office.member(4)), micros: 5_000_000, reason: "bonus"))
+        try office.bill(Office.january.next)
+        #expect(
+            try office.table("owners.csv").map { Array($0[3...6]) } == [
+                ["5.001200", "0.009000", "5.01", "0.000200"]
+            ])
+        #expect(
+            try OwnerStatement(at: office.statementPath(), of: Office.fleet).adjustments.map(
+                \.reason) == ["bonus"])
+    }
+
+    @Test func `a backup restores the books, and never overwrites newer ones`() throws {
+        try export("small", onDay: 31)
+        let (data, backup, other) = (
+            try DataDirectory(office.path), FleetBackup(at: office.path + "/backup"), try Office()
+        )
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        for _ in 0..<2 {
+            #expect(try backup.write { try $0(data) } == ["fleet/books.db", "fleet/roster"])
+        }
+        func restore(replaces: Bool) throws -> String? {
+            try backup.restore(
+                to: { try $0(try DataDirectory(other.path)) }, replaces: replaces, at: 1
+            ).replaced
+        }
+        #expect(try restore(replaces: false) == nil)
+        other.terms = office.terms
+        #expect(try other.bill() == office.bill())
+        #expect(throws: DataError.self) { try restore(replaces: false) }
+        #expect(
+            Files.byteCount(try #require(try restore(replaces: true)) + "/fleet/books.db") != nil)
+    }
+}
