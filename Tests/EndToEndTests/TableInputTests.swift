@@ -74,6 +74,8 @@ struct TableInputTests {
         ("PATH=/nowhere; embed t.parquet --output o", "pip install pyarrow"),
         ("embed t.json --output o.parquet", "End --output with .jsonl or .npy"),
         ("embed t.csv.gz", "is a table"),
+        (#"printf '1\ta\n2\tb\n' > x.txt; embed x.txt --output o"#, "has tabs as a table does"),
+        (#"printf ',0\n0,a\n' > x.csv; embed x.csv --column 2 --output o"#, "are 'index', '0'"),
     ])
     func `what is unclear or damaged is refused before any work`(line: String, words: String) throws
     {
@@ -108,6 +110,22 @@ struct TableInputTests {
         #expect(
             run.code == 0 && run.output.contains("3 held out") && run.output.contains("«x"),
             "\(run.output)")
+    }
+
+    @Test func `a run that makes an adapter worse keeps the one that it started from`() throws {
+        let run = try shell(
+            """
+            train() {
+                bored train boredling --alone --validation v.csv --column prompt=text \\
+                    --column response=reply --learning-rate 0.005 "$@"
+            }
+            set -e
+            printf 'text,reply\\nfour,Quite the opposite.\\nfive,Not that at all.\\n' > w.csv
+            train --examples t.csv.gz --steps 12 --output a
+            train --examples w.csv --steps 4 --output b --adapter a --json
+            cmp a/adapter_model.safetensors b/best/adapter_model.safetensors
+            """)
+        #expect(run.code == 0 && run.output.contains(#""bestStep":0"#), "\(run.output)")
     }
 
     @Test func `a run continues from an adapter at the loss where that one ended`() throws {

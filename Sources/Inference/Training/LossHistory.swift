@@ -22,8 +22,8 @@ public struct LossHistory: Hashable, Sendable {
         return recent.isEmpty ? nil : recent.reduce(0) { $0 + $1.loss } / Float(recent.count)
     }
 
-    /// The lowest held-out loss after any training.
-    public var best: Point? { heldOut.dropFirst().min { $0.loss < $1.loss } }
+    /// The lowest held-out loss, which is that of step 0 if training has not helped.
+    public var best: Point? { heldOut.min { $0.loss < $1.loss } }
 
     /// Whether the last held-out loss is far above the base model's, beyond usual overfitting.
     public var hasEndedFarWorse: Bool {

@@ -50,7 +50,7 @@ final class SequenceClient {
         if isLarge || isPeersOnly {
             try pools.joinIfAllowed {
                 var session = try ServiceOptions.session(settings)
-                try ServiceOptions.addPeerSearch(to: &session, settings, asking: model.name)
+                try ServiceOptions.addPeerSearch(to: &session, settings)
                 return session
             }
         }

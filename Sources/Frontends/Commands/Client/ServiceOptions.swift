@@ -46,7 +46,10 @@ enum ServiceOptions {
         _ settings: Settings, as identity: borrowing ClientIdentity, asking word: String? = nil
     ) throws -> AnswerSettings {
         var answering = try self.answering(settings, as: identity, isAlone: settings.flag("alone"))
-        try addPeerSearch(to: &answering.session, settings, asking: word)
+        let store = answering.session.store
+        try addPeerSearch(
+            to: &answering.session, settings,
+            isSelfSufficient: try store.answers(word ?? settings.string("model")))
         return answering
     }
 
@@ -81,17 +84,16 @@ enum ServiceOptions {
     /// Makes a client keep looking for peers: those of `--peer`, the local node, or nodes on the
     /// local network. With `--alone` it looks for none.
     ///
-    /// - Parameter word: The first model to be used, or nil for the default.
+    /// - Parameter isSelfSufficient: Whether the local network is not worth searching.
     static func addPeerSearch(
-        to session: inout ClientSettings, _ settings: Settings, asking word: String?
+        to session: inout ClientSettings, _ settings: Settings,
+        isSelfSufficient: @autoclosure () throws -> Bool = false
     ) throws {
         // Malformed names fail immediately. A name that does not resolve yet may resolve later.
         let names = try settings.contactNames()
         var search = try settings.peerSearch(try settings.dataDirectory())
         guard !session.isAlone else { return }
-        if try session.store.answers(word ?? settings.string("model")) {
-            search.usesLocalNetwork = false
-        }
+        if try isSelfSufficient() { search.usesLocalNetwork = false }
         session.findCircleKey = { try? settings.circleKey() }
         session.findPeers = search.repeated(preferring: names)
     }

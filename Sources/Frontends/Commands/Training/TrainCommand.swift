@@ -127,8 +127,7 @@ enum TrainCommand: Command {
     {
         let isOnMesh = try pools.joinIfAllowed {
             var session = try ServiceOptions.session(settings)
-            try ServiceOptions.addPeerSearch(
-                to: &session, settings, asking: job.manifest.digest.description)
+            try ServiceOptions.addPeerSearch(to: &session, settings)
             session.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
             return session
         }

@@ -70,7 +70,7 @@ struct TrainingPrinter {
             statusTime = now + .seconds(1)
         }
         var parts = ["step \(state.step) of \(progress.taskCount)"]
-        if let loss = state.history.recentLoss { parts.append("loss \(lossText(loss))") }
+        if let loss = state.history.recentLoss { parts.append("recent loss \(lossText(loss))") }
         if let seconds = secondsLeft, seconds > 0 {
             parts.append("\(durationText(seconds: seconds)) left")
         }
@@ -132,12 +132,16 @@ struct TrainingPrinter {
                 "(the adapter of step \(best.step), with a lower held-out loss, is in \(bestPath))"
             )
         }
-        if let last = heldOut.last, let best = heldOut.min(by: { $0.loss < $1.loss }),
-            last.loss > best.loss * 1.1 + 0.02
+        if let last = heldOut.last, let best = state.history.best, best.step < state.step,
+            best.step == 0 || last.loss > best.loss * 1.1 + 0.02
         {
+            let finding =
+                best.step == 0
+                ? "was lower before this run than after it"
+                : "was lowest at step \(best.step), which suggests overfitting"
             reporter.note(
-                "(the held-out loss was lowest at step \(best.step), which suggests overfitting; "
-                    + "try fewer steps, a lower --learning-rate or more examples)")
+                "(the held-out loss \(finding); try fewer steps, a lower --learning-rate or more "
+                    + "examples)")
         }
         guard wantsJSON else {
             Console.line("Wrote the adapter to \(self.output) (SHA-256 \(hash)). To use it:")
