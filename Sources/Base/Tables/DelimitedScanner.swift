@@ -17,7 +17,7 @@ struct DelimitedScanner: RowScanner {
     /// The columns' names, once the first row has been read.
     private var names: [String]?
     /// The cells of the header, if the file has one.
-    private var header: [String]?
+    private var header: [ArraySlice<UInt8>]?
     /// Whether a space follows each separator of the header, and so is not part of any cell.
     private var isSpaced = false
 
@@ -61,13 +61,15 @@ struct DelimitedScanner: RowScanner {
                     names = try Self.names(named)
                     isSpaced = isHeader && cells.dropFirst().allSatisfy { $0.first == 0x20 }
                     if isHeader {
-                        header = strings
+                        header = cells.map(trimmed)
                         continue
                     }
                 }
                 row.hidesOthers = false
                 // Concatenated files repeat their header.
-                if strings.count > 1, strings == header { continue }
+                if cells.count > 1, header?.elementsEqual(cells.lazy.map(trimmed)) == true {
+                    continue
+                }
                 row.value = .success(try object(of: strings))
             } catch {
                 row.value = .failure(error)
