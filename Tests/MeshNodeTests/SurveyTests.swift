@@ -10,9 +10,14 @@ import Wire
     private var survey = Survey(answered: [MeshSketch.id(1)], at: .origin)
     private let id = MeshSketch.id
 
+    private func record(_ number: Int) -> NodeRecord {
+        MeshSketch.record(
+            number, at: number < 256 ? nil : PeerAddress(10, 0, 0, 1, port: UInt16(number)))
+    }
+
     private func state(_ number: Int, sequence: UInt64 = 1) -> SignedState {
         SignedState(
-            NodeState(id: id(number), sequence: sequence), record: MeshSketch.record(number),
+            NodeState(id: id(number), sequence: sequence), record: record(number),
             keys: MeshSketch.keys(number))
     }
 

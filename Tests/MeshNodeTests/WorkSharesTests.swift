@@ -14,6 +14,9 @@ import Wire
         let network = NodeNetwork()
         network.link = SimulatedLink(latency: .milliseconds(10), jitter: .milliseconds(1))
         let work = LayerWork(weightCount: 100_000_000, attentionCount: 8_192, window: nil)
+        // The gateway's first measurements are too high, as after a handshake on a busy CPU.
+        let link = network.link
+        network.link = SimulatedLink(latency: .milliseconds(14))
         let peers = (UInt8(1)...11).map { number in
             network.add(
                 number, meeting: network.nodes.prefix(1).map(\.address),
@@ -26,6 +29,7 @@ import Wire
             gateways: [.init(member: gateway.id)])
         for peer in peers where isPaid { peer.node.setPaymentTerms(terms) }
         network.run(for: .seconds(30))
+        network.link = link
         var times: [Interval] = []
         for index in 0..<count {
             let (start, id) = (network.now, network.open(gateway))

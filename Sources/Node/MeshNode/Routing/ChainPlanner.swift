@@ -146,7 +146,7 @@ package struct ChainPlanner: Sendable {
                     && (candidate.id == stage.node || !stages.contains { $0.node == candidate.id })
             }
             guard let least = able.first(where: { $0.id == stage.node }).flatMap(time),
-                let node = shares.first(of: able, near: least, time: time),
+                let node = shares.first(of: able, near: (stage.node, least), time: time),
                 let record = links[node]?.record
             else { continue }
             stages[place] = StageAssignment(record: record, layers: stage.layers)

@@ -31,11 +31,17 @@ struct WorkShares: Sendable {
     }
 
     /// The first of some ranked candidates whose step takes at most 15% and a millisecond longer
-    /// than `fastest`, which is about the error of a node's measured speed.
-    func first(of ranked: [ChainCandidate], near fastest: Int, time: (ChainCandidate) -> Int?)
-        -> NodeID?
-    {
-        let limit = fastest + fastest / 100 * 15 + 1_000
-        return ranked.prefix(Self.triedCount).first { time($0) ?? .max <= limit }?.id
+    /// than that of the fastest node, which is about the error of a measured speed.
+    ///
+    /// A node that has earned less than half as much may take 10 ms longer. Its RTT may date from
+    /// its handshake, which overstates it, and only requests measure it again.
+    func first(
+        of ranked: [ChainCandidate], near fastest: (id: NodeID, microseconds: Int),
+        time: (ChainCandidate) -> Int?
+    ) -> NodeID? {
+        let limit = fastest.microseconds + fastest.microseconds / 100 * 15
+        return ranked.prefix(Self.triedCount).first {
+            time($0) ?? .max <= limit + (pay[$0.id] < pay[fastest.id] / 2 ? 10_000 : 1_000)
+        }?.id
     }
 }
