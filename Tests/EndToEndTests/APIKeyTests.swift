@@ -48,10 +48,12 @@ import Testing
             $0 != "\""
         }
         #expect(try [old, new].map { try server.complete($0).status } == [200, 200])
+        #expect(try server.command("rotate", "acme").output.contains("would end it now"))
         let quota = try server.send("/v1/usage", new).json()["quota"]
         #expect(quota?["requests_remaining"]?.integer == 6 || hasRenewed)
         #expect(try server.command("revoke", "acme").code == 0)
         #expect(try [old, new].map { try server.complete($0).status } == [401, 401])
+        #expect(try server.command("set", "acme", "--rate", "9").code == 1)
     }
 
     @Test func `a client that retries on a second server after a crash is billed once`() throws {
@@ -129,7 +131,7 @@ import Testing
         let key = try server.add("acme", "--requests", "2")
         let database = try Database(path: server.databasePath, migrations: [""])
         try database.execute(
-            "CREATE TRIGGER jam BEFORE INSERT ON usage BEGIN SELECT RAISE(FAIL, 'jammed'); END")
+            "CREATE TRIGGER jam BEFORE INSERT ON served BEGIN SELECT RAISE(FAIL, 'jammed'); END")
         #expect(try server.complete(key).status == 200)
         try eventually(within: .seconds(120), showing: server.running.output) {
             server.running.output.contains("jammed")

@@ -63,6 +63,16 @@ import Testing
     }
 
     @Test(arguments: Phase.allCases)
+    func `a half-close is a disconnect where it is forbidden`(phase: Phase) throws {
+        let site = try Site()
+        let client = try Client(site)
+        let request = try begin(phase, client, site)
+        site.server.forbidHalfClose(of: request.id)
+        client.closeHalf()
+        try site.seeLeaving(request.id)
+    }
+
+    @Test(arguments: Phase.allCases)
     func `a client that sends nothing more gets its answer`(phase: Phase) throws {
         let site = try Site()
         let client = try Client(site)

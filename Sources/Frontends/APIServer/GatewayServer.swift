@@ -407,6 +407,8 @@ public struct GatewayServer: ~Copyable {
         guard let customer = exchanges[id]?.customer else { return nil }
         let meter = try settings.customers.meter(for: customer, model: model)
         exchanges[id]?.meter = meter
+        // A customer must not pay for a response that it has not waited for.
+        http.forbidHalfClose(of: id)
         return meter
     }
 

@@ -62,6 +62,8 @@ import Primitives
     /// Whether the server has sent harmless bytes during this request to check that the HTTP client
     /// is still connected.
     private var isProbed = false
+    private var allowsHalfClose = true
+    private var hasReadEnd = false
     /// Whether the response data buffered for a slow HTTP client has exceeded the backpressure
     /// limit and not yet drained.
     private var isBehind = false
@@ -132,7 +134,7 @@ import Primitives
     /// Resets the HTTP connection's state and timeouts to wait for the client's next request.
     private func receive() {
         phase = .receiving
-        (isProbed, isBehind) = (false, false)
+        (isProbed, isBehind, allowsHalfClose) = (false, false, true)
         var (idle, stall) = (timeval(settings.idleTime), timeval(settings.stallTime))
         // libevent copies both values.
         unsafe bufferevent_set_timeouts(buffer, &idle, &stall)
@@ -379,19 +381,27 @@ import Primitives
     }
 
     private func failed(_ what: CShort) {
-        guard what == CShort(BEV_EVENT_READING | BEV_EVENT_EOF) else {
+        guard what == CShort(BEV_EVENT_READING | BEV_EVENT_EOF), allowsHalfClose else {
             unsafe hasFailed(buffer, what, UnsafeMutableRawPointer(handle))
             return
         }
         // EOF means either a disconnect or a half-close.
+        hasReadEnd = true
         if case .answering = phase { timer?.start(after: Limits.httpPresenceTime) }
+    }
+
+    /// Takes the end of a client's input for a disconnect, from now on.
+    func forbidHalfClose() {
+        allowsHalfClose = false
+        if hasReadEnd { timer?.start(after: .zero) }
     }
 
     private func timeIsUp() {
         switch phase {
         case .receiving: close()
         case .answering(_, let hasBegun):
-            guard !hasLeft(descriptor), isProbed || probe(hasBegun: hasBegun) else {
+            guard allowsHalfClose, !hasLeft(descriptor), isProbed || probe(hasBegun: hasBegun)
+            else {
                 let what = CShort(BEV_EVENT_READING | BEV_EVENT_EOF)
                 unsafe hasFailed(buffer, what, UnsafeMutableRawPointer(handle))
                 return

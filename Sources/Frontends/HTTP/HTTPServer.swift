@@ -67,6 +67,10 @@ public struct HTTPServer: ~Copyable {
 
     public mutating func end(_ id: ClientRequestID) { loop.end(id) }
 
+    /// Reports a disconnect as soon as a request's client stops sending. Otherwise the server first
+    /// finds out whether the client still reads, and may meanwhile reply to one that has left.
+    public mutating func forbidHalfClose(of id: ClientRequestID) { loop.forbidHalfClose(of: id) }
+
     /// The number of response bytes buffered in memory because the HTTP client has not read them. A
     /// writer of long responses should pause at `HTTPSettings.unsentByteCount` and resume after
     /// `HTTPEvent.drained`.
@@ -371,6 +375,8 @@ public struct HTTPSettings: Hashable, Sendable {
     func send(_ bytes: [UInt8], to id: ClientRequestID) { requests[id]?.send(bytes) }
 
     func end(_ id: ClientRequestID) { requests.removeValue(forKey: id)?.end() }
+
+    func forbidHalfClose(of id: ClientRequestID) { requests[id]?.forbidHalfClose() }
 
     func unsentByteCount(of id: ClientRequestID) -> Int { requests[id]?.unsentByteCount ?? 0 }
 }

@@ -119,17 +119,26 @@ public final class CustomerStore {
     public func changeTerms(of name: String, _ body: (inout StoredCustomer.Terms) -> Void)
         throws(DataError) -> StoredCustomer
     {
-        try change(name) { body(&$0.terms) }
+        try change(name) { customer throws(DataError) in
+            _ = try customer.validKeyHash()
+            body(&customer.terms)
+        }
     }
 
     /// Gives the named customer a new API key. The current one works through `lastDay`.
-    public func rotateKey(of name: String, keepingOldThrough lastDay: CalendarDay) throws(DataError)
-        -> (key: String, customer: StoredCustomer)
-    {
+    ///
+    /// - Parameter protectedDay: Throws rather than end an earlier key that works on this day.
+    public func rotateKey(
+        of name: String, keepingOldThrough lastDay: CalendarDay, protectedDay: CalendarDay?
+    ) throws(DataError) -> (key: String, customer: StoredCustomer) {
         let (key, hash) = Self.newKey()
         let customer = try change(name) { customer throws(DataError) in
-            guard let old = customer.keyHash else {
-                throw DataError("The key of \(customer.name) is revoked. Use bored api-key add.")
+            let old = try customer.validKeyHash()
+            if let earlier = customer.oldKey, let protectedDay, protectedDay <= earlier.lastDay {
+                throw DataError(
+                    "The previous key of \(customer.name) works through \(earlier.lastDay), and "
+                        + "another rotation would end it now. If that is what you want, pass "
+                        + "--until with the last day for the current key.")
             }
             (customer.keyHash, customer.oldKey) = (hash, .init(hash: old, lastDay: lastDay))
         }
@@ -189,6 +198,14 @@ func randomPositiveNumber() -> UInt64 {
 }
 
 extension StoredCustomer {
+    fileprivate func validKeyHash() throws(DataError) -> Digest {
+        guard let keyHash else {
+            throw DataError(
+                "The key of \(name) is revoked. Use bored api-key add, with all limits.")
+        }
+        return keyHash
+    }
+
     fileprivate func isNamed(_ typed: String) -> Bool { name.lowercased() == typed.lowercased() }
 }
 

@@ -46,8 +46,8 @@ enum APIKeyAddCommand: Command {
                 "A customer's name must have 1 to \(Limits.customerNameByteCount) bytes and no "
                     + "control characters.")
         }
-        guard name.lowercased() != "owner" else {
-            throw UsageError("The name 'owner' stands for your own requests. Choose another.")
+        guard !["owner", "own use"].contains(name.lowercased()) else {
+            throw UsageError("The name '\(name)' stands for your own requests. Choose another.")
         }
         return name
     }
@@ -91,13 +91,16 @@ enum APIKeyRotateCommand: Command {
                 variable: "old-key-until")
         ] + KeyDatabase.options,
         notes: [
-            "Both keys share the customer's limits and usage. Any key before them stops working."
+            "Both keys share the customer's limits and usage. While a key before them still works,",
+            "the command needs --until, and ends that key.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let lastDay = try KeyTerms.lastDay(settings) ?? KeyDatabase.today + 7
+        let (typed, today) = (try KeyTerms.lastDay(settings), KeyDatabase.today)
+        let lastDay = typed ?? today + 7
         let (key, customer) = try KeyDatabase(settings).change(settings) {
-            try $0.rotateKey(of: $1, keepingOldThrough: lastDay)
+            try $0.rotateKey(
+                of: $1, keepingOldThrough: lastDay, protectedDay: typed == nil ? today : nil)
         }
         var line = customer.json(on: KeyDatabase.today)
         line.add("key", key)
