@@ -76,7 +76,15 @@ import Wire
         try book(admin, serials: 0..<1, milliunits: 5, from: .seeded(1), to: payer.id)
         _ = try Database(
             path: mesh.data(gateway) + "/api-keys.db",
-            migrations: ["CREATE TABLE customers AS SELECT -1 AS id, '=Acme' AS name"])
+            migrations: [
+                """
+                CREATE TABLE customers (
+                    number, id, name, key_hash, token_limit, request_limit, is_daily, last_day,
+                    models
+                );
+                INSERT INTO customers (id, name) VALUES (-1, '=Acme');
+                """
+            ])
         try mesh.start(van, swarm: roster.fleet.swarmName, quiet)
         let address = try mesh.address(van).description
 

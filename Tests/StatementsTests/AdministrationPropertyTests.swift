@@ -19,6 +19,7 @@ private final class RandomFleet {
     private var random: SeededRandom
     private var history = PolicyHistory()
     private var gateway = Office.gateway
+    private var revoked: Set<NodeID> = []
     private var journal: UsageJournal
     private var serial: UInt64 = 0
     private var exports: [String] = []
@@ -35,7 +36,7 @@ private final class RandomFleet {
 
     func step() throws {
         office.today = office.today + random.below(4)
-        switch random.below(16) {
+        switch random.below(18) {
         case 0:
             apply(to: history, since: random.below(2) == 0 ? nil : office.today + -random.below(40))
         case 1: apply(to: backup.history)
@@ -56,6 +57,10 @@ private final class RandomFleet {
             try backup.books?.write(to: booksFile)
             try take(issued.map { "\(office.path)/\($0)" }.shuffled(using: &random))
         case 10: try close()
+        case 11: revoked.insert(administrator.keys.id)
+        case 12:
+            // A rollback, by the fleet key's holder with a restored backup.
+            publish(backup.history.terms, signer: Office.keys)
         default: for _ in 0..<3 { serve() }
         }
     }
@@ -76,10 +81,7 @@ private final class RandomFleet {
             return
         }
         let (before, sequence) = (history.terms, (history.newest?.sequence ?? 0) + 1)
-        history.add(
-            SignedPolicy(sequence: sequence, terms: terms, rollout: Rollout(), fleet: Office.keys),
-            revoked: [])
-        office.terms = history.terms ?? terms
+        publish(terms, signer: random.below(2) == 0 ? Office.keys : administrator)
         for voucher in vouchers.values
         where voucher.tab.day < office.today
             && before?.rate(of: voucher.payer, on: voucher.tab.day) != nil
@@ -90,6 +92,22 @@ private final class RandomFleet {
                 office.terms.rate(of: payer, on: day) != nil || office.terms.isVoid(payer, on: day)
                     || known.newest?.sequence != sequence - 1)
         }
+    }
+
+    /// The successor of the last administrator who was revoked.
+    private var administrator: Delegate {
+        let keys = NodeKeys(onlySigningWith: Office.bytes32(210 + revoked.count))
+        return Delegate(
+            keys,
+            Delegation(to: keys.signingKey, role: .administrator, until: .max, fleet: Office.keys))
+    }
+
+    private func publish(_ terms: PaymentTerms?, signer: any FleetSigner) {
+        let sequence = (history.newest?.sequence ?? 0) + 1
+        history.add(
+            SignedPolicy(sequence: sequence, terms: terms, rollout: Rollout(), fleet: signer),
+            revoked: revoked)
+        office.terms = history.terms ?? office.terms
     }
 
     private func serve() {

@@ -71,6 +71,18 @@ struct FormatVectorTests {
         #expect(written == bytes)
     }
 
+    @Test func `an export with a policy has the bytes of another implementation`() throws {
+        let bytes = try ByteVectors("policies-2.json")["policy"]
+        let policy = try SignedPolicy(decoding: Array(bytes.dropFirst()))
+        let place = try TemporaryDirectory(prefix: "bored-tests")
+        let path = place.path + "/export"
+        try ExportFile.write(to: path, fleet: Self.fleet, customers: [], policies: [policy]) { nil }
+        #expect(ExportFile.policies(in: path, of: Self.fleet) == [policy])
+        #expect(
+            try FileBytes.read(place.path + "/export")
+                == ByteVectors("collection-2.json")["exportWithPolicy"])
+    }
+
     @Test func `a statement with an adjustment has the bytes of another implementation`() throws {
         let bytes = try ByteVectors("collection-2.json")["statement"]
         let tab = Voucher.Tab(

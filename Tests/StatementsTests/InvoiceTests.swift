@@ -52,6 +52,7 @@ struct InvoiceTests {
         office.terms.details?.priceLists[0].prices.append(
             .init(model: "*", input: 1_000_000, cachedInput: 0, output: 0))
         #expect(try office.bill(Office.january.next).invoiced == 3_000_000)
+        #expect(try office.table("invoice-lines.csv").allSatisfy { $0.last == "from 2027-01" })
     }
 
     @Test func `a month is in doubt until its gateway has exported after its end`() throws {
@@ -85,6 +86,29 @@ struct InvoiceTests {
         #expect(
             try OwnerStatement(at: office.statementPath(), of: Office.fleet).adjustments.map(
                 \.reason) == ["bonus"])
+    }
+
+    @Test func `a debt stays with its owner when a machine is sold`() throws {
+        office.owners = [Office.member(4): "Ann"]
+        try office.add([Office.voucher(5_000_000), Office.voucher(5_000_000, day: 31)])
+        try office.books.add(
+            Adjustment(id: 1, party: .member(Office.member(4)), micros: -2_000_000, reason: "x"))
+        try office.bill()
+        office.owners = [Office.member(4): "Bob"]
+        try office.bill(Office.january.next)
+        #expect(
+            try office.table("owners.csv").map { [$0[1], $0[5], $0[6]] } == [
+                ["Ann", "0.00", "-1.990000"], ["Bob", "0.01", "0.000000"],
+            ])
+    }
+
+    @Test func `the next month's statement moves a final one aside`() throws {
+        try export("small", onDay: 31)
+        try office.bill()
+        let issued = try office.files()
+        #expect(try office.bill(Office.january.next, closes: false).movedMonth == Office.january)
+        office.outputName += "/2027-01"
+        #expect(try office.files() == issued)
     }
 
     @Test func `a backup restores the books, and never overwrites newer ones`() throws {

@@ -91,9 +91,10 @@ final class Office {
         "\(output)/statements/\(Self.member(number)).statement"
     }
 
-    /// The contents of all files in the output directory, by relative path.
+    /// The contents of the files in the output directory by relative path, without other months'.
     func files() throws -> [String: [UInt8]] {
         let names = try FileManager.default.subpathsOfDirectory(atPath: output)
+            .filter { BillingMonth(String($0.prefix(7))) == nil }
         return Dictionary(
             uniqueKeysWithValues: names.map { ($0, (try? FileBytes.read(output + "/" + $0)) ?? []) }
         )

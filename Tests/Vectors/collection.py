@@ -48,7 +48,11 @@ page += sign(GATEWAY, b"bored usage" + public(FLEET) + page)
 adjustment = u64(12) + b"\x01" + MEMBER + u64(2**64 - 250_000) + blob(b"paid twice")
 adjusted = b"bored statement\x02" + public(FLEET) + MEMBER + u32(JANUARY) + b"\x01" + blob(b"EUR")
 adjusted += varint(1) + voucher + varint(2_000) + varint(175_000) + varint(1) + adjustment
+policy = bytes.fromhex(
+    json.loads(Path(__file__).with_name("policies-2.json").read_text())["policy"]
+)[1:]
 vectors = {
+    "exportWithPolicy": b"bored export\x02" + public(FLEET) + b"\x04" + blob(policy) + bytes(2),
     "export": b"bored export\x02" + public(FLEET) + b"\x03" + blob(page) + b"\x00" + blob(b""),
     "statement": adjusted + sign(FLEET, adjusted),
 }

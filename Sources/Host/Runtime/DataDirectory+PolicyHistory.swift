@@ -38,7 +38,9 @@ extension DataDirectory {
         for policy in history.earlier { earlier.writeBlob(policy.encoded) }
         // In this order, a crash between two steps loses nothing.
         do throws(SystemError) {
-            if earlier.count > 0 { try Files.write(earlier.bytes, to: file("policy-earlier")) }
+            if earlier.count > 0 {
+                try Files.write(earlier.bytes, to: file("policy-earlier"), isShared: true)
+            }
         } catch { throw DataError(error) }
         try keep(newest)
         if earlier.count == 0 { try? Files.remove(file("policy-earlier")) }

@@ -42,6 +42,7 @@ struct BooksMerger {
                     try add(page)
                     signedAt = page.seconds
                     payers.insert(page.gateway)
+                case .policy: break
                 }
                 isAdding = false
             }

@@ -8,10 +8,10 @@ public import Wire
 /// administrator (Protocol.md, "Collection"). It is written and read as a stream.
 public enum ExportFile {
     /// The first byte of each record in an export of vouchers.
-    fileprivate enum Kind: UInt8 { case end, voucher, customer, usage }
+    fileprivate enum Kind: UInt8 { case end, voucher, customer, usage, policy }
 
     fileprivate static let magic = Array("bored export".utf8)
-    /// Only the second version has usage.
+    /// Only the second version has usage and policies.
     fileprivate static let versions: ClosedRange<UInt8> = 1...2
 
     /// Writes an export of vouchers atomically, and returns how many it contains. Only an earlier
@@ -21,6 +21,7 @@ public enum ExportFile {
     @discardableResult
     public static func write(
         to path: String, fleet: Fleet, customers: [CustomerName], usage: [UsagePage] = [],
+        policies: [SignedPolicy] = [],
         nextPage: () throws(DataError) -> [Voucher]?
     ) throws -> Int {
         guard Files.permissions(path) == nil || isReplaceable(path) else {
@@ -31,8 +32,9 @@ public enum ExportFile {
             writer.write(kind.rawValue)
             writer.writeBlob(body)
         }
-        writer.write(
-            magic + [usage.isEmpty ? versions.lowerBound : versions.upperBound] + fleet.key.bytes)
+        let version = usage.isEmpty && policies.isEmpty ? versions.lowerBound : versions.upperBound
+        writer.write(magic + [version] + fleet.key.bytes)
+        for policy in policies { add(.policy, policy.encoded) }
         for customer in customers { add(.customer, customer.encoded) }
         for page in usage { add(.usage, page.encoded) }
         do {
@@ -53,6 +55,18 @@ public enum ExportFile {
         }
     }
 
+    /// The policies at the start of an export that were signed for this fleet. Importing the file
+    /// reports any damage.
+    public static func policies(in path: String, of fleet: Fleet) -> [SignedPolicy] {
+        guard var reader = try? ExportReader(path), (try? reader.readHeader(of: fleet)) != nil
+        else { return [] }
+        var policies: [SignedPolicy] = []
+        while policies.count < Limits.exportPolicyCount,
+            case .policy(let policy) = try? reader.next()
+        { policies.append(policy) }
+        return policies.filter { $0.isOf(fleet) }
+    }
+
     private static func isReplaceable(_ path: String) -> Bool {
         guard Files.byteCount(path) != nil, Files.linkTarget(path) == nil,
             let start = try? File(path, O_RDONLY).read(at: 0, count: magic.count)
@@ -68,6 +82,7 @@ struct ExportReader: ~Copyable {
         case voucher(Voucher)
         case customer(CustomerName)
         case usage(UsagePage)
+        case policy(SignedPolicy)
     }
 
     private static let bufferByteCount = 1 << 20
@@ -107,11 +122,13 @@ struct ExportReader: ~Copyable {
         try fill()
         do throws(WireError) {
             let kind = ExportFile.Kind(rawValue: try reader.readUInt8())
-            let body = try reader.readBlob(limit: Limits.exportRecordByteCount)
+            let body = try reader.readBlob(
+                limit: kind == .policy ? SignedPolicy.byteCountLimit : Limits.exportRecordByteCount)
             switch kind {
             case .voucher: return .voucher(try Voucher(decoding: body))
             case .customer: return .customer(try CustomerName(decoding: body))
             case .usage: return .usage(try UsagePage(decoding: body))
+            case .policy: return .policy(try SignedPolicy(decoding: body))
             case .end:
                 try reader.finish()
                 return nil
@@ -124,7 +141,7 @@ struct ExportReader: ~Copyable {
 
     /// Reads more of an export file, unless a whole record is certain to be in memory.
     private mutating func fill() throws(DataError) {
-        guard !isLastBuffer, reader.remaining < 2 * Limits.exportRecordByteCount else { return }
+        guard !isLastBuffer, reader.remaining < 2 * SignedPolicy.byteCountLimit else { return }
         offset += reader.index
         do { reader = ByteReader(try file.read(at: offset, count: Self.bufferByteCount)) } catch {
             throw DataError("Cannot read \(file.path): \(error.reason).")

@@ -18,12 +18,13 @@ extension FleetBooks {
         style: StatementStyle, on today: CalendarDay
     ) throws(DataError) -> StatementTotals {
         let folder = try StatementFolder(output)
-        let totals = try database.transaction { () throws(DataError) in
+        let issued = (try? MonthRecord(at: output + "/" + StatementFolder.record, of: fleet))?.month
+        var totals = try database.transaction { () throws(DataError) in
             let closed = try closedMonths()
             let (isClosed, previous) = (
                 closed.contains { $0 >= month }, closed.first { $0 < month }
             )
-            try checkIsKnown(output, closed: closed)
+            try checkIsKnown(issued, in: output, closed: closed)
             var record = try record(of: month) ?? MonthRecord(month: month, terms: terms)
             (record.previous, record.adjustments) = (
                 previous, try adjustments(in: isClosed ? month : nil)
@@ -48,6 +49,10 @@ extension FleetBooks {
                 staysOpenIfEmpty: !isClosed)
             if pass.isClosing, pass.writer.totals.isFinal { try close(record, after: pass) }
             return pass.writer.totals
+        }
+        if let issued, issued != month {
+            try folder.setAside(issued)
+            totals.movedMonth = issued
         }
         try folder.publish()
         return totals
@@ -151,12 +156,12 @@ extension FleetBooks {
     }
 
     /// Throws if a directory has the final statement of a month that is open in these books.
-    private func checkIsKnown(_ output: String, closed: [BillingMonth]) throws(DataError) {
-        guard let issued = try? MonthRecord(at: output + "/" + StatementFolder.record, of: fleet),
-            !closed.contains(where: { $0 >= issued.month })
-        else { return }
+    private func checkIsKnown(_ issued: BillingMonth?, in output: String, closed: [BillingMonth])
+        throws(DataError)
+    {
+        guard let issued, !closed.contains(where: { $0 >= issued }) else { return }
         throw DataError(
-            "\(output) has a final statement for \(issued.month) that the books don't know. Run "
+            "\(output) has a final statement for \(issued) that the books don't know. Run "
                 + "bored fleet import \(output).")
     }
 }

@@ -14,4 +14,6 @@ extension Limits {
     static let ledgerPageCount = 4_096
     /// The size of the page cache of a fleet's database of collected vouchers, in KiB.
     static let booksCacheKibibytes = 128 << 10
+    /// The most policies that are read from an export. A gateway keeps fewer.
+    static let exportPolicyCount = 16
 }

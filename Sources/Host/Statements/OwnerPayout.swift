@@ -11,7 +11,7 @@ struct OwnerPayout: Hashable {
     ]
 
     var name: String
-    /// The member that holds the balance until next month, since owners can be renamed.
+    /// One of the owner's machines, which a remainder follows if the owner's name goes out of use.
     var member: NodeID
     var machineCount = 0
     var earned: Int128 = 0
@@ -28,20 +28,28 @@ struct OwnerPayout: Hashable {
     /// Sums the members' pay and last month's balances by owner, in order of name.
     static func all(
         earned: [NodeID: Int128], after previous: [OwnerPayout], currency: String,
-        owner: (NodeID) -> String
+        style: StatementStyle
     ) -> [OwnerPayout] {
-        let carried = Dictionary(previous.map { ($0.member, $0.carriedOut) }, uniquingKeysWith: +)
-            .filter { $1 != 0 }
         var owners: [String: OwnerPayout] = [:]
-        for member in Set(earned.keys).union(carried.keys).sorted() {
-            let name = owner(member)
+        for (member, amount) in earned.sorted(by: { $0.key < $1.key }) {
+            let name = style.owner(of: member)
             var payout = owners[name] ?? OwnerPayout(name: name, member: member)
-            payout.machineCount += earned[member] == nil ? 0 : 1
-            payout.earned += earned[member] ?? 0
-            payout.carriedIn += carried[member] ?? 0
-            let coin: Int128 = decimalCount(of: currency) == 0 ? 1_000_000 : 10_000
-            payout.payable = max(0, payout.earned + payout.carriedIn) / coin * coin
+            payout.machineCount += 1
+            payout.earned += amount
             owners[name] = payout
+        }
+        let named = Set(style.owners.values)
+        for old in previous where old.carriedOut != 0 {
+            // A machine's buyer doesn't take over the seller's debt.
+            let wasUnowned = [style.names[old.member], old.member.description].contains(old.name)
+            let stays = named.contains(old.name) || old.carriedOut < 0 && !wasUnowned
+            let name = stays ? old.name : style.owner(of: old.member)
+            owners[name, default: OwnerPayout(name: name, member: old.member)].carriedIn +=
+                old.carriedOut
+        }
+        let coin: Int128 = decimalCount(of: currency) == 0 ? 1_000_000 : 10_000
+        for (name, payout) in owners.sorted(by: { $0.key < $1.key }) {
+            owners[name]?.payable = max(0, payout.earned + payout.carriedIn) / coin * coin
         }
         return owners.values.sorted { $0.name < $1.name }
     }

@@ -65,11 +65,26 @@ final class StatementFolder {
         }
     }
 
+    private static var tables: [String] { [record] + StatementTables.File.allCases.map(\.name) }
+
+    /// Moves the final statement that the directory holds into a subdirectory named for its month.
+    func setAside(_ month: BillingMonth) throws(DataError) {
+        do throws(SystemError) {
+            try Files.makeDirectory("\(path)/\(month)/statements", mode: 0o700)
+            let statements = Files.list(path + "/statements").filter(Self.isStatement)
+            // The record goes last, so that a second attempt moves the rest.
+            for name in statements.map({ "statements/" + $0 }) + Self.tables.reversed()
+            where Files.byteCount("\(path)/\(name)") != nil {
+                try Files.rename(
+                    "\(path)/\(name)", to: "\(path)/\(month)/\(name)",
+                    isDurable: name == Self.record)
+            }
+        } catch { throw DataError(writing: path, error) }
+    }
+
     /// Replaces the CSV files and statements of an earlier run with the new ones.
     func publish() throws(DataError) {
-        let (tables, folder) = (
-            [Self.record] + StatementTables.File.allCases.map(\.name), path + "/statements"
-        )
+        let (tables, folder) = (Self.tables, path + "/statements")
         do throws(SystemError) {
             try Files.makeDirectory(folder)
             for name in tables { try Files.remove(path + "/" + name) }

@@ -68,7 +68,10 @@ struct StatementTables {
                 isAdjustment ? "" : line.item == .units ? units(line.quantity) : "\(line.quantity)",
                 line.price.map { money(Int128($0)) } ?? "", money(line.micros),
             ]
-            let note = isAdjustment ? line.subject : line.isCanceled ? "canceled streams" : ""
+            let marks = [
+                line.isCanceled ? "canceled streams" : nil, line.lateMonth.map { "from \($0)" },
+            ]
+            let note = isAdjustment ? line.subject : marks.compactMap(\.self).joined(separator: " ")
             add(
                 party(customer, name) + cells, rest: [SpreadsheetText.name(note)], to: .invoiceLines
             )

@@ -22,6 +22,8 @@ public struct StatementTotals: Hashable, Sendable {
     public var paidOut: Int128 = 0
     public var customerCount = 0
     public var memberCount = 0
+    /// The month whose final statement was in the output directory, and is now in a subdirectory.
+    public var movedMonth: BillingMonth?
 
     /// What a fleet's operator keeps of a month's invoices, including all rounding differences.
     public var margin: Int128 { invoiced - paidOut }
@@ -112,7 +114,7 @@ struct StatementWriter {
 
     /// - Parameter price: Nil if the customer pays for units on that day.
     mutating func add(_ entry: UsageEntry, at price: PaymentDetails.Price?) {
-        invoices.add(entry, at: price)
+        invoices.add(entry, at: price, in: record.month)
         record.usage.append(entry)
     }
 
@@ -145,7 +147,7 @@ struct StatementWriter {
         let owners =
             record.owners
             ?? OwnerPayout.all(
-                earned: earned, after: previous, currency: totals.currency, owner: style.owner)
+                earned: earned, after: previous, currency: totals.currency, style: style)
         for owner in owners { tables.add(owner) }
         totals.payable = owners.reduce(0) { $0 + $1.payable }
         totals.unpaid = unpaid.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value)

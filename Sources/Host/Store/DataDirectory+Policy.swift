@@ -13,6 +13,8 @@ extension DataDirectory {
     }
 
     public func keep(_ policy: SignedPolicy) throws(DataError) {
-        do { try Files.write(policy.encoded, to: file("policy")) } catch { throw DataError(error) }
+        do { try Files.write(policy.encoded, to: file("policy"), isShared: true) } catch {
+            throw DataError(error)
+        }
     }
 }

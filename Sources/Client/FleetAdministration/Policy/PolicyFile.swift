@@ -106,7 +106,8 @@ public struct PolicyFile {
         if let only = field["only_gateways"] {
             guard let isSet = only.value.bool else { throw only.expected("true or false") }
             guard !isSet || !gateways.isEmpty else {
-                throw only.fault("would make the nodes refuse everyone. Add a gateway.")
+                throw only.fault(
+                    "would make the nodes refuse everyone. Add a gateway, or remove this key.")
             }
             plan.servesOnlyGateways = isSet
         }

@@ -83,7 +83,8 @@ enum FleetAdjustCommand: Command {
             throw CommandError(
                 found.isEmpty
                     ? "No customer or member is named '\(word)'. The books know a customer once "
-                        + "its gateway's export is imported."
+                        + "its gateway's export is imported. For an owner, name one of the "
+                        + "machines."
                     : "Several customers or members are named '\(word)'. Give the ID from "
                         + "invoices.csv or payouts.csv."
             )

@@ -62,7 +62,8 @@ enum FleetRestoreCommand: Command {
         if names.contains("fleet/roster"), names.contains("policy") {
             Console.note(
                 "(Run bored fleet renew to catch up with the fleet, and bored fleet import with "
-                    + "the directories of the statements that were issued since the backup.)")
+                    + "the statements and exports since the backup. Repeat any later bored fleet "
+                    + "set or adjust.)")
         }
         if names.contains("api-keys.db") {
             Console.note(

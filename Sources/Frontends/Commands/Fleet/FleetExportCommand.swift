@@ -35,13 +35,13 @@ enum FleetExportCommand: Command {
         let (fleet, now) = (ledger.membership.fleet, SystemClock.wallSeconds())
         let days = CalendarDay(unixSeconds: since) ... .last
         var pages = try ledger.directory.change { try LedgerPages(in: $0.path, days: days) }
-        let (records, terms) = try ledger.directory.change {
+        let (records, history) = try ledger.directory.change {
             (
                 try GatewayRecords(in: $0.path, days: days),
-                DataDirectory.policies(of: fleet, in: $0.path).terms
+                DataDirectory.policies(of: fleet, in: $0.path)
             )
         }
-        let member = ledger.membership.member
+        let (member, terms) = (ledger.membership.member, history.terms)
         let customers = records.names.map {
             CustomerName($0.name, of: $0.id, seconds: now, fleet: fleet, gateway: member)
         }
@@ -51,8 +51,10 @@ enum FleetExportCommand: Command {
         let usage =
             terms?.details != nil && isGateway
             ? UsagePage.pages(of: records.usage, seconds: now, fleet: fleet, gateway: member) : []
-        let count = try ExportFile.write(to: path, fleet: fleet, customers: customers, usage: usage)
-        {
+        let count = try ExportFile.write(
+            to: path, fleet: fleet, customers: customers, usage: usage,
+            policies: usage.isEmpty ? [] : history.all
+        ) {
             () throws(DataError) in try pages.next()
         }
         var line = JSONLine()
@@ -79,7 +81,15 @@ enum FleetImportCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (counts, problems) = try FleetKeyDirectory(settings).use { directory in
-            try directory.books(of: try directory.currentRoster(at: WallTime.now().seconds))
+            let roster = try directory.currentRoster(at: WallTime.now().seconds)
+            // Another administrator may have changed the rates.
+            let revoked = Set(roster.members.filter(\.isRevoked).map(\.id))
+            let policies = settings.operands.flatMap {
+                ExportFile.policies(in: $0, of: roster.fleet)
+            }
+            .filter { $0.signature.delegation.map { !revoked.contains($0.id) } ?? true }
+            try directory.keep(policies, of: roster.fleet)
+            return try directory.books(of: roster)
                 .importFiles(
                     settings.operands, on: CalendarDay(unixSeconds: SystemClock.wallSeconds()))
         }

@@ -47,6 +47,9 @@ enum FleetStatementCommand: Command {
             return (totals, doubts.map { sentence(for: $0, names: style.names) })
         }
         Console.line(settings.wantsJSON ? json(totals, of: month).text : text(totals, of: month))
+        if let moved = totals.movedMonth {
+            Console.note("(The final statement for \(moved) is now in \(output)/\(moved).)")
+        }
         if !totals.unpaid.isEmpty {
             let tokenCount = totals.unpaid.reduce(0) { $0 + $1.tokenCount }
             Console.note(

@@ -34,9 +34,11 @@ struct HelpTopic {
             name: "operators", summary: "members, policies and billing of a large fleet",
             commands: [
                 "new", "invite", "admit", "token", "list", "renew", "revoke", "delegate", "apply",
-                "rollback", "status", "collect", "export", "import", "statement", "verify",
+                "policy", "rollback", "set", "status", "collect", "export", "import", "statement",
+                "adjust", "verify", "backup", "restore",
             ].map { "fleet " + $0 }
-                + ["api-key add", "api-key list", "api-key revoke", "earnings"]),
+                + ["add", "list", "set", "rotate", "revoke"].map { "api-key " + $0 }
+                + ["earnings"]),
         HelpTopic(
             name: "tools", summary: "the demo, the simulator, benchmarks and model internals",
             commands: [
