@@ -164,7 +164,8 @@ struct AdministrationPropertyTests {
     private static let seedCount =
         UInt64(ProcessInfo.processInfo.environment["BORED_TEST_SEEDS"] ?? "") ?? 4
 
-    @Test(arguments: 1...seedCount)
+    /// With seed 54, a gateway's unlisted new key reports more than its old one has.
+    @Test(arguments: Set(1...seedCount).union([54]).sorted())
     func `every unit and token is billed once, or listed as unpaid`(seed: UInt64) throws {
         let fleet = try RandomFleet(seed: seed)
         let office = fleet.office

@@ -95,7 +95,7 @@ struct BooksMerger {
         for row in page.rows { try add(row, from: page.gateway) }
     }
 
-    /// Adds a total of a customer's usage. One from a trusted gateway replaces any from another.
+    /// Adds a total of a customer's usage. One from a trusted gateway goes before any other.
     mutating func add(_ row: UsageRow, from gateway: NodeID) throws(DataError) {
         let months = months(for: row.key.day)
         var stored: UsageEntry?
@@ -106,8 +106,11 @@ struct BooksMerger {
                 books.terms.trusts(gateway, on: row.key.day),
                 books.terms.trusts(open.gateway, on: row.key.day)
             )
-            if wasTrusted, !isTrusted { return }
+            if wasTrusted, !isTrusted {
+                return try books.dispute(row, from: gateway, over: open.total)
+            }
             if isTrusted, !wasTrusted {
+                try books.dispute(open.total, from: open.gateway, over: row)
                 try books.removeUsage(of: row.key, in: month)
                 stored = nil
             } else if row.tokens.requestCount > open.total.tokens.requestCount {

@@ -59,6 +59,36 @@ extension FleetBooks {
             ])
     }
 
+    /// Sets a total aside if it exceeds a trusted gateway's. Its signer may be that same gateway,
+    /// with a new key that the policy does not list yet.
+    func dispute(_ total: UsageRow, from gateway: NodeID, over trusted: UsageRow) throws(DataError)
+    {
+        guard total.tokens.requestCount > trusted.tokens.requestCount else { return }
+        let entry = UsageEntry(gateway: gateway, total: total, earlier: trusted.tokens)
+        try database.run(
+            """
+            INSERT INTO disputed VALUES (?, ?, ?)
+                ON CONFLICT DO UPDATE SET requests = ?2, entry = ?3 WHERE requests <= ?2
+            """,
+            [.blob(total.key.encoded), SQLValue(total.tokens.requestCount), .blob(entry.encoded)])
+    }
+
+    /// Enters the disputed totals again under today's terms, and returns those that remain so.
+    func reviewDisputes() throws(DataError) -> [UsageEntry] {
+        let entries = try disputes()
+        try database.execute("DELETE FROM disputed")
+        var merger = try BooksMerger(into: self)
+        for entry in entries { try merger.add(entry.total, from: entry.gateway) }
+        return try disputes()
+    }
+
+    private func disputes() throws(DataError) -> [UsageEntry] {
+        try database.rows("SELECT entry FROM disputed ORDER BY key").map { row throws(DataError) in
+            var reader = ByteReader(row[0].blob)
+            do { return try UsageEntry(from: &reader) } catch { throw damaged }
+        }
+    }
+
     func removeUsage(of key: UsageRow.Key, in month: BillingMonth) throws(DataError) {
         try database.run(
             "DELETE FROM usage WHERE month = ? AND key = ?", [month.column, .blob(key.encoded)])

@@ -38,6 +38,10 @@ extension FleetBooks {
             for earlier in closed where earlier < month {
                 pass.issued[earlier] = try self.record(of: earlier)?.terms
             }
+            for entry in isClosed ? [] : try reviewDisputes() {
+                let reason = UnpaidWork.Reason(entry.gateway, on: entry.total.key.day, under: terms)
+                pass.writer.leaveOut(UnpaidWork(entry, because: reason))
+            }
             try read(into: &pass, from: isClosed ? month : closed.first?.next)
             if !isClosed {
                 try noteFuture(

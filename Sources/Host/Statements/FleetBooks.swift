@@ -44,6 +44,9 @@ public struct FleetBooks {
         CREATE TABLE gathered (
             gateway BLOB PRIMARY KEY, day INTEGER NOT NULL, is_here INTEGER NOT NULL
         ) WITHOUT ROWID;
+        CREATE TABLE disputed (
+            key BLOB PRIMARY KEY, requests INTEGER NOT NULL, entry BLOB NOT NULL
+        ) WITHOUT ROWID;
         CREATE TABLE restored (day INTEGER NOT NULL);
         ALTER TABLE closed ADD COLUMN record BLOB;
         DELETE FROM collected;
