@@ -16,7 +16,7 @@ import Wire
         let work = LayerWork(weightCount: 100_000_000, attentionCount: 8_192, window: nil)
         // The gateway's first measurements are too high, as after a handshake on a busy CPU.
         let link = network.link
-        network.link = SimulatedLink(latency: .milliseconds(14))
+        network.link = SimulatedLink(latency: .milliseconds(80))
         let peers = (UInt8(1)...11).map { number in
             network.add(
                 number, meeting: network.nodes.prefix(1).map(\.address),

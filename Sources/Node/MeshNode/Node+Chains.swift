@@ -43,7 +43,7 @@ extension Node {
         let planner = planner(for: request, at: now)
         switch planner.firstChain() {
         case .stages(let stages):
-            if let peer = planner.neglectedCandidate() {
+            if let peer = planner.neglectedCandidate(beside: stages) {
                 gossip.askOwnState(of: peer, into: &outgoing)
             }
             router.stagesChosen(for: id)

@@ -146,7 +146,9 @@ package struct ChainPlanner: Sendable {
                     && (candidate.id == stage.node || !stages.contains { $0.node == candidate.id })
             }
             guard let least = able.first(where: { $0.id == stage.node }).flatMap(time),
-                let node = shares.first(of: able, near: (stage.node, least), time: time),
+                let node = shares.first(
+                    of: able, near: (stage.node, least), requestNumber: request.id.number,
+                    time: time),
                 let record = links[node]?.record
             else { continue }
             stages[place] = StageAssignment(record: record, layers: stage.layers)
@@ -154,11 +156,12 @@ package struct ChainPlanner: Sendable {
         return stages
     }
 
-    /// One of the candidates with little paid work that look slow only because this node has not
-    /// been in touch with them. Requests take turns among them.
-    func neglectedCandidate() -> NodeID? {
-        let neglected = (shares?.ranked(candidates()) ?? []).prefix(8).map(\.id).filter {
-            $0 != own && (links[$0]?.measuredRoundTrip == nil || links.setupTime(of: $0) > .zero)
+    /// One of the candidates that have less paid work than a chosen stage. It may look slow only
+    /// because its RTT or its state is out of date. Requests take turns among them.
+    func neglectedCandidate(beside stages: [StageAssignment]) -> NodeID? {
+        let (ranked, chosen) = ((shares?.ranked(candidates()) ?? []).map(\.id), stages.map(\.node))
+        let neglected = ranked.prefix(ranked.lastIndex(where: chosen.contains) ?? 0).filter {
+            $0 != own && !chosen.contains($0)
         }
         return neglected.isEmpty ? nil : neglected[Int(request.id.number % UInt64(neglected.count))]
     }

@@ -5,8 +5,9 @@ internal import Primitives
 /// Spreads a gateway's paid work over the nodes that are about equally fast, so that every owner
 /// earns. A node that overstates its work gets that much less of the next.
 struct WorkShares: Sendable {
-    /// How many nodes are considered in place of each stage.
-    private static let triedCount = 32
+    /// One request in this many may go to a slower node. Its speed may have been measured on a
+    /// busy CPU, and only work measures it again.
+    private static let trialPeriod: UInt64 = 16
 
     private let pay: RecentPay
     private let stageCounts: [NodeID: Int]
@@ -33,15 +34,17 @@ struct WorkShares: Sendable {
     /// The first of some ranked candidates whose step takes at most 15% and a millisecond longer
     /// than that of the fastest node, which is about the error of a measured speed.
     ///
-    /// A node that has earned less than half as much may take 10 ms longer. Its RTT may date from
-    /// its handshake, which overstates it, and only requests measure it again.
+    /// A node that has earned less than half as much may take 10 ms longer, because its RTT is
+    /// measured less often, and on trial also twice as long.
     func first(
         of ranked: [ChainCandidate], near fastest: (id: NodeID, microseconds: Int),
-        time: (ChainCandidate) -> Int?
+        requestNumber: UInt64, time: (ChainCandidate) -> Int?
     ) -> NodeID? {
         let limit = fastest.microseconds + fastest.microseconds / 100 * 15
-        return ranked.prefix(Self.triedCount).first {
-            time($0) ?? .max <= limit + (pay[$0.id] < pay[fastest.id] / 2 ? 10_000 : 1_000)
+        let lenient = requestNumber % Self.trialPeriod == 0 ? 2 * fastest.microseconds : limit
+        return ranked.first {
+            let isBehind = pay[$0.id] < pay[fastest.id] / 2
+            return time($0) ?? .max <= (isBehind ? lenient + 10_000 : limit + 1_000)
         }?.id
     }
 }
