@@ -71,6 +71,14 @@ import Testing
         #expect(run.code == 0 && "\(total?["tokens"]?.integer ?? 0)\n" == run.output)
     }
 
+    @Test func `a request that only scores its prompt is charged no output`() throws {
+        let server = try CustomerServer(mesh)
+        let fields = #""echo":true,"logprobs":1,"max_tokens":0"#
+        let usage = try server.complete(try server.add("acme"), fields).json()["usage"]
+        server.running.stop()
+        #expect(try server.listed()["total"]?["tokens"] == #require(usage?["prompt_tokens"]))
+    }
+
     @Test func `responses stop at the quota, which outlasts a crash`() throws {
         let server = try CustomerServer(mesh, ["--alone", "--key", "mine"])
         let key = try server.add("acme", "--tokens", "60")

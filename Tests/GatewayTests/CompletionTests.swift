@@ -63,7 +63,7 @@ import Testing
 
     @Test func anEchoAloneHasNoAnswer() throws {
         let call = call(#""prompt":"abc","echo":true,"max_tokens":0"#)
-        #expect(try call.request().maximumTokenCount == 1)
+        #expect(try call.request().maximumTokenCount == 0)
         let body = try call.json(AnswerEvent.answer("d"))
         #expect(body.at("choices.0.text")?.string == "abc")
         #expect(body.at("usage.completion_tokens")?.integer == 0)

@@ -14,6 +14,24 @@ import Wire
             gateways: indices.map { gateways[$0] })
     }
 
+    @Test(arguments: [false, true])
+    func `a backdated price changes the others only if asked to`(isForced: Bool) throws {
+        func priced(_ payout: UInt64, _ prices: KeyValuePairs<String, UInt64>) -> PaymentPlan {
+            var plan = plan(2 * payout, [0])
+            plan.prices = prices.map { .init(model: $0, input: 1, cachedInput: 1, output: $1) }
+            plan.replacesPastChanges = isForced
+            return plan
+        }
+        var terms = try priced(1, ["chat": 400]).applied(to: nil, on: start)
+        terms = try priced(2, ["chat": 800, "late": 7]).applied(to: terms, on: start + 3)
+        let last = priced(2, ["chat": 800, "late": 7, "new": 5])
+        terms = try last.applied(to: terms, on: start + 9, since: start)
+        #expect(terms.prices(on: start + 3).map(\.output) == [isForced ? 800 : 400, 7, 5])
+        #expect(terms.rate(of: gateways[0], on: start + 3)?.payout == (isForced ? 2 : 1))
+        #expect(terms.prices(on: start + 4) == last.prices)
+        #expect(try last.applied(to: terms, on: start + 9, since: start) == terms)
+    }
+
     @Test func `rates change tomorrow, and gateways begin and end today`() throws {
         let first = try plan(10, [0]).applied(to: nil, on: start)
         let second = try plan(20, [1]).applied(to: first, on: start + 5)

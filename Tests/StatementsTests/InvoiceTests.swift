@@ -111,6 +111,24 @@ struct InvoiceTests {
         #expect(try office.files() == issued)
     }
 
+    @Test func `a backup never replaces one with another key`() throws {
+        let (data, backup) = (try DataDirectory(office.path), FleetBackup(at: office.path + "/b"))
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        _ = try backup.write { try $0(data) }
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(2)), holding: try data.lockRoster())
+        #expect(throws: DataError.self) { try backup.write { try $0(data) } }
+        #expect(try DataDirectory.roster(in: office.path + "/b")?.fleet == Office.fleet)
+    }
+
+    @Test func `a price that matches no model is reported if another fell back`() throws {
+        office.terms.details?.priceLists[0].prices.append(
+            .init(model: "*", input: 1, cachedInput: 1, output: 1))
+        try export("smol", onDay: 31)
+        #expect(try office.bill(closes: false).unmatchedPrices == ["small"])
+        try export("small", onDay: 31)
+        #expect(try office.bill().unmatchedPrices == [])
+    }
+
     @Test func `a backup restores the books, and never overwrites newer ones`() throws {
         try export("small", onDay: 31)
         let (data, backup, other) = (

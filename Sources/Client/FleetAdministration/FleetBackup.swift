@@ -1,6 +1,7 @@
 import Customers
 import Database
 import Glibc
+import Identity
 import Platform
 import Policies
 import Primitives
@@ -103,14 +104,33 @@ public struct FleetBackup {
             try Files.rename(partial, to: path)
             return sources.map(\.name)
         }
-        guard Files.list(path).allSatisfy(Self.isOwn) else {
+        if let loss = loss(ifReplacedBy: partial) {
             Files.removeAll(partial)
-            throw DataError("\(path) has other files besides its backup. Choose another name.")
+            throw DataError("\(path) has \(loss). Choose another name.")
         }
         try Files.rename(path, to: old)
         try Files.rename(partial, to: path)
         Files.removeAll(old)
         return sources.map(\.name)
+    }
+
+    /// What the earlier backup has that a new one does not supersede, if anything.
+    private func loss(ifReplacedBy new: String) -> String? {
+        guard Files.list(path).allSatisfy(Self.isOwn) else {
+            return "other files besides its backup"
+        }
+        func keys(in folder: String) -> [[UInt8]?] {
+            [
+                try? FileBytes.read(folder + "/key"),
+                try? DataDirectory.roster(in: folder)?.keys.signingKey.bytes,
+            ]
+        }
+        guard zip(keys(in: path), keys(in: new)).allSatisfy({ $0 == nil || $0 == $1 }) else {
+            return "the keys of another data directory"
+        }
+        return Self.databases.first {
+            Files.byteCount("\(path)/\($0)") != nil && Files.byteCount("\(new)/\($0)") == nil
+        }.map { "\($0), which this data directory lacks" }
     }
 
     private static func isOwn(_ name: String) -> Bool {

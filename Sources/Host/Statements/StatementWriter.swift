@@ -24,6 +24,8 @@ public struct StatementTotals: Hashable, Sendable {
     public var memberCount = 0
     /// The month whose final statement was in the output directory, and is now in a subdirectory.
     public var movedMonth: BillingMonth?
+    /// The names of the prices that no tokens have used, if some were billed at that of `*`.
+    public var unmatchedPrices: [String] = []
 
     /// What a fleet's operator keeps of a month's invoices, including all rounding differences.
     public var margin: Int128 { invoiced - paidOut }
@@ -59,6 +61,7 @@ struct StatementWriter {
     private var record: MonthRecord
     private var tables: StatementTables
     private var lines: [OwnerStatement.Line] = []
+    private var usedPrices: Set<String> = []
     private var invoices = Invoices()
     /// The adjustments of the members whose statements are still to be written.
     private var adjustments: [NodeID: [Adjustment]] = [:]
@@ -116,6 +119,7 @@ struct StatementWriter {
     mutating func add(_ entry: UsageEntry, at price: PaymentDetails.Price?) {
         invoices.add(entry, at: price, in: record.month)
         record.usage.append(entry)
+        if let price { usedPrices.insert(price.model) }
     }
 
     mutating func leaveOut(_ work: UnpaidWork) {
@@ -149,6 +153,10 @@ struct StatementWriter {
             ?? OwnerPayout.all(
                 earned: earned, after: previous, currency: totals.currency, style: style)
         for owner in owners { tables.add(owner) }
+        if usedPrices.contains(PaymentDetails.Price.anyModel) {
+            totals.unmatchedPrices = record.terms.prices(on: record.month.days.upperBound)
+                .map(\.model).filter { !usedPrices.contains($0) }
+        }
         totals.payable = owners.reduce(0) { $0 + $1.payable }
         totals.unpaid = unpaid.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.value)
         for work in totals.unpaid { tables.add(work, gatewayName: style.names[work.gateway] ?? "") }

@@ -19,7 +19,10 @@ extension DataDirectory {
     }
 
     /// Reads the fleet's key and member list; nil if no fleet was created in this data directory.
-    public func roster() throws(DataError) -> Roster? {
+    public func roster() throws(DataError) -> Roster? { try Self.roster(in: path) }
+
+    public static func roster(in folder: String) throws(DataError) -> Roster? {
+        let rosterPath = rosterPath(in: folder)
         guard Files.byteCount(rosterPath) != nil else { return nil }
         var reader = ByteReader(try FileBytes.read(rosterPath, limit: Limits.fleetFileByteCount))
         do throws(WireError) {

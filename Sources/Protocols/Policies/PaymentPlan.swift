@@ -26,6 +26,8 @@ public struct PaymentPlan: Hashable, Sendable {
     /// What customers pay for tokens. If there are no prices, they pay for units.
     public var prices: [PaymentDetails.Price] = []
     public var gatewayNames: [NodeID: String] = [:]
+    /// Whether past days get all of the plan's rates and prices, also those that apply today.
+    public var replacesPastChanges = false
 
     public init(
         currency: String, price: UInt64, payout: UInt64, gateways: [NodeID],
@@ -65,34 +67,56 @@ public struct PaymentPlan: Hashable, Sendable {
         (terms.currency, terms.servesOnlyGateways) = (currency, servesOnlyGateways)
         var details = terms.details ?? PaymentDetails()
         let start = since ?? (terms.rates.isEmpty ? today : today + 1)
-        if let replaced = firstRateThatDiffers(in: terms, from: start, through: today) {
-            details.corrections.append(.init(on: today, replaced: replaced))
+        var (rates, replaced) = (terms.rates, PaymentTerms.Rate?.none)
+        for day in terms.daysOfChange(from: start) {
+            let plan = backdated(to: day, in: terms, on: today)
+            if replaced == nil, day <= today, let rate = terms.rate(on: day),
+                (rate.price, rate.payout, terms.prices(on: day))
+                    != (plan.price, plan.payout, plan.prices)
+            {
+                replaced = .init(from: day, price: rate.price, payout: rate.payout)
+            }
+            rates.apply(.init(from: day, price: plan.price, payout: plan.payout), from: \.from)
+            if !prices.isEmpty || !details.priceLists.isEmpty {
+                details.priceLists.apply(.init(from: day, prices: plan.prices), from: \.from)
+            }
         }
-        terms.rates.apply(.init(from: start, price: price, payout: payout), from: \.from)
-        if !prices.isEmpty || !details.priceLists.isEmpty {
-            details.priceLists.apply(.init(from: start, prices: prices), from: \.from)
-        }
+        terms.rates = rates
+        if let replaced { details.corrections.append(.init(on: today, replaced: replaced)) }
         details.thefts += stolen.filter { !terms.isVoid($0.member, on: $0.days.lowerBound) }
         details.names.merge(gatewayNames) { $1 }
         terms.details = details
         terms.gateways = continued(terms.gateways, on: today, since: since ?? today)
         terms.voidThefts()
-        guard terms.isWithinLimits else { throw .historyFull }
+        guard terms.isWithinLimits,
+            details.priceLists.allSatisfy({
+                $0.prices.count <= PaymentDetails.pricedModelCountLimit
+            })
+        else { throw .historyFull }
         return terms
     }
 
-    private func firstRateThatDiffers(
-        in terms: PaymentTerms, from start: CalendarDay, through today: CalendarDay
-    ) -> PaymentTerms.Rate? {
-        let changes = terms.rates.map(\.from) + (terms.details?.priceLists ?? []).map(\.from)
-        for day in ([start] + changes).sorted() where start <= day && day <= today {
-            guard var rate = terms.rates.last(where: { $0.from <= day }),
-                (rate.price, rate.payout) != (price, payout) || terms.prices(on: day) != prices
-            else { continue }
-            rate.from = day
-            return rate
+    /// The plan for a past day: what it changes from today's terms, and what that day lacks.
+    private func backdated(to day: CalendarDay, in terms: PaymentTerms, on today: CalendarDay)
+        -> PaymentPlan
+    {
+        let (past, current) = (terms.prices(on: day), terms.prices(on: today))
+        guard day <= today, !replacesPastChanges, current.isEmpty == prices.isEmpty,
+            let then = terms.rate(on: day), let now = terms.rate(on: today)
+        else { return self }
+        var plan = self
+        plan.prices = past
+        let isComparable = past.isEmpty == prices.isEmpty
+        if (now.price, now.payout) == (price, payout) || !isComparable {
+            (plan.price, plan.payout) = (then.price, then.payout)
         }
-        return nil
+        guard isComparable else { return plan }
+        let changed = Set(prices).symmetricDifference(current).map(\.model)
+        let merged =
+            past.filter { !changed.contains($0.model) }
+            + prices.filter { changed.contains($0.model) || past[model: $0.model] == nil }
+        plan.prices = [past, prices].first { Set($0) == Set(merged) } ?? merged
+        return plan
     }
 
     private func continued(_ old: [PaymentTerms.Gateway], on today: CalendarDay, since: CalendarDay)
@@ -122,6 +146,14 @@ public struct PaymentPlan: Hashable, Sendable {
 }
 
 extension PaymentTerms {
+    /// `start`, and the later days on which a rate or a price list begins.
+    fileprivate func daysOfChange(from start: CalendarDay) -> [CalendarDay] {
+        let days = rates.map(\.from) + (details?.priceLists ?? []).map(\.from)
+        return [start] + Set(days).sorted().filter { $0 > start }
+    }
+
+    fileprivate func rate(on day: CalendarDay) -> Rate? { rates.last { $0.from <= day } }
+
     /// The latest day on which the terms must have been changed.
     fileprivate var latestChange: CalendarDay? {
         let ends = gateways.map {

@@ -9,6 +9,8 @@ import Wire
 
 /// The checked contents of the JSON file that `bored fleet apply` turns into a fleet's policy.
 public struct PolicyFile {
+    /// See `PaymentPlan.replacesPastChanges`.
+    public var replacesPastChanges = false
     private(set) var rules = NodeRules()
     private(set) var percent = 100
     /// What a policy file says about payment, without its gateways, which need the fleet's roster.
@@ -139,6 +141,7 @@ public struct PolicyFile {
         throws -> PaymentTerms?
     {
         guard var plan = payment else { return old }
+        plan.replacesPastChanges = replacesPastChanges
         plan.gateways = try gateways.flatMap { field in
             try Self.members(meantBy: field, in: roster, known: old, at: seconds)
         }

@@ -70,7 +70,7 @@ extension EarningsReport {
         for correction in (terms.details?.corrections ?? []).suffix(3)
         where correction.day >= range.lowerBound {
             notes.append(
-                "On \(correction.day), the operator corrected the rates, which were "
+                "On \(correction.day), the operator corrected prices or pay. The pay was "
                     + "\(text(correction.replaced))."
             )
         }

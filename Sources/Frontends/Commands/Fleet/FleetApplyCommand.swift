@@ -17,7 +17,10 @@ enum FleetApplyCommand: Command {
             .init(
                 "since", .value("DAY"),
                 "apply the payment terms from this past day, as a correction",
-                variable: "payment-since")
+                variable: "payment-since"),
+            .init(
+                "force", .flag, "with --since, also undo the changes of rates since that day",
+                variable: "force-rates"),
         ] + PolicyUpdate.options,
         notes: [
             "FILE is JSON with the keys models, hours, limits, rollout and payment, or - for "
@@ -28,9 +31,10 @@ enum FleetApplyCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let path = settings.operands[0]
-        let file = try PolicyFile(
+        var file = try PolicyFile(
             Array(try TextFile.read(path).utf8), named: path == "-" ? "Standard input" : path,
             at: WallTime.now().seconds)
+        file.replacesPastChanges = settings.flag("force")
         let since = try settings.string("since").map { text in
             guard let day = CalendarDay(text.trimmingSpaces),
                 day <= CalendarDay(unixSeconds: WallTime.now().seconds), file.hasPayment
@@ -42,7 +46,15 @@ enum FleetApplyCommand: Command {
             return day
         }
         return try PolicyUpdate.run(settings) { draft, roster in
+            var (forced, forcing) = (draft, file)
+            forcing.replacesPastChanges = true
             try draft.apply(file, in: roster, at: WallTime.now().seconds, since: since)
+            try forced.apply(forcing, in: roster, at: WallTime.now().seconds, since: since)
+            if let since, forced != draft {
+                Console.note(
+                    "(Some days since \(since) keep their own rates or prices, which this file "
+                        + "does not change from today's. To replace those too, pass --force.)")
+            }
             guard !file.hasPayment, PaymentPlan(latestOf: draft.payment)?.gateways.isEmpty == false
             else { return }
             Console.note(

@@ -56,11 +56,17 @@ enum FleetStatementCommand: Command {
                 "(\(Figures.units(totals.unpaidMilliunits)) units and \(tokenCount) tokens are "
                     + "left out, and stay in the books. unpaid.csv says why.)")
         }
+        if !totals.unmatchedPrices.isEmpty {
+            Console.note(
+                "(No tokens were billed at the price of "
+                    + totals.unmatchedPrices.joined(separator: ", ")
+                    + ", and some at that of *. Check the models' names in invoice-lines.csv.)")
+        }
         if totals.unmeteredCount > 0 {
             Console.note(
                 "(Work was done for \(counted(totals.unmeteredCount, "customer")) without tokens "
-                    + "to bill. Unless those requests failed, upgrade the gateway and import its "
-                    + "export.)")
+                    + "to bill. Unless those requests failed, import a new export of the gateway. "
+                    + "An older release exports no tokens.)")
         }
         guard doubts.isEmpty || totals.isEmpty else {
             throw CommandError(

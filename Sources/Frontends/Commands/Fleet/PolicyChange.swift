@@ -36,6 +36,7 @@ extension PolicyDraft {
             ("rate", payment.flatMap(Self.rate)),
             ("requests from", payment?.servesOnlyGateways == true ? "gateways" : "all members"),
         ]
+        all.append(("prices from", payment?.details?.priceLists.last.map { "\($0.from)" }))
         for price in payment?.prices(on: .last) ?? [] {
             let amounts = [price.input, price.cachedInput, price.output].map(Money.text(ofRate:))
             all.append(

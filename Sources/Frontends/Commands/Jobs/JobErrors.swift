@@ -43,7 +43,7 @@ extension JobPeers {
         let allow =
             "A node's owner can allow your jobs with "
             + "\(Installation.command(setting: "--jobs \(publisher)")), or with --jobs fleet or "
-            + "--jobs any."
+            + "--jobs any. A policy with only_gateways allows only its gateways."
         return switch refusal {
         case .forbidden: "No node allows this job. " + allow
         case .unsupported, .missingModel:

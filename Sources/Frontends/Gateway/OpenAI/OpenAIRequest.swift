@@ -137,9 +137,9 @@ extension OpenAI {
         if let count = try fields.integer("best_of", in: 1 ... .max), count != request.answerCount {
             throw .unsupported("best_of", "request 'n' completions and choose one")
         }
-        // Zero tokens requests only the echo. One token is still generated, then discarded.
+        // Zero tokens requests only the echo.
         let count = try fields.ceiling("max_tokens", least: 0) ?? usualTokenCount
-        request.maximumTokenCount = max(1, count)
+        request.maximumTokenCount = count
         request.form = try form(fields)
         let echoes = try fields.bool("echo") ?? false
         let likelihoodCount = try fields.integer("logprobs", in: 0...Limits.likelihoodCount)
