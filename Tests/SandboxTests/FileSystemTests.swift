@@ -47,6 +47,7 @@ import Workloads
                 case 'm':
                     show("absent"), show("later"), put("later", "w", ""), put("dir/x", "w", "");
                     return count > 2;
+                case 'l': return !readdir(opendir("."));
                 case 'b': return ftruncate(open("big", O_WRONLY | O_CREAT), atoi(words[2]));
                 case 'n':
                     for (int index = 0; index < atoi(words[2]); index++)
@@ -95,10 +96,11 @@ import Workloads
         #expect(try run(task).files.entries.map(\.path).contains("own"))
     }
 
-    @Test func `paths that stay missing are reported, whether or not the program fails`() throws {
+    @Test func `paths that were missing are reported, whether or not the program fails`() throws {
         for task in [try guest("missing"), try guest("missing", "fails")] {
-            #expect(try run(task).missingPaths == ["dir", "absent"])
+            #expect(try run(task).missingPaths == ["dir", "later", "absent"])
         }
+        #expect(try run(guest("list")).missingPaths == ["."])
     }
 
     @Test func `a full file system ends the task, since programs ignore write errors`() throws {

@@ -209,5 +209,16 @@ private func hasEnded(_ process: pid_t) -> Bool {
         try activator.wait(for: "Listening")
         let socketOnly = SandboxRuntime(directory: directory.path, socketPath: socket)
         #expect(try vector.result(on: workload(socketOnly)) == expected)
+        // One sandbox serves many tasks, and another takes over once it has exited.
+        let worker = workload(socketOnly)
+        for _ in 0..<20 { #expect(try vector.result(on: worker) == expected) }
+        let ids = activator.output.split(separator: " as PID ").dropFirst().map {
+            $0.prefix(while: \.isNumber)
+        }
+        #expect(ids.count < 20)
+        try eventually(within: .minutes(2)) {
+            ids.allSatisfy { Files.linkTarget("/proc/\($0)/exe") == nil }
+        }
+        #expect(try vector.result(on: worker) == expected)
     }
 }

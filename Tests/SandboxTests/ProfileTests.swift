@@ -38,6 +38,21 @@ import Workloads
         #expect(try task.result() == TaskResult(status: 0x200, work: 5 * fuel))
     }
 
+    /// Go's linker writes up to 100,000.
+    @Test func `very many data segments fill the memory in their order, or trap`() throws {
+        var (random, expected) = (SeededRandom(seed: 1), [UInt8](repeating: 0, count: 65_000))
+        let segments = (0..<99_000).map { _ in
+            let (address, text) = (70 + random.below(64_000), "\(random.below(100))")
+            expected.replaceSubrange(address..<address + text.count, with: text.utf8)
+            return "(data (i32.const \(address)) \"\(text)\")"
+        }
+        #expect(try task(write(65_000), fields: segments.joined()).result().output == expected)
+        for address in [65_537, -1] {
+            let fields = segments.prefix(100).joined() + "(data (i32.const \(address)) \"\")"
+            #expect(try task("", fields: fields).result().status == 0x102)
+        }
+    }
+
     @Test func `arithmetic yields canonical NaNs`() throws {
         let (zero, wide) = ("(f32.load (i32.const 100))", "(f64.load (i32.const 100))")
         let task = try task(

@@ -2,7 +2,9 @@ import Glibc
 import Platform
 
 /// A stream socket to a new `bored-sandbox` process, which ends when the socket closes.
-struct SandboxConnection: ~Copyable {
+final class SandboxConnection: Sendable {
+    /// The socket through which systemd started the sandbox, or nil for a child process.
+    let socketPath: String?
     private let socket: Descriptor
     /// The ID of the sandbox's process, if this process started it and has to reap it.
     private let child: pid_t?
@@ -12,7 +14,7 @@ struct SandboxConnection: ~Copyable {
     init(to runtime: SandboxRuntime) throws(SystemError) {
         if let path = runtime.socketPath, let socket = try? Self.connect(to: path) {
             self.socket = socket
-            child = nil
+            (child, socketPath) = (nil, path)
             return
         }
         var ends: [CInt] = [-1, -1]
@@ -24,7 +26,7 @@ struct SandboxConnection: ~Copyable {
         let near = try Descriptor(ends[0], "socketpair")
         let child = try Self.spawn(runtime.directory + "/bored-sandbox", input: ends[1])
         socket = near
-        self.child = child
+        (self.child, socketPath) = (child, nil)
     }
 
     deinit {

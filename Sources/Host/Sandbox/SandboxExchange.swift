@@ -72,21 +72,32 @@ extension SandboxRuntime {
     private func serve(
         _ request: SandboxRequest, cpuTime: Interval, order: @escaping () -> SandboxOrder
     ) throws(SandboxFailure) -> SandboxReply {
+        func ask(_ connection: SandboxConnection) throws(SandboxFailure) -> SandboxReply {
+            var exchange = SandboxExchange(
+                connection: connection, order: order, timeLeft: .hours(1) + cpuTime * 10)
+            try exchange.send(request, cpuTime: cpuTime)
+            let reply = try exchange.receiveReply(to: request)
+            IdleSandboxes.shared.add(connection)
+            return reply
+        }
+        if let idle = IdleSandboxes.shared.take(at: socketPath) {
+            do { return try ask(idle) } catch {
+                guard case .gaveUp(SandboxExchange.exitReason) = error else { throw error }
+            }
+        }
         let connection: SandboxConnection
         do {
             connection = try SandboxConnection(to: self)
         } catch {
             throw .gaveUp("the sandbox cannot be started: \(error.reason)")
         }
-        var exchange = SandboxExchange(
-            connection: connection, order: order, timeLeft: .hours(1) + cpuTime * 10)
-        try exchange.send(request, cpuTime: cpuTime)
-        return try exchange.receiveReply(to: request)
+        return try ask(connection)
     }
 }
 
 /// One request to a `bored-sandbox` process and its reply, laid out as in that program's sandbox.h.
 private struct SandboxExchange: ~Copyable {
+    static let exitReason = "the sandbox exited without a result"
     private static let version = Array("bored-j2".utf8)
     private static let gaveUpStatus: UInt64 = 0xFF00
     private static let logByteCount = 8 * 1_024
@@ -153,7 +164,7 @@ private struct SandboxExchange: ~Copyable {
             try passOrderOn()
             try countTime()
             guard let count = connection.receive(into: &bytes, from: filledCount) else {
-                throw .gaveUp("the sandbox exited without a result")
+                throw .gaveUp(Self.exitReason)
             }
             filledCount += count
         }

@@ -129,7 +129,7 @@ const char *take_missing_path(void) {
         const char *name = missing_paths[--missing_count];
         place found;
         if (resolve(root, (span){(const uint8_t *)name, strlen(name)}, true, &found)
-            || !found.target || found.target->is_stand_in)
+            || !found.target || found.target->type != type_directory || found.target == root)
             return name;
     }
     return NULL;

@@ -196,28 +196,8 @@ static void check_imports(const void *module) {
     }
 }
 
-static size_t read_number(span module, size_t *at) {
-    size_t number = 0;
-    for (int shift = 0, more = 1; more && shift < 35 && *at < module.size; shift += 7) {
-        number |= (size_t)(module.bytes[*at] & 0x7F) << shift;
-        more = module.bytes[(*at)++] & 0x80;
-    }
-    return number;
-}
-
-// The contents of a module's section, which are empty if it has none.
-static span find_section(span module, uint8_t kind) {
-    for (size_t at = 8; at < module.size;) {
-        bool is_wanted = module.bytes[at++] == kind;
-        size_t size = read_number(module, &at);
-        if (is_wanted && size <= module.size - at) return (span){module.bytes + at, size};
-        at += size;
-    }
-    return (span){0};
-}
-
-// Whether a module's code is small enough to optimize. With fuel, the optimizer takes about a
-// minute for the smallest Go program.
+// Whether a module's code is small enough to optimize. With fuel, the optimizer is slow on large
+// functions.
 static bool is_worth_optimizing(span module) {
     return find_section(module, section_code).size <= optimized_size_maximum;
 }
@@ -242,6 +222,7 @@ static _Noreturn void compile(void *engine) {
     span source = task.parts[part_code];
     void *module, *error = wasmtime_module_validate(engine, source.bytes, source.size);
     if (error || find_section(source, section_start).size) refuse_module(error);
+    source = merge_data_segments(source);
     if (wasmtime_module_new(engine, source.bytes, source.size, &module))
         give_up("Wasmtime cannot compile the module, or may not create executable memory");
     check_imports(module);

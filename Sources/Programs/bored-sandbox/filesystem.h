@@ -15,8 +15,6 @@ typedef struct node {
     uint8_t type, device;
     // Whether the bytes are the node's own, which they are from the first change on.
     bool is_changed;
-    // Whether a call created this file that would have kept the contents of an existing one.
-    bool is_stand_in;
     uint32_t link_count, open_count;
     uint64_t number, access_time, modification_time;
     // A file's contents, or a symbolic link's target.

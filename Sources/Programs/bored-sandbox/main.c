@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { channel = STDIN_FILENO, watch_milliseconds = 100 };
+enum { channel = STDIN_FILENO, watch_milliseconds = 100, idle_milliseconds = 5000 };
 
 // Exits if `bored` closes the socket first.
 static void receive(void *bytes, size_t size) {
@@ -49,7 +49,8 @@ static void close_from(int first) {
     for (long number = first, end = sysconf(_SC_OPEN_MAX); number < end; number++) close(number);
 }
 
-static void read_request(void) {
+// Returns the size of the mapping that holds the request's parts.
+static size_t read_request(void) {
     request *header = &task.request;
     receive(&header->version, sizeof header->version);
     if (header->version != EXCHANGE_VERSION)
@@ -63,13 +64,26 @@ static void read_request(void) {
         size += header->sizes[part];
     }
     task.output_capacity = header->is_compilation ? code_size_maximum : blob_size_maximum;
-    uint8_t *bytes = malloc(size + 1);
+    // Unlike freed memory, an unmapped page leaves nothing for the next child to read.
+    uint8_t *bytes = mmap(NULL, size + 1, PROT_READ | PROT_WRITE,
+        MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
     task.result = mmap(NULL, sizeof(shared_result) + task.output_capacity, PROT_READ | PROT_WRITE,
         MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (!bytes || task.result == MAP_FAILED) refuse(out_of_memory);
+    if (bytes == MAP_FAILED || task.result == MAP_FAILED) refuse(out_of_memory);
     receive(bytes, size);
     for (int part = 0; part < part_count; bytes += header->sizes[part++])
         task.parts[part] = (span){bytes, header->sizes[part]};
+    return size + 1;
+}
+
+// Whether another request begins soon. Orders that came too late for the last task are skipped.
+static bool awaits_request(void) {
+    for (char next;; receive(&next, 1)) {
+        if (poll(&(struct pollfd){channel, POLLIN, 0}, 1, idle_milliseconds) != 1
+            || recv(channel, &next, 1, MSG_PEEK) != 1)
+            return false;
+        if (next != 'p' && next != 'r') return true;
+    }
 }
 
 static _Noreturn void become_child(pid_t supervisor) {
@@ -157,11 +171,15 @@ int main(int count, char **words) {
     sigemptyset(&blocked);
     sigaddset(&blocked, SIGCHLD);
     sigprocmask(SIG_SETMASK, &blocked, NULL);
-    read_request();
     int exits = signalfd(-1, &blocked, SFD_NONBLOCK);
-    pid_t supervisor = getpid(), child = exits < 0 ? -1 : fork();
-    if (child < 0) refuse("the computer cannot start another process");
-    if (child == 0) become_child(supervisor);
-    send_result(supervise(child, exits));
+    do {
+        size_t size = read_request();
+        pid_t supervisor = getpid(), child = exits < 0 ? -1 : fork();
+        if (child < 0) refuse("the computer cannot start another process");
+        if (child == 0) become_child(supervisor);
+        send_result(supervise(child, exits));
+        munmap((void *)task.parts[0].bytes, size);
+        munmap(task.result, sizeof(shared_result) + task.output_capacity);
+    } while (awaits_request());
     return 0;
 }

@@ -4,7 +4,8 @@
 // Its standard input is a stream socket to `bored`, which sends a request, and then single bytes
 // that pause and resume the task. Closing the socket ends the task. The first process, the
 // supervisor, only copies bytes and watches its child. The child has no descriptors: it confines
-// itself, does the work, and leaves the result in shared memory.
+// itself, does the work, and leaves the result in shared memory. After the reply, the supervisor
+// unmaps the task's data and waits a few seconds for another request, which gets a new child.
 #ifndef BORED_SANDBOX_H
 #define BORED_SANDBOX_H
 
@@ -105,6 +106,14 @@ extern const char out_of_memory[];
 bool confine(uint64_t memory_size);
 // Tries forbidden system calls in confined processes, and prints what happens to each.
 int check_confinement(void);
+
+// module.c: reads an unsigned LEB128 number, and moves `at` past it.
+size_t read_number(span bytes, size_t *at);
+// The contents of a module's section, which are empty if it has none.
+span find_section(span module, uint8_t kind);
+// Returns a valid module's equivalent with one data segment, if it has many. Wasmtime compiles code
+// for each, and Go's tens of thousands would take gigabytes.
+span merge_data_segments(span module);
 
 // engine.c: loads Wasmtime, confines this process and serves the request.
 _Noreturn void serve_request(void);

@@ -228,6 +228,9 @@ static uint32_t fd_readdir(const uint64_t *a) {
     if (directory->type != type_directory) return error_notdir;
     uint8_t *buffer = guest(a[1], a[2]);
     if (!buffer) return error_fault;
+    const entry *shown = directory->first;
+    while (shown && shown->is_hidden) shown = shown->next;
+    if (directory == root && !shown) note_missing_path((span){(const uint8_t *)".", 1});
     size_t used = 0;
     for (uint64_t count = 1; count <= 2 && directory->parent; count++)
         if (count > a[3])

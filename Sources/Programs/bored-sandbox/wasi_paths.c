@@ -68,10 +68,8 @@ static uint32_t path_open(const uint64_t *a) {
     if (!guest(a[8], 4)) return error_fault;
     if (!has_free_descriptor()) return error_mfile;
     node *target = found.target ?: add(&found, new_node(type_file));
-    if (!found.target && !(a[4] & (open_truncate | open_exclusive))) {
-        target->is_stand_in = true;
+    if (!found.target && !(a[4] & (open_truncate | open_exclusive)))
         noting(error_noent, a[0], a + 2, false);
-    }
     if (a[4] & open_truncate && target->type == type_file) resize_node(target, 0);
     return put32(a[8], open_descriptor(target, a[5], a[7] & 31));
 }
