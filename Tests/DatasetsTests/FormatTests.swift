@@ -135,6 +135,11 @@ struct FormatTests {
         let (model, record) = (try TestModel(), #"{"text": "Hi", "label": 1}"#)
         #expect(model.refusal(of: record.utf8).contains("'label' looks like content"))
         #expect(try model.read(record, format: .text).examples.count == 1)
+        for record in [
+            #"{"text": "Hi", "sentiment": "good"}"#,
+            #"{"question": "Hi", "A": "cat", "B": "dog", "answer": "B"}"#,
+            #"{"Question": "Hi", "Complex_CoT": "Hm", "Response": "Yes"}"#,
+        ] { #expect(model.refusal(of: record.utf8).contains("looks like content")) }
     }
 
     @Test func `the nulls with which a table pads tools and calls are not learned`() throws {
@@ -203,6 +208,8 @@ struct FormatTests {
         (#"{"prompt": "a", "completion": "b", "image": "cat.png"}"#, "has an image"),
         (#"{"prompt": "a", "chosen": "b", "rejected": "c"}"#, "preference data"),
         (#"{"prompt": "a", "completion": "b", "label": false}"#, "preference data"),
+        (#"{"prompt": "a", "completion": "b", "kto_tag": false}"#, "preference data"),
+        (#"{"prompt": "<|im_start|>user", "completion": "b"}"#, "already has a chat template"),
         (#"{"prompt": "a"}"#, "'completion' is missing or empty."),
         (#"{"prompt": "a", "completion": {"b": 1}}"#, "'completion' is an object."),
         (#"{"instruction": "a", "output": null, "text": "a"}"#, "'output' is missing or empty."),

@@ -108,6 +108,27 @@ struct JobFilesTests {
         #expect(!Files.isDirectory(folder + "/none"))
     }
 
+    @Test func `values that would reach a program as something else stop the job`() throws {
+        for (table, line, words) in [
+            ("a.fq,b.fq\nc.fq,d.fq", "'{1}' '{2}' :::: t.csv", "first row must name"),
+            ("a;b\n0,5;1", "'{a}' :::: t.csv", "decimal point"),
+            ("a,b\n\"1,000.5\",1", "'{a}' :::: t.csv", "decimal point"),
+            ("a,b\nx,1\ny,2\nTotal,3", "'{a}' :::: t.csv", "totals"),
+            ("a,b\nK,s\n1,2\n3,4", "'{a}' :::: t.csv", "units"),
+            ("a\n\nb", ":::: t.txt :::+ 1 2", "Line 2 of t.txt"), ("a", "< t.txt", "--input -"),
+            ("", "-- ::: 1 --alone", "--alone would be"), ("", "--each 1-10,000", "thousands"),
+            ("", "--each 08-11 'f{}'", "leading zeros"),
+        ] {
+            for name in ["t.csv", "t.txt"] { try write(table, to: name) }
+            let run = try shell("run --output none " + line)
+            #expect(run.code != 0 && run.output.contains(words), "\(line): \(run.output)")
+        }
+        #expect(try results(#"::: "$(seq 2)""#) == ["[1]", "[2]"])
+        #expect(try results(":::: - < data/a.txt", in: "redirected") == ["[A]"])
+        try write(#"{"x": -Infinity}"#, to: "t.jsonl")
+        #expect(try results("'x{x}' :::: t.jsonl", in: "infinite") == ["[x-inf]"])
+    }
+
     @Test func `tasks get their files, and leave files and warnings`() throws {
         let line =
             "--file {} --file all=data/b.txt '<{}' '<all' '>made/../{/}' '>{/}' '!hm' "

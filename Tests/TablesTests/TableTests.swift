@@ -34,6 +34,15 @@ struct TableTests {
         return rows
     }
 
+    @Test(arguments: [("rating,title\n9.3,Up", true), ("ham,Hello\nspam,Win", false)])
+    func `a header is noticed where none is expected`(text: String, isHeader: Bool) throws {
+        var hints = TableReader.Hints()
+        hints.hasHeader = false
+        var table = try TableReader("t.csv", hints: hints, bytes: Array(text.utf8))
+        _ = try table.next()
+        #expect(try table.next()?.hidesOthers == isHeader)
+    }
+
     @Test(arguments: [1, 7, 1 << 16])
     func `Python's files give its rows, wherever the window ends`(partSize: Int) throws {
         let vectors = try VectorFiles.load(Vectors.self, "tables.json")

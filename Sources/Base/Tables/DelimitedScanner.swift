@@ -20,6 +20,8 @@ struct DelimitedScanner: RowScanner {
     private var header: [ArraySlice<UInt8>]?
     /// Whether a space follows each separator of the header, and so is not part of any cell.
     private var isSpaced = false
+    /// Whether the last row was the first of a file without a header, and had only short words.
+    private var followsWords = false
 
     /// - Parameter start: The start of the file, whose first line shows the separator of CSV.
     init(start: [UInt8], isTSV: Bool, hasHeader: Bool) {
@@ -51,7 +53,20 @@ struct DelimitedScanner: RowScanner {
                 }
                 let strings = cells.compactMap { String(validating: $0, as: UTF8.self) }
                 guard strings.count == cells.count else { throw .notUTF8 }
+                if exchange(&followsWords, with: false),
+                    strings.contains(where: { Double($0) != nil })
+                {
+                    row.hidesOthers = true
+                    throw RowProblem(
+                        "The row has a number, and the first looks like a header.",
+                        "Give columns by name, and add a header if there is none.")
+                }
                 if names == nil {
+                    followsWords =
+                        !hasHeader
+                        && strings.allSatisfy {
+                            (1...40).contains($0.utf8.count) && Double($0) == nil
+                        }
                     // pandas numbers the columns that have no names, after its index.
                     let numbers = strings.dropFirst(strings[0].isEmpty ? 1 : 0)
                     let isNumbered = numbers.elementsEqual((0..<numbers.count).map(String.init))

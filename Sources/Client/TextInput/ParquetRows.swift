@@ -68,7 +68,7 @@ final class ParquetRows {
             case 127:
                 throw TableError(
                     "\(path) is a Parquet file, which needs Python's pyarrow. Install it with: "
-                        + "python3 -m pip install pyarrow")
+                        + "python3 -m venv venv && . venv/bin/activate && pip install pyarrow")
             default:
                 let last = errors.split(separator: UInt8(ascii: "\n")).last ?? []
                 let reason = ControlCharacters.escaped(String(decoding: last, as: UTF8.self))

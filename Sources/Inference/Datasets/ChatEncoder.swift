@@ -30,6 +30,14 @@ struct ChatEncoder {
             let example = TrainingExample(ids: turn.ids, targets: [turn.start..<turn.ids.count])
             return ([example], spells ? [.controlTokens] : [])
         }
+        if let start = chat.plain?.prompt.prefix(64), model.spellsControlToken(String(start)),
+            try model.encode(String(start), mark: DatasetModel.marks[0]).first.map(model.isControl)
+                == true
+        {
+            throw Problem(
+                "The prompt already has a chat template, which would be applied again.",
+                "Remove its control tokens, or join it with the response as 'text'.")
+        }
         var rendering = ChatRendering(chat, model: model)
         let examples = try examples(&rendering)
         return (examples, rendering.remarks.union(examples.count > 1 ? [.split] : []))

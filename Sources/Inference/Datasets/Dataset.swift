@@ -45,6 +45,7 @@ public struct Dataset: Sendable {
         public var hints: TableReader.Hints {
             var hints = TableReader.Hints(format: format == .plain ? .plain : nil)
             hints.knownColumns = RecordReader.knownNames + columns.map { $0.column.lowercased() }
+            hints.hasHeader = columns.isEmpty || columns.contains { UInt($0.column) == nil }
             hints.startsRow = MessageReader.isMessage
             return hints
         }

@@ -36,7 +36,7 @@ struct DatasetBuilder {
                 var reader = try RecordReader(record, columns: options.columns)
                 let (format, sample) = try reader.read(as: options.format)
                 try add(sample, format: format, line: row.line)
-                if options.format == nil { unused = reader.ignoredContentName }
+                if options.format == nil { unused = reader.ignoredContentName(beside: format) }
                 for name in reader.ignoredNames
                 where ignoredNames.count < Limits.namedIgnoredFieldCount
                     && !ignoredNames.contains(name)

@@ -139,7 +139,8 @@ enum MessageReader {
         for part in parts {
             switch part["type"]?.string ?? "text" {
             case "text", "input_text", "output_text", "refusal":
-                let text = part.given("text") ?? part.given("refusal") ?? part
+                let text =
+                    part.given("text") ?? part.given("refusal") ?? part.given("value") ?? part
                 guard let text = text.string else { throw wrong }
                 texts.append(text)
             case let type where ["image", "audio", "video", "file"].contains(where: type.holds):

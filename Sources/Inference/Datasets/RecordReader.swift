@@ -30,8 +30,15 @@ struct RecordReader {
             "question", "input", "context", "contexts", "passage", "document", "article", "schema",
             "choices", "options", "label", "summary", "target", "solution", "reasoning",
             "rationale",
-            "explanation", "thinking",
+            "explanation", "thinking", "thought", "cot", "complex_cot", "a", "opa", "option_a",
+            "choice_a", "option1", "choice1", "endings",
         ]
+    /// Fields that are the target if they stand beside a lone text.
+    private static let labelNames = [
+        "labels", "label_text", "sentiment", "category", "class", "intent", "emotion", "code",
+        "sql",
+        "translation",
+    ]
 
     private let record: JSONValue
     /// The fields that are not null and have not been read yet.
@@ -69,12 +76,13 @@ struct RecordReader {
 
     /// One of those that looks like content, by its name or as a long text. Data sets often add a
     /// `text` or a `prompt` that repeats the other fields.
-    var ignoredContentName: String? {
+    func ignoredContentName(beside format: DatasetFormat) -> String? {
         fields.first { name, value in
             guard name != "text", name != "prompt", value.string?.isBlank != true,
                 value != .array([]), value.number?.isNaN != true
             else { return false }
             return Self.contentNames.contains(name)
+                || format == .text && Self.labelNames.contains(name)
                 || value.string?.utf8.count(where: isSpace) ?? 0 >= 15
         }?.name
     }
@@ -192,7 +200,8 @@ struct RecordReader {
         }
         guard !isForced else { return }
         let isRated = field(["label"])?.value.bool != nil && field(["completion"]) != nil
-        guard !isRated, field(["rejected", "rejected_response", "non_preferred_output"]) == nil
+        guard !isRated,
+            field(["kto_tag", "rejected", "rejected_response", "non_preferred_output"]) == nil
         else {
             throw Problem(
                 "The example is preference data, which is not supported.",

@@ -12,6 +12,10 @@ public struct JobParameters: Sendable {
         /// The names of a table's columns, and nil for each other list.
         var names: [String?]
         var rows: [[String]]
+        /// Whether the names are the first row of CSV or TSV, which may really be values.
+        var hasHeader = false
+        /// Where a file of lines has a blank one between two values.
+        var gap: String?
     }
 
     /// The words that start a list of values or of files. Those with a plus link it to the last.
@@ -19,6 +23,8 @@ public struct JobParameters: Sendable {
 
     private var sources: [Source] = []
     public private(set) var count = 1
+    /// The first row of each CSV or TSV file.
+    private(set) var headers: [[String]] = []
 
     /// Reads the words of a command line from its first separator on.
     public init(_ words: ArraySlice<String>) throws(DataError) {
@@ -29,7 +35,8 @@ public struct JobParameters: Sendable {
             guard !items.isEmpty else { throw DataError("\(separator) needs something after it.") }
             let added =
                 separator.hasPrefix("::::")
-                ? try items.map(Self.read) : [Source(names: [nil], rows: items.map { [$0] })]
+                ? try items.map(Self.read) : [Self.list(items)]
+            headers += added.filter(\.hasHeader).map { $0.names.compactMap(\.self) }
             for source in added { try add(source, isLinked: separator.hasSuffix("+")) }
         }
         for source in sources {
@@ -43,6 +50,10 @@ public struct JobParameters: Sendable {
 
     private mutating func add(_ source: Source, isLinked: Bool) throws(DataError) {
         guard isLinked, let last = sources.popLast() else { return sources.append(source) }
+        if let gap = last.gap ?? source.gap {
+            throw DataError(
+                "\(gap) is blank, which would shift the pairs. Fill it in or remove it.")
+        }
         guard last.rows.count == source.rows.count else {
             throw DataError(
                 "Linked lists must be equally long, but have \(last.rows.count) and "
@@ -52,13 +63,23 @@ public struct JobParameters: Sendable {
             Source(names: last.names + source.names, rows: zip(last.rows, source.rows).map(+)))
     }
 
+    /// A word with line breaks, as from `"$(seq 3)"`, is a value for each line.
+    private static func list(_ words: ArraySlice<String>) -> Source {
+        let lines = words.flatMap { $0.split(separator: "\n", omittingEmptySubsequences: false) }
+        return Source(names: [nil], rows: lines.map { [String($0)] })
+    }
+
     private static func read(_ path: String) throws(DataError) -> Source {
         var (source, byteCount) = (Source(names: [nil], rows: []), 0)
         do throws(TableError) {
             // A line that looks like JSON may be just a value, so only the name makes a table.
             let hints = TableReader.Hints(format: TableFormat(fileName: path) ?? .plain)
             var table = try TableReader(path: path, hints: hints)
+            source.hasHeader = [.csv, .tsv].contains(table.format)
             while let row = try table.next() {
+                if table.format == .plain, source.gap == nil, row.line > source.rows.count + 1 {
+                    source.gap = "Line \(source.rows.count + 1) of \(path)"
+                }
                 if source.rows.isEmpty, let first = try? row.value.get().object {
                     source.names = first.keys
                 }
@@ -85,6 +106,9 @@ public struct JobParameters: Sendable {
         {
             source = Source(names: source.names.dropLast(), rows: source.rows.map { $0.dropLast() })
         }
+        if source.hasHeader, let doubt = SpreadsheetHabits.doubt(about: source.rows) {
+            throw DataError("\(path) \(doubt) To pass it as it is, write the table as JSON Lines.")
+        }
         return source
     }
 
@@ -96,6 +120,11 @@ public struct JobParameters: Sendable {
         }
         return try names.map { name throws(RowProblem) in
             let value = name.map { row[$0] ?? .null } ?? row
+            if let number = value.number, !number.isFinite { return "\(number)" }
+            if value.object?.keys == ["bytes"], value["bytes"]?.integer != nil {
+                throw RowProblem(
+                    "A value is binary data.", "Write it as text, or remove its column.")
+            }
             let text = value == .null ? "" : value.string ?? JSONText.of(value)
             // An integer beyond 64 bits, such as a seed, has been rounded to a Double's digits.
             if case .number(let number) = value, abs(number) >= 0x1p63, text.utf8.count > 18 {

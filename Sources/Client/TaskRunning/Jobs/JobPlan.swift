@@ -85,7 +85,7 @@ public struct JobPlan {
             guard ownInput != nil || !ownFiles.isEmpty else { return }
             throw DataError(
                 "With --steps, --input and --file are the same for all steps. Remove {#}.")
-        case .values:
+        case .values(let all):
             let columns = names.compactMap { $0.map { "{\($0)}" } }.prefix(12).joined(
                 separator: " ")
             if let name = (users + ownFiles).flatMap(\.unknownNames).first {
@@ -93,8 +93,10 @@ public struct JobPlan {
                 throw DataError("The tasks have no value {\(name)}. They have \(known).")
             }
             // The first row of a table without a header would be lost.
+            let named = Set((users + ownFiles).flatMap(\.usedNames).filter { Int($0) == nil })
             guard !columns.isEmpty,
-                appendsValues || names.contains(where: { Double($0 ?? "") ?? 1 != 1 })
+                appendsValues || all.headers.contains(where: named.isDisjoint)
+                    || names.contains(where: { Double($0 ?? "") ?? 1 != 1 })
             else { return }
             throw DataError(
                 "Use the table's columns in the arguments, as in \(columns). In CSV and TSV, the "
@@ -198,7 +200,8 @@ public struct JobPlan {
         // The guest's C library drops the slash that starts a path.
         let paths = result.missingPaths.map { named.contains("/" + $0) ? "/" + $0 : $0 }
         return paths.first { path in
-            (!path.hasPrefix("/") || named.contains(path)) && Files.owner(of: path) != nil
+            if path == "." { return Files.list(".").contains { $0 != Files.name(of: output) } }
+            return (!path.hasPrefix("/") || named.contains(path)) && Files.owner(of: path) != nil
                 && Files.realPath(path) != Files.realPath(output) && !isGiven(path, index: index)
         }
     }

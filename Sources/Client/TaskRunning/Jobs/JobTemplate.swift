@@ -17,6 +17,8 @@ public struct JobTemplate: Sendable {
     private var parts: [Part] = []
     /// What stands in braces and looks like a value's name or number, although there is none such.
     public private(set) var unknownNames: [String] = []
+    /// The columns that the word refers to by name.
+    private(set) var usedNames: [String] = []
 
     /// - Parameter names: One for each of a task's values. Nil to take the word as it is.
     public init(_ word: String, names: [String?]?) {
@@ -36,12 +38,16 @@ public struct JobTemplate: Sendable {
     private mutating func part(_ inside: String, _ names: [String?]) -> Part? {
         if inside == "#" { return .number }
         guard !names.isEmpty else { return nil }
-        if let column = names.firstIndex(of: inside) { return .value(column, modifier: "") }
+        if let column = names.firstIndex(of: inside) {
+            usedNames.append(inside)
+            return .value(column, modifier: "")
+        }
         let modifier = Self.modifiers.first(where: inside.hasSuffix) ?? ""
         let name = String(inside.dropLast(modifier.count))
         if name.isEmpty { return .value(nil, modifier: modifier) }
         let position = UInt16(name).map { Int($0) - 1 }
         if let column = names.firstIndex(of: name) ?? position, names.indices.contains(column) {
+            usedNames.append(name)
             return .value(column, modifier: modifier)
         }
         // Python's format strings put a format after the name.

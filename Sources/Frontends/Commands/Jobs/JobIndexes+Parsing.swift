@@ -13,6 +13,13 @@ extension JobIndexes {
                     "--each takes numbers up to \(UInt32.max) and rising ranges, such as "
                         + "1,5,10-20, not '\(part)'.")
             }
+            guard
+                words[0].count != 3 || words[0].first != "0" || text.hasPrefix("00")
+                    || ends[0] > ranges.last?.upperBound ?? -1
+            else {
+                throw UsageError(
+                    "--each takes numbers without thousands separators, as in 1-10000.")
+            }
             ranges.append(ends[0]...ends[ends.count - 1])
         }
         self.init(ranges)

@@ -18,10 +18,15 @@ extension JobPlan {
         (words.files, words.variables) = (settings.list("file"), try Self.variables(settings))
         let mode = try Self.mode(settings, values: operands.dropFirst(words.arguments.count))
         let (path, limits) = (settings.operands[0], try Self.limits(settings))
+        let readsValues = operands.drop { !$0.hasPrefix("::::") }.contains {
+            ["-", "/dev/stdin"].contains($0)
+        }
+        if !isOlder { try Self.checkPadding(of: settings.string("each") ?? "", in: words) }
         // `--each` and `--steps` leave a pipe to the shell loop that may be reading it.
-        if case .values = mode, words.input == nil, path != "-", Self.isPipeFilled {
+        if case .values = mode, words.input == nil, path != "-", !readsValues, Self.hasStandardInput
+        {
             throw UsageError(
-                "Standard input is a pipe, which no task would get. Add --input - for that, "
+                "Standard input has data, which no task would get. Add --input - for that, "
                     + ":::: - for a task for each line, or < /dev/null to ignore it.")
         }
         let base = WebAssemblyTask(
@@ -39,6 +44,12 @@ extension JobPlan {
     var noun: String { isSequence ? "step" : "task" }
 
     private static func mode(_ settings: Settings, values: ArraySlice<String>) throws -> Mode {
+        let options = JobRunCommand.specification.options.map { "--" + $0.name }
+        if let word = values.first(where: { options.contains(String($0.prefix { $0 != "=" })) }) {
+            throw UsageError(
+                "\(word) would be a task's value, because it follows --. Put it before that, or "
+                    + "list such values in a file after ::::.")
+        }
         let stepCount = try settings.integer("steps", in: 1...Limits.jobTaskCount)
         switch (settings.string("each"), stepCount, values.isEmpty) {
         case (let text?, nil, true): return .each(try JobIndexes(parsing: text))
@@ -47,6 +58,17 @@ extension JobPlan {
         default:
             throw UsageError("bored job run takes only one of --each, --steps and lists after :::.")
         }
+    }
+
+    /// Throws if `--each` has leading zeros, which a name made with `{}` would lack.
+    private static func checkPadding(of list: String, in words: Words) throws(UsageError) {
+        let all = words.arguments + words.files + words.variables + [words.input ?? ""]
+        guard all.contains(where: { $0.contains("{}") }),
+            list.split(whereSeparator: ",- ".contains).contains(where: {
+                $0.count > 1 && $0.first == "0"
+            })
+        else { return }
+        throw UsageError("--each drops leading zeros. To keep them, use ::: $(seq -w 008 011).")
     }
 
     private static func variables(_ settings: Settings) throws(UsageError) -> [String] {
@@ -62,10 +84,14 @@ extension JobPlan {
         }
     }
 
-    /// Whether another program is writing to standard input.
-    private static var isPipeFilled: Bool {
+    /// Whether standard input is a file with bytes left, or a pipe that a program is writing to.
+    private static var hasStandardInput: Bool {
         var (status, input) = (stat(), pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0))
-        return unsafe fstat(STDIN_FILENO, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+        guard unsafe fstat(STDIN_FILENO, &status) == 0 else { return false }
+        if status.st_mode & S_IFMT == S_IFREG {
+            return lseek(STDIN_FILENO, 0, SEEK_CUR) < status.st_size
+        }
+        return unsafe status.st_mode & S_IFMT == S_IFIFO
             && poll(&input, 1, 200) == 1 && input.revents & Int16(POLLIN) != 0
     }
 

@@ -60,6 +60,12 @@ enum RerankCommand: Command {
     private static func rank(_ request: RerankRequest, _ client: SequenceClient) throws -> Ranking {
         let model = client.model
         let inputs = try model.inputs(for: request)
+        let limit = model.weights.tokenCountMaximum
+        if case let count = inputs.count(where: { $0.ids.count >= limit }), count > 0 {
+            Console.note(
+                "(\(counted(count, "document")) reached the model's limit of \(limit) tokens, "
+                    + "beyond which text is ignored)")
+        }
         let pool = model.isWorthSpreading(inputs) ? try client.openPool(isLarge: true) : nil
         var reporter = ProgressReporter(.never)
         defer { reporter.clear() }
