@@ -31,6 +31,7 @@ LINKS = {
     "wifi": Link(20, 100, delay=0.010, loss=0.0025),
     "mobile": Link(10, 50, delay=0.025, loss=0.005),
     "dsl": Link(3, 16, delay=0.012, queue=0.4),
+    "distant": Link(8, 50, delay=0.070),
 }
 BYTES_PER_NUMBER = {"f32": 4, "bf16": 2, "q8": 34 / 32}
 STAGE_COUNT, OUTAGE_SECONDS, COMPETITION_SECONDS = 3, 20, 30

@@ -39,6 +39,21 @@ struct CongestionTests {
         #expect((75...115).contains(estimate))
     }
 
+    /// A small message just before the first flight spoils that round trip's delivery rate.
+    @Test(arguments: [0, 60, 200, 400, 1_000])
+    func `a distant peer gets the whole link within nine round trips`(pause: Int) {
+        var link = AccessLink.cable
+        (link.upKilobits, link.roundTrip) = (8_000, ms(280))
+        let (sender, receivers) = network.home(behind: link)
+        network.send(network.noise(300), from: sender, to: receivers[0], .activation)
+        network.run(for: ms(pause))
+        let upload = Upload(from: sender, to: receivers[0], .activation, in: network)
+        network.run(for: link.roundTrip * 9)
+        let (percents, queue) = measure([upload], at: sender, link, seconds: 3)
+        show("after \(pause) ms: \(percents[0]) %, queue \(queue.milliseconds) ms")
+        #expect(percents[0] >= 88 && queue < ms(30))
+    }
+
     /// A stage that waits for a slower one sends each step into an empty queue.
     @Test(arguments: [AccessLink.dsl, .cable], [80, 120, 250])
     func `steps that almost fill the link keep the queue short`(link: AccessLink, period: Int) {

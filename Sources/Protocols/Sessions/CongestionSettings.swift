@@ -12,6 +12,9 @@ enum CongestionSettings {
     /// The queueing delay that one round trip's growth of the congestion window may add if the link
     /// turns out to be full.
     static let growthDelay = Interval.milliseconds(6)
+    /// From this round-trip time on, `growthDelay` is so small a part of it that slow start has to
+    /// find the whole rate.
+    static let longRoundTrip = Interval.milliseconds(120)
     /// The longest burst of packets that the pacer allows, as a time at the pacing rate.
     static let burstTime = Interval.milliseconds(2)
 

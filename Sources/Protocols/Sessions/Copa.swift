@@ -55,8 +55,15 @@ struct Copa: CongestionController {
 
     func pacingRate(smoothedRoundTrip: Interval) -> Int {
         let rate = smoothedRoundTrip.rate(of: window)
-        guard isInSlowStart else { return max(1, rate + rate / 8) }
-        return max(1, min(2 * rate, peakRate.map { max(rate, $0 + $0 / 4) } ?? .max))
+        // Sending too fast for a whole round trip builds a queue in proportion to its length.
+        let long = Int(CongestionSettings.longRoundTrip.microseconds)
+        func raised(_ rate: Int, byOneIn count: Int) -> Int {
+            rate
+                + (rate / count).scaled(
+                    by: long, over: max(long, Int(smoothedRoundTrip.microseconds)))
+        }
+        guard isInSlowStart else { return max(1, raised(rate, byOneIn: 8)) }
+        return max(1, min(2 * rate, peakRate.map { max(rate, raised($0, byOneIn: 4)) } ?? .max))
     }
 
     func burstByteCount(pacingRate: Int) -> Int {
@@ -85,8 +92,12 @@ struct Copa: CongestionController {
 
     mutating func roundEnded(_ round: Round, share: UplinkShare, at now: Instant) {
         targetDelay = share.targetDelay
+        if round.isLong, peakRate == nil { peakRate = round.burstRate }
         if let rate = round.deliveryRate {
-            peakRate = max(peakRate ?? 0, rate)
+            // A rate that only reflects the sender's pauses would end slow start far too early.
+            if peakRate != nil || !round.isLong || round.isSaturated {
+                peakRate = max(peakRate ?? 0, rate)
+            }
             bandwidthDelayProduct = round.roundTrip.byteCount(at: rate)
         }
         guard !advanceDrain(round, isShared: share.isShared, at: now) else { return }
@@ -104,7 +115,9 @@ struct Copa: CongestionController {
         // If they queue up, the window already sends them faster than the link does.
         let areBurstsQueued = round.isApplicationLimited && round.peakQueueDelay > targetDelay * 2
         if areBurstsQueued, !isInSlowStart, paced != nil { return delivered }
-        return max(delivered, 2 * round.byteCount + Self.packet)
+        // These bytes were sent under the previous window, so doubling them takes two round trips.
+        let factor = isInSlowStart && round.isLong && peakRate != nil ? 4 : 2
+        return max(delivered, factor * round.byteCount + Self.packet)
     }
 
     /// Slow start: doubles the congestion window until it covers the rate at which bursts are

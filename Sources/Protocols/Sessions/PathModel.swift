@@ -16,9 +16,14 @@ struct Round {
     /// if there were too few to tell. A burst arrives at the bottleneck's rate even if the path is
     /// mostly idle.
     var deliveryRate: Int?
+    /// The rate at which the round trip's last burst arrived, if it had one. Unlike the delivery
+    /// rate, it is not lowered by the sender's pauses.
+    var burstRate: Int?
     /// Whether the sender ran out of data while the packets of one round trip were sent or in
     /// flight.
     var isApplicationLimited = false
+
+    var isLong: Bool { roundTrip - queueDelay >= CongestionSettings.longRoundTrip }
 
     /// Whether the bottleneck link, and not the sender, limited a round trip's delivery rate.
     var isSaturated: Bool { queueDelay >= CongestionSettings.saturationDelay }
@@ -38,6 +43,8 @@ struct PathModel {
     private var round = Round()
     private var roundStartedAt = Instant.origin
     private var train = Train()
+    /// The packets that were sent back to back, as far as they have been acknowledged.
+    private var burst = (sentAt: Instant.origin, train: Train())
     private var applicationLimitedRoundCount = 0
 
     /// A packet train for measuring a path's delivery rate: the packets of one round trip that
@@ -85,6 +92,15 @@ struct PathModel {
         round.peakQueueDelay = max(round.peakQueueDelay, delay)
         let arrivedAt = timing.receivedAt ?? timing.sentAt + timing.roundTrip
         let usesPeerClock = timing.receivedAt != nil
+        if timing.sentAt.since(burst.sentAt) < CongestionSettings.burstTime,
+            burst.train.usesPeerClock == usesPeerClock
+        {
+            burst.train.last = arrivedAt
+            burst.train.byteCount += sample.byteCount
+            round.burstRate = burst.train.rate ?? round.burstRate
+        } else {
+            burst = (timing.sentAt, Train(first: arrivedAt, usesPeerClock: usesPeerClock))
+        }
         guard timing.sentAt >= roundStartedAt else {
             if train.usesPeerClock == usesPeerClock {
                 train.last = arrivedAt
