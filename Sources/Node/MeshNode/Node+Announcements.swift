@@ -43,8 +43,13 @@ extension Node {
         guard !isTransient, !isLeaving else { return }
         let lifetime = isFar ? NodeSettings.farAdLifetimeSeconds : NodeSettings.adLifetimeSeconds
         for holding in catalog.advertisableHoldings(isMetered: record.isMetered) {
-            let holderCount = holders(of: holding.model, at: now).expectedHolderCount(
-                of: holding.layers, nodeCountEstimate: kademlia.nodeCountEstimate)
+            let near = holders(of: holding.model, at: now)
+            // This neighborhood may have all the holders, so one of them always publishes.
+            let holderCount =
+                near.isFirstHolder(of: holding.layers)
+                ? 1
+                : near.expectedHolderCount(
+                    of: holding.layers, nodeCountEstimate: kademlia.nodeCountEstimate)
             guard
                 let (sequence, topics) = catalog.advertise(
                     holding.model, expectedHolderCount: holderCount, random: &random)

@@ -21,6 +21,8 @@ extension Node {
         at now: Instant, into outbox: inout Outbox
     ) {
         apply(catalog.add(manifest, pieces: pieces, isServed: isServed, isKept: isKept), at: now)
+        // A model that is served is advertised once its layers are loaded.
+        if !isServed { deadlines.publish = min(deadlines.publish, now + NodeSettings.adGatherTime) }
         settle(at: now, into: &outbox)
     }
 
@@ -330,15 +332,12 @@ extension Node {
                 if catalog.searches.accept(known.manifest) { emit(.storeManifest(known)) }
                 continue
             }
-            let holders = pieceSources(at: now).manifestHolders
+            let holders = pieceSources(at: now).manifestHolders(for: attempt.query)
             let asked = holders + circlePeers(for: nil).filter { !holders.contains($0) }
             pieceCore.findManifest(attempt.query, from: asked, at: now, into: &outgoing)
-            var lookup: LookupID?
-            if case .name(let name) = attempt.query {
-                lookup = kademlia.findAds(
-                    topic: Topic.name(name), wanted: NodeSettings.pieceSourceCount, urgent: true,
-                    at: now, into: &outgoing)
-            }
+            let lookup = kademlia.findAds(
+                topic: attempt.query.topic, wanted: NodeSettings.pieceSourceCount, urgent: true,
+                at: now, into: &outgoing)
             catalog.searches.sent(attempt, lookup: lookup)
         }
     }

@@ -20,7 +20,7 @@ struct ManifestSearches: Sendable {
         var nextTry: Instant
         /// Whether every peer asked in the current attempt to find a model's manifest lacks it.
         var isDenied = false
-        /// The DHT lookup for a model's name that a manifest search is waiting for.
+        /// The DHT lookup that a manifest search is waiting for.
         var lookup: LookupID?
         /// The model that a manifest search has settled on, while its manifest is being stored.
         var found: Digest?
@@ -121,6 +121,14 @@ extension ManifestQuery {
             self = .digest(Digest(raw))
         } else {
             self = .name(text)
+        }
+    }
+
+    /// Where the DHT lists holders of the model.
+    var topic: NodeID {
+        switch self {
+        case .digest(let digest): Topic.layers(of: digest, block: 0)
+        case .name(let name): Topic.name(name)
         }
     }
 

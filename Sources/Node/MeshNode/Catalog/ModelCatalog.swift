@@ -527,7 +527,12 @@ extension ModelCatalog {
                 || random.below(max(expectedHolderCount, 1)) < NodeSettings.advertisersPerLayer
         else { return nil }
         adSequence += 1
-        let topics = Topic.layers(of: holding)
+        var topics = Topic.layers(of: holding)
+        // A search by digest looks under the first block.
+        let first = Topic.layers(of: model, block: 0)
+        if holding.hasAllPieces, expectedHolderCount <= 1, !topics.contains(first) {
+            topics.append(first)
+        }
         // Publishing under the previous topics too overwrites the stale records there.
         let stale = entry.adTopics.filter { !topics.contains($0) }
         models.update(model) { ($0.adTopics, $0.advertised) = (topics, holding) }

@@ -1,5 +1,6 @@
 internal import Gossip
 internal import Identity
+internal import Pieces
 internal import Primitives
 internal import Wire
 
@@ -10,12 +11,17 @@ struct PieceSources {
     let adHolders: AdHolders
     let now: Instant
 
-    /// The peers to ask for a model's manifest: first the holders known only from the DHT, then the
-    /// gossip neighbors that have any model.
-    var manifestHolders: [NodeID] {
+    /// The peers to ask for a model's manifest: first those that are known to hold it, then the
+    /// holders known only from the DHT, then the gossip neighbors that have any model.
+    func manifestHolders(for query: ManifestQuery) -> [NodeID] {
         let near = states.filter { !$0.signed.state.holdings.isEmpty }.map(\.signed.record.id)
         let distant = adHolders.holders.keys.filter { !near.contains($0) }
-        return Array((distant + near).prefix(NodeSettings.manifestAskCount))
+        var likely: [NodeID] = []
+        if case .digest(let model) = query {
+            likely = adHolders.ads(for: model, at: now).map(\.record.id).filter { $0 != own }
+        }
+        let others = (distant + near).filter { !likely.contains($0) }
+        return Array((likely + others).prefix(NodeSettings.manifestAskCount))
     }
 
     /// The nearest peers that have a piece, up to `NodeSettings.pieceSourceCount`.

@@ -31,6 +31,9 @@ package struct AdHolders: Sendable {
         let lifetime = Interval.seconds(
             Int(min(ad.lifetimeSeconds, NodeSettings.adHolderSeconds)))
         known.append(Holder(ad: ad, seenAt: now, goodUntil: now + lifetime))
+        if holders.count >= Limits.adHolderCount {
+            holders.removeAll { $1.allSatisfy { $0.goodUntil <= now } }
+        }
         if !holders.contains(ad.record.id), holders.count >= Limits.adHolderCount { return }
         holders[ad.record.id] = Array(known.suffix(Limits.modelsPerNode))
     }

@@ -73,6 +73,15 @@ package struct ModelHolders: Sendable {
         }.map(\.record)
     }
 
+    /// Whether this node has the lowest ID among the known holders of one of its layers or, if it
+    /// has none loaded, of the model.
+    package func isFirstHolder(of layers: LayerRange) -> Bool {
+        let earlier = peers.filter { $0.state.id < ownRecord.id }
+            .compactMap { $0.state.holding(of: model) }
+        return earlier.isEmpty
+            || layers.range.contains { layer in !earlier.contains { $0.layers.contains(layer) } }
+    }
+
     /// Estimates how many nodes in the swarm hold the rarest of this node's layers, by
     /// extrapolating from the gossip neighborhood.
     package func expectedHolderCount(of layers: LayerRange, nodeCountEstimate: Int) -> Int {
