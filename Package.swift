@@ -92,6 +92,7 @@ let package = Package(
 
         // MARK: Protocols: sans-I/O state machines that import only Base
         module("Protocols/Discovery", ["Primitives", "Identity"]),
+        module("Protocols/Rendezvous", ["Primitives", "Identity"]),
         module("Protocols/Sessions", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Reachability", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Kademlia", ["Primitives", "Identity", "Wire"]),
@@ -113,13 +114,13 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
                 "Placement", "Pieces", "Pipelines", "Accounting", "Trust", "Circle", "Policies",
-                "Tasks", "Groups",
+                "Tasks", "Groups", "Rendezvous",
             ]),
         module(
             "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "Tasks", "Accounting", "Trust", "MeshNode",
+                "Tasks", "Accounting", "Trust", "MeshNode", "Pieces",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O
@@ -371,6 +372,9 @@ let package = Package(
         tests("Wire", ["Primitives", "Identity", "Wire", "TestVectors"]),
         tests("Sessions", ["Primitives", "Identity", "Wire", "Sessions", "TestNetwork"]),
         tests("Reachability", ["Primitives", "Identity", "Wire", "Reachability"]),
+        tests(
+            "Rendezvous",
+            ["Primitives", "Identity", "Discovery", "Policies", "Rendezvous", "TestVectors"]),
         tests("Discovery", ["Primitives", "Identity", "Discovery", "TestVectors"]),
         tests(
             "Kademlia",

@@ -4,9 +4,9 @@
 Most setups give two machines half of a model each and send a prompt from both, so clients must
 reach both nodes and the nodes each other. `meet` is a public, dual-stack node without layers.
 
-Needs root, iproute2 and nftables; some setups also need miniupnpd, conntrack or avahi-daemon.
-No packet leaves the namespaces. The exit code is 0 if all pass, 1 if one fails, and 77 if one
-cannot be built here.
+Needs root, iproute2 and nftables; some setups also need miniupnpd, conntrack, avahi-daemon or
+python3-libtorrent. No packet leaves the namespaces. The exit code is 0 if all pass, 1 if one fails,
+and 77 if one cannot be built here.
 """
 
 import argparse
@@ -71,14 +71,14 @@ def check_pair(lab: Lab, *machines: str) -> None:
     check_prompts(lab, *machines)
 
 
-def check_recovery(lab: Lab) -> str:
+def check_recovery(lab: Lab, seconds: int = 40) -> str:
     start = time.monotonic()
     while True:
         try:
             check_prompts(lab)
             return f"recovered in {time.monotonic() - start:.0f} s"
         except Failure:
-            if time.monotonic() - start > 40:
+            if time.monotonic() - start > seconds:
                 raise
 
 
@@ -575,6 +575,98 @@ def twenty_homes(lab: Lab) -> str:
     if mutual_count < 0.99 * total:
         raise Failure(summary)
     return summary
+
+
+# MARK: homes without a public node
+
+
+def start_mainline(lab: Lab, *places: str) -> list[str]:
+    """Creates the places beside a DHT of libtorrent's nodes. Returns the options that use it."""
+    if subprocess.run(["/usr/bin/python3", "-c", "import libtorrent"], check=False).returncode:
+        raise Unavailable("python3-libtorrent is not installed")
+    lab.build("dht=open", *places)
+    hosts = [f"198.19.{number}.2" for number in range(224, 240)]
+    lab.shell("dht", "\n".join(f"ip address add {host}/32 dev eth0" for host in hosts))
+    lab.shell("internet", f"ip route add 198.19.224.0/20 via {lab.public_ipv4('dht')}")
+    lab.spawn("dht", "dht", [str(SCRIPTS / "mainline_nodes.py"), *hosts])
+    wait_for("the DHT to form", lambda: "ready" in lab.log("dht"), 120)
+    del lab.environment["BORED_SWARM"]
+    return ["--dht-router", f"{hosts[0]}:6881"]
+
+
+def command(lab: Lab, machine: str, *arguments: str) -> str:
+    done = lab.run(machine, *arguments, "--data", lab.data(machine))
+    if done.returncode != 0:
+        raise Failure(f"bored {arguments[0]} failed on {machine}: {done.stderr.strip()}")
+    return done.stdout.strip()
+
+
+def move_both(lab: Lab) -> list[str]:
+    """Gives both homes new addresses, so that neither can tell the other. Returns those."""
+    lab.change("cut", "anna", "bert")
+    addresses = lab.change("renumber", "anna", "bert").split()
+    # A forwarded port would still get packets for the old address.
+    lab.shell("internet", "ip neighbor flush all")
+    lab.change("join", "anna", "bert")
+    return addresses
+
+
+def join_from_anywhere(lab: Lab, options: list[str], *others: str) -> None:
+    """Forms a fleet of anna and bert, who hold half of the model each, and some others."""
+    for machine in ("anna", "bert"):
+        lab.start_node(machine, "--layers", "3", *options)
+    command(lab, "anna", "invite")
+    command(lab, "anna", "fleet", "rendezvous", "on")
+    code = command(lab, "anna", "invite")
+    command(lab, "bert", "join", code)
+    for machine in others:
+        lab.start_node(machine, "--join", code, *options)
+    check_recovery(lab)
+
+
+@setup
+def rendezvous(lab: Lab) -> str:
+    """Two homes of two nodes join by a code, and then both get new addresses."""
+    options = start_mainline(lab, "anna=cone+30s:2", "bert=cone+30s:2")
+    join_from_anywhere(lab, options, "anna2", "bert2")
+    move_both(lab)
+    result = check_recovery(lab, 120)
+    command(lab, "anna", "fleet", "rendezvous", "off")
+    wait_for("bert to stop", lambda: "no longer uses" in lab.log("bert"))
+    return result
+
+
+@setup
+def rendezvous_from_hotel(lab: Lab) -> str:
+    """A laptop behind a symmetric NAT finds its home's mapped port, also after both have moved."""
+    require("miniupnpd")
+    join_from_anywhere(lab, start_mainline(lab, "anna=cone+upnp", "bert=symmetric"))
+    wait_for("anna's announcement", lambda: "announced" in lab.log("anna"))
+    move_both(lab)
+    restart_upnp(lab, "anna-router")
+    return check_recovery(lab, 120)
+
+
+@setup
+def dynamic_dns(lab: Lab) -> str:
+    """Two homes of two nodes know each other's names, and both get new addresses."""
+    lab.build("anna=cone:2", "bert=cone:2")
+    hosts = lab.hosts_files["anna"] = lab.hosts_files["bert"] = lab.directory / "hosts"
+
+    def publish(anna: str, bert: str) -> None:
+        for home in ("anna", "bert"):
+            replace_nat(lab, f"{home}-router", "masquerade")
+            lab.nft(f"{home}-router", "add rule inet router open iifname wan "
+                    f"udp dport {PORT} dnat ip to 192.168.1.2")
+        hosts.write_text(f"{anna} anna.test\n{bert} bert.test\n")
+
+    publish(lab.public_ipv4("anna"), lab.public_ipv4("bert"))
+    for home, other in (("anna", "bert"), ("bert", "anna")):
+        lab.start_node(home, "--layers", "3", "--peer", f"{other}.test:{PORT}")
+        lab.start_node(f"{home}2")
+    check_recovery(lab)
+    publish(*move_both(lab))
+    return check_recovery(lab, 120)
 
 
 # MARK: the command

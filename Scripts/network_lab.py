@@ -70,6 +70,7 @@ class Lab:
         self.nodes: dict[str, Node] = {}
         # Files that stand in for /etc/hosts, by machine.
         self.hosts_files: dict[str, Path] = {}
+        self.environment = {"BORED_SWARM": "lab", "BORED_THREADS": "1"}
         self._logs = logs
         self._addresses: dict[str, tuple[str, str]] = {}
         self._extra_namespaces: list[str] = []
@@ -170,12 +171,14 @@ class Lab:
         """Runs one command of bored to its end."""
         return subprocess.run(
             self._inside(machine, [str(self.bored), *arguments]), stdin=subprocess.DEVNULL,
-            capture_output=True, text=True, env=self._environment(), timeout=90, check=False)
+            capture_output=True, text=True, env=self._environment(), timeout=150, check=False)
 
     def prompt(self, machine: str, peer: str) -> set[str]:
         """Sends a prompt through a peer, and returns the ids of the nodes that computed it."""
+        # In a fleet, the client needs its node's membership.
+        data = self.data(f"{machine}-client" if "BORED_SWARM" in self.environment else machine)
         done = self.run(
-            machine, "prompt", "What is a mesh?", "--data", self.data(f"{machine}-client"),
+            machine, "prompt", "What is a mesh?", "--data", data,
             "--peer", peer, "--seed", "7", "--max-tokens", "8", "--wait", "8", "--json")
         for line in done.stdout.splitlines():
             if done.returncode == 0 and line.startswith('{"text"'):
@@ -202,10 +205,9 @@ class Lab:
             command = ["sh", "-c", script, str(hosts), *command]
         return ["ip", "netns", "exec", self.namespace(machine), *command]
 
-    @staticmethod
-    def _environment() -> dict[str, str]:
+    def _environment(self) -> dict[str, str]:
         kept = {name: value for name, value in os.environ.items() if not name.startswith("BORED_")}
-        return kept | {"BORED_SWARM": "lab", "BORED_THREADS": "1"}
+        return kept | self.environment
 
     @staticmethod
     def _check(command: list[str], text: str = "") -> str:

@@ -13,6 +13,7 @@ struct NetworkSetupTests {
     @Test(arguments: [
         "slow-natpmp", "router-announces-restart", "pcp-after-crash", "nat64", "mtu-1100",
         "uplink-failover", "udp-blocked", "published-container-port", "public-on-ipv6-only",
+        "dynamic-dns",
     ])
     func `nodes work on a network as people have it`(setup: String) throws {
         try run(setup)
@@ -21,6 +22,11 @@ struct NetworkSetupTests {
     @Test(.portMapping)
     func `a port mapping follows the router to its new address`() throws {
         try run("mapped-address-changes")
+    }
+
+    @Test(.asRoot(if: Files.isDirectory("/usr/share/doc/python3-libtorrent"), "python3-libtorrent"))
+    func `two homes find each other on the mainline DHT, also after both have moved`() throws {
+        try run("rendezvous")
     }
 
     private func run(_ setup: String) throws {

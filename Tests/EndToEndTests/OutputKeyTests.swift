@@ -55,6 +55,7 @@ import Testing
         "policies": "adopted malformed forged",
         "tasks": "run stopped gaveUp refused offered duplicated checked wrongResults malformed "
             + "moved referrals failedReferrals forwardedBytes",
+        "rendezvous": "queries timeouts malformed announcements",
         "groups": "exchanges outputsReceived outputsTakenOver wrongResults malformed",
         "engine": """
         batchesRun rowsRun rowsShared batchesHeld stepsGivenUp

@@ -26,6 +26,7 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
     case apiKey
     case task
     case blob
+    case rendezvous
 
     private var name: String {
         switch self {
@@ -35,6 +36,7 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
         case .policy: "bored policy"
         case .apiKey: "bored api key"
         case .task: "bored task"
+        case .rendezvous: "bored rendezvous"
         case .blob: "bored blob"
         case .swarm: "bored swarm"
         case .manifest: "bored manifest"

@@ -94,7 +94,7 @@ extension Invitation {
             throw MembershipError.administratorCode
         }
         var own = Invitation(swarm: swarm, addresses: addresses)
-        own.isHome = isHome
+        (own.isHome, own.rendezvousSecret) = (isHome, rendezvousSecret)
         own.certificate = Certificate(
             member: try node(), region: delegation.region, until: delegation.until, fleet: delegate)
         return own

@@ -1,7 +1,7 @@
 import Glibc
 public import Identity
 public import Platform
-import Primitives
+public import Primitives
 
 extension DataDirectory {
     /// Saves records of peers for the next start, at most `Limits.keptPeerCount` of them.
@@ -23,6 +23,16 @@ extension DataDirectory {
         let limit = Limits.keptPeerCount * (Limits.recordByteCount + 2) + 16
         guard let bytes = try? Files.read(file("peers"), limit: limit) else { return [] }
         return (try? Self.decodePeers(bytes)) ?? []
+    }
+
+    /// Saves the addresses of some nodes of the mainline DHT, one on each line.
+    public func keep(mainlineContacts: [PeerAddress]) throws(SystemError) {
+        let text = mainlineContacts.map { "\($0)\n" }.joined()
+        try Files.write(Array(text.utf8), to: file("dht-nodes"), mode: 0o600, isDurable: false)
+    }
+
+    public func mainlineContacts() -> [PeerAddress] {
+        (Files.text(file("dht-nodes")) ?? "").split(separator: "\n").compactMap { PeerAddress($0) }
     }
 
     private static let peersVersion: UInt8 = 1

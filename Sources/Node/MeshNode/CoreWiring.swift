@@ -8,6 +8,7 @@ internal import Pipelines
 internal import Placement
 internal import Policies
 internal import Primitives
+internal import Rendezvous
 internal import Sessions
 internal import Tasks
 internal import Wire
@@ -69,6 +70,7 @@ struct CoreWiring: Sendable {
         visit(accounting)
         visit(collection)
         visit(reachability)
+        visit(rendezvous)
         visit(verifier)
         visit(ownTimers)
     }
@@ -292,6 +294,14 @@ extension CoreWiring {
                 guard message.kind != .uplinkProbe else { return }
                 node.receiveChannelMessage(
                     message.bytes, from: message.peer, at: now, into: &outbox)
+            })
+    }
+
+    /// Its datagrams travel outside of sessions, so `Node.receive` passes them on.
+    @inline(__always) private static var rendezvous: CoreWiring {
+        CoreWiring(
+            timers: Timers(nextDeadline: { $0.rendezvous.nextDeadline }) { node, now, outbox in
+                node.rendezvous.fire(at: now, into: &outbox)
             })
     }
 

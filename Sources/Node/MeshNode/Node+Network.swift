@@ -4,6 +4,7 @@ internal import Kademlia
 internal import Pipelines
 public import Primitives
 internal import Reachability
+internal import Rendezvous
 internal import Sessions
 internal import Wire
 
@@ -21,6 +22,7 @@ extension Node {
         publishAddresses(at: now)
         sessions.showPath(at: now, into: &outbox)
         gossip.networkChanged(at: now)
+        rendezvous.networkChanged(at: now)
         directory.networkChanged(
             needsPeers: sessions.establishedPeers.isEmpty && !isLeaving, at: now)
         fireOwn(at: now, into: &outbox)
@@ -38,7 +40,9 @@ extension Node {
 
     /// A counter that increases whenever peers' observations suggest that the local router has lost
     /// or moved the node's port mapping. The driver then renews the mapping.
-    public var portMappingDoubtCount: Int { reachability.portMappingDoubtCount }
+    public var portMappingDoubtCount: Int {
+        reachability.portMappingDoubtCount + rendezvous.arrivalCount
+    }
 
     /// Whether the node has bootstrap peers on the internet, but hears from nobody there. A
     /// firewall that drops UDP looks like this.

@@ -10,6 +10,7 @@ internal import Placement
 internal import Policies
 public import Primitives
 internal import Reachability
+internal import Rendezvous
 internal import Sessions
 internal import Tasks
 internal import Trust
@@ -28,6 +29,11 @@ extension Node {
         }
         fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
+    }
+
+    /// Stops contacting addresses that a bootstrap peer's name no longer has.
+    public mutating func forgetBootstrapPeers(_ addresses: [PeerAddress]) {
+        for address in addresses { directory.removeBootstrapPeer(address) }
     }
 
     /// Dials peers whose records were persisted by an earlier run.
@@ -99,6 +105,11 @@ extension Node {
         isTransient ? knownStates : knownStates + [gossip.signedState]
     }
     public var peerCount: Int { sessions.establishedPeers.count }
+    /// The addresses of this node, of its sessions, and of the nodes that gossip knows of.
+    public var addressesInTouch: [PeerAddress] {
+        record.addresses + sessions.establishedPeers.compactMap { sessions.directAddress(of: $0) }
+            + gossip.known.values.flatMap(\.signed.record.addresses)
+    }
     /// Whether the node has no peers other than clients.
     public var isAlone: Bool {
         !sessions.establishedPeers.contains { sessions.record(of: $0)?.isTransient == false }
@@ -239,9 +250,9 @@ extension Node {
             directory.introduced(record, at: address)
             sessions.connect(to: record, address: address, at: now, into: &outbox)
         case .silent(let address):
-            directory.inquiryTimedOut(at: address)
-            note(ofPeer: .bootstrapSilent(address), at: now)
-        case .reachedSelf(let address): directory.reachedSelf(at: address)
+            directory.inquiryTimedOut(at: address, now: now)
+            if !rendezvous.hasFound(address) { note(ofPeer: .bootstrapSilent(address), at: now) }
+        case .reachedSelf(let address): directory.removeBootstrapPeer(address)
         case .cloned(let peer):
             if directory.noteClone(of: peer) { note(ofPeer: .cloned(peer), at: now) }
         case .keyUsed(let address): directory.keyUsedElsewhere(at: address)

@@ -51,6 +51,7 @@ extension Node {
             tendAnchors(at: now, into: &outbox)
             seekSilentStages(at: now, into: &outbox)
             tendUplink(at: now)
+            tendRendezvous(at: now, into: &outbox)
             // Load changes too often to gossip every change, so it is sampled here.
             if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
         }

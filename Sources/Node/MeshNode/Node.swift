@@ -10,6 +10,7 @@ internal import Placement
 internal import Policies
 public import Primitives
 internal import Reachability
+internal import Rendezvous
 internal import Sessions
 internal import Tasks
 internal import Trust
@@ -52,6 +53,7 @@ public struct Node: ~Copyable, Core {
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
     var directory: PeerDirectory
     var reachability: ReachabilityCore
+    var rendezvous: RendezvousCore
     var uplink = UplinkMonitor()
     var catalog: ModelCatalog
     var rateLimiter = PeerRateLimiter()
@@ -114,6 +116,7 @@ public struct Node: ~Copyable, Core {
             keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
         let isClient = settings.flags.contains(.transient)
         circle = CircleCore(own: keys.id, isClient: isClient, settings: settings.circle)
+        rendezvous = RendezvousCore(entropy: entropy)
         groups = GroupCore(entropy: entropy)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
         duties = FleetDuties(own: keys.id, settings: settings)
@@ -150,6 +153,7 @@ public struct Node: ~Copyable, Core {
     public mutating func receive(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
+        if rendezvous.receive(bytes, from: address, at: now, into: &outbox) { return }
         sessions.receive(bytes, from: address, at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }

@@ -6,6 +6,7 @@ internal import Pieces
 internal import Pipelines
 internal import Policies
 public import Primitives
+internal import Rendezvous
 internal import Sessions
 public import Tasks
 internal import Wire
@@ -20,6 +21,7 @@ public struct NodeMetrics: Sendable {
     let pieces: PieceCounters
     let pipelines: PipelineCounters
     let groups: GroupCounters
+    let rendezvous: RendezvousCounters
     public let accounting: AccountingCounters
     public let tasks: TaskCounters
 
@@ -31,7 +33,7 @@ public struct NodeMetrics: Sendable {
             ModuleCounters("pipelines", pipelines), ModuleCounters("node", node),
             ModuleCounters("accounting", accounting), ModuleCounters("sent", node.sent),
             ModuleCounters("policies", policies), ModuleCounters("tasks", tasks),
-            ModuleCounters("groups", groups),
+            ModuleCounters("groups", groups), ModuleCounters("rendezvous", rendezvous),
         ]
     }
 }
@@ -43,6 +45,7 @@ extension Node {
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
             gossip: gossip.counters, policies: policies.counters,
             pieces: pieceCore.counters, pipelines: pipelines.counters, groups: groups.counters,
+            rendezvous: rendezvous.counters,
             accounting: accounting.journal.counters, tasks: tasks.output.counters)
     }
 }

@@ -13,6 +13,8 @@ public import Wire
 
 /// A node's configuration. It consists of plain values, so that simulated nodes use it too.
 public struct NodeSettings: Sendable {
+    /// The secret from the node's invite code, which it uses until it has the fleet's policy.
+    public var rendezvousSecret: RendezvousSecret?
     public var swarm: SwarmKey
     /// The cryptography for signatures and key exchange. Only the simulator uses the fast, insecure
     /// `.simulated` suite.

@@ -27,6 +27,8 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///         6  the 16-byte secret of the inviting node's circle, outside a fleet
 ///         7  the fleet member's name in UTF-8
 ///         8  a fleet's delegation to the key in field 5, instead of a certificate
+///         9  nothing; the fleet is one household's
+///        10  the fleet's rendezvous secret
 ///         unknown kinds are skipped
 ///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
@@ -52,6 +54,7 @@ public struct Invitation: Hashable, Sendable {
     public var delegation: Delegation?
     /// Whether the fleet is one household's. Its nodes serve each other at any time by default.
     public var isHome = false
+    public var rendezvousSecret: RendezvousSecret?
 
     /// Whether an invite code lets its recipient join a fleet, with a certificate or by enrolling.
     public var admitsToFleet: Bool { certificate != nil || delegation?.role == .enrollment }
@@ -82,6 +85,7 @@ public struct Invitation: Hashable, Sendable {
         case memberName = 7
         case delegation = 8
         case home = 9
+        case rendezvous = 10
     }
 
     // MARK: writing
@@ -93,7 +97,7 @@ public struct Invitation: Hashable, Sendable {
             (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
             (.secret, secret?.bytes), (.circleSecret, circleSecret),
             (.memberName, memberName.map { Array($0.utf8) }), (.delegation, delegation?.encoded),
-            (.home, isHome ? [] : nil),
+            (.home, isHome ? [] : nil), (.rendezvous, rendezvousSecret?.encoded),
         ]
         for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
@@ -208,6 +212,7 @@ public struct Invitation: Hashable, Sendable {
             case .certificate: certificate = try Certificate(decoding: bytes)
             case .delegation: delegation = try Delegation(decoding: bytes)
             case .home: isHome = true
+            case .rendezvous: rendezvousSecret = try RendezvousSecret(decoding: bytes)
             case nil: continue
             }
         }

@@ -32,9 +32,8 @@ public struct NodeRules: Hashable, Sendable {
 
     public init() {}
 
-    /// Decodes a node's rules. Trailing bytes are ignored, so that later versions can add fields.
-    init(decoding bytes: [UInt8]) throws(WireError) {
-        var reader = ByteReader(bytes)
+    /// Decodes a node's rules. Other fields may follow them.
+    init(from reader: inout ByteReader) throws(WireError) {
         for _ in 0..<(try reader.readCount(limit: Limits.modelsPerNode)) {
             let (digest, count) = (try reader.read32(Digest.self), Int(try reader.readUInt8()))
             guard count <= Limits.policyReplicaCount else { throw .overLimit }

@@ -51,6 +51,12 @@ extension SignedPolicy {
         self.init(sequence: sequence, payment: payment, rules: writer.bytes, fleet: fleet)
     }
 
+    public var rendezvousSecret: RendezvousSecret? {
+        (try? Rollout(decoding: rules))?.rendezvousSecret.map {
+            RendezvousSecret($0, policySequence: sequence)
+        }
+    }
+
     /// The policy's payment terms with their details, which follow the rollout's fields.
     public var paymentTerms: PaymentTerms? {
         var (terms, reader) = (payment, ByteReader(rules.dropFirst()))

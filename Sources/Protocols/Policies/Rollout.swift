@@ -7,6 +7,8 @@ public struct Rollout: Hashable, Sendable {
     public var previous: NodeRules
     /// The share of a fleet's nodes that follow the current rules, from 0 to 100.
     public var percent: Int
+    /// Nil while rendezvous is off. It applies to all nodes, and outlasts a rollback.
+    public var rendezvousSecret: Bytes32?
 
     public init(
         current: NodeRules = NodeRules(), previous: NodeRules = NodeRules(), percent: Int = 100
@@ -27,11 +29,19 @@ public struct Rollout: Hashable, Sendable {
     /// follow the last rules that were rolled out completely.
     public func advanced(to rules: NodeRules, percent: Int) -> Rollout {
         let isSettled = self.percent == 100 && rules != current
-        return Rollout(current: rules, previous: isSettled ? current : previous, percent: percent)
+        var next = self
+        (next.current, next.previous, next.percent) = (
+            rules, isSettled ? current : previous, percent
+        )
+        return next
     }
 
     /// The rollout that returns all of a fleet's nodes to the previous rules.
-    public var rolledBack: Rollout { Rollout(current: previous, previous: current) }
+    public var rolledBack: Rollout {
+        var next = self
+        (next.current, next.previous, next.percent) = (previous, current, 100)
+        return next
+    }
 
     /// Decodes the rules of a signed policy. No bytes at all mean no rules.
     public init(decoding bytes: [UInt8]) throws(WireError) {
@@ -40,14 +50,19 @@ public struct Rollout: Hashable, Sendable {
         var reader = ByteReader(bytes)
         percent = Int(try reader.readUInt8())
         guard percent <= 100 else { throw .invalid }
-        current = try NodeRules(decoding: try reader.readBlob(limit: bytes.count))
-        previous = try NodeRules(decoding: try reader.readBlob(limit: bytes.count))
+        var rules = ByteReader(try reader.readBlob(limit: bytes.count))
+        current = try NodeRules(from: &rules)
+        if let secret = try? rules.readBlob(limit: 32), secret.count == 32 {
+            rendezvousSecret = Bytes32(secret)
+        }
+        rules = ByteReader(try reader.readBlob(limit: bytes.count))
+        previous = try NodeRules(from: &rules)
     }
 
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(UInt8(percent))
-        writer.writeBlob(current.encoded)
+        writer.writeBlob(current.encoded + (rendezvousSecret.map { [32] + $0.bytes } ?? []))
         writer.writeBlob(previous.encoded)
         return writer.bytes
     }

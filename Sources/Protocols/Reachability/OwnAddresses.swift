@@ -36,6 +36,10 @@ struct OwnAddresses: Sendable {
         return Array(told.prefix(Limits.recordAddressCount))
     }
 
+    var forwarded: PeerAddress? {
+        (advertised + [mapped].compactMap { $0 }).first { $0.isIPv4 && !$0.isPrivate }
+    }
+
     func isLocal(_ address: PeerAddress) -> Bool { local.contains(address) }
 
     /// Whether peers' observations of this node's external address are used. They are not if the

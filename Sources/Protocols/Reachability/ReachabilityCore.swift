@@ -84,6 +84,8 @@ public struct ReachabilityCore: Sendable {
 
     /// The network addresses that this node announces to peers in its signed record.
     public var addresses: [PeerAddress] { own.told }
+    /// The public IPv4 address that the owner advertises or the router has mapped, if any.
+    public var forwardedAddress: PeerAddress? { own.forwarded }
     public func isLocal(_ address: PeerAddress) -> Bool { own.isLocal(address) }
 
     /// Updates the machine's interface addresses. If it has moved to another network, discards

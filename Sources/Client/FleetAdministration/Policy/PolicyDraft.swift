@@ -28,6 +28,11 @@ public struct PolicyDraft: Equatable {
         payment = try file.terms(after: payment, in: roster, at: now, since: since)
     }
 
+    /// Turns rendezvous on or off. If it is on already, the secret stays.
+    public mutating func setRendezvous(isOn: Bool, newSecret: Bytes32) {
+        rollout.rendezvousSecret = isOn ? rollout.rendezvousSecret ?? newSecret : nil
+    }
+
     /// Returns to the previous rules, and keeps the payment terms.
     public mutating func rollBack() throws(FleetError) {
         guard rollout.previous != rollout.current else { throw .noPreviousRules }

@@ -3,6 +3,7 @@ import FleetAdministration
 import Identity
 import MeshSession
 import Platform
+import Policies
 import Primitives
 import Store
 
@@ -12,6 +13,7 @@ struct FleetAccess {
     /// The options of a client that joins a fleet as a temporary member.
     let settings: Settings
     private let directory: DataDirectory
+    private let fleet: Fleet
 
     /// Prepares a connection to a fleet through `--peer`, or else the local node.
     ///
@@ -29,7 +31,12 @@ struct FleetAccess {
             PromptCommand.specification, arguments: arguments,
             environment: { $0 == "BORED_NO_LOCAL_DISCOVERY" ? environmentValue($0) : nil },
             readFile: { _ in nil })
-        self.directory = directory
+        (self.directory, fleet) = (directory, roster.fleet)
+    }
+
+    /// The secret for invite codes, from this computer's copy of the policy.
+    var rendezvousSecret: RendezvousSecret? {
+        DataDirectory.policy(of: fleet, in: directory.path)?.rendezvousSecret
     }
 
     func peers() throws -> BootstrapPeers { try settings.bootstrapPeers(directory) }

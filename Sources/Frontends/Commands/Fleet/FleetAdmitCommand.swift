@@ -75,6 +75,7 @@ enum Admission {
             var invitation = try admit(member, to: &roster, settings)
             invitation.secret = secret
             invitation.addresses = try addresses(settings, access)
+            invitation.rendezvousSecret = access.rendezvousSecret
             try directory.keep(roster, holding: lock)
             return invitation
         }
@@ -83,7 +84,7 @@ enum Admission {
         line.add("member", member.description)
         line.add("addresses", invitation.addresses.map(\.description))
         Console.line(settings.wantsJSON ? line.text : invitation.text)
-        if invitation.addresses.isEmpty {
+        if invitation.addresses.isEmpty, invitation.rendezvousSecret == nil {
             Console.note(
                 "(No local fleet node responded, so the code contains no address. Add one with "
                     + "--peer.)")

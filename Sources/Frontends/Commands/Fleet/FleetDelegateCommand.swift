@@ -71,6 +71,7 @@ enum Appointment {
                 let access = try FleetAccess(
                     to: roster, from: directory, settings, looksAround: false)
                 code.addresses = try Admission.addresses(settings, access)
+                code.rendezvousSecret = access.rendezvousSecret
             }
             try directory.add(appointment.delegation, holding: lock)
             try directory.keep(roster, holding: lock)
@@ -85,7 +86,7 @@ enum Appointment {
         line.add("code", code.text)
         line.add("id", id.description)
         Console.line(settings.wantsJSON ? line.text : code.text)
-        if role == .enrollment, code.addresses.isEmpty {
+        if role == .enrollment, code.addresses.isEmpty, code.rendezvousSecret == nil {
             Console.note(
                 "(The token contains no address. Add one with --peer, or set BORED_PEERS.)")
         }

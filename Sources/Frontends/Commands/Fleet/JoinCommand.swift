@@ -14,7 +14,8 @@ enum JoinCommand: Command {
         operandCount: 1...100,
         options: [
             .init(
-                "wait", .value("SECONDS"), "how long to wait for another computer", standard: "15"),
+                "wait", .value("SECONDS"),
+                "how long to wait for another computer; 90 with rendezvous", standard: "15"),
             .data, .config, .json,
         ],
         notes: [
@@ -37,7 +38,7 @@ enum JoinCommand: Command {
         }
         try computer.move(to: code)
         let isChecked = code.admitsToFleet && computer.isRunning
-        let others = isChecked ? try awaitOthers(settings) : []
+        let others = isChecked ? try awaitOthers(of: code, settings) : []
         var line = JSONLine()
         line.add("swarm", code.swarm)
         line.add("computers", others)
@@ -55,8 +56,9 @@ enum JoinCommand: Command {
     }
 
     /// The names of the fleet's other running computers, as soon as there is one.
-    private static func awaitOthers(_ settings: Settings) throws -> [String] {
-        let end = SystemClock.now() + (try settings.seconds("wait"))
+    private static func awaitOthers(of code: Invitation, _ settings: Settings) throws -> [String] {
+        let isDistant = code.rendezvousSecret != nil && !settings.isSet("wait")
+        let end = SystemClock.now() + (isDistant ? .seconds(90) : try settings.seconds("wait"))
         while true {
             let others =
                 (try? settings.fleetListing())?.computers.filter { !$0.isLocal && !$0.isOffline }

@@ -33,6 +33,7 @@ extension PolicyDraft {
             ("threads", rules.threadLimit.map { "\($0)" } ?? "no limit"),
             ("daily data", rules.dailyByteLimit.map(size) ?? "no limit"),
             ("rollout", "\(rollout.percent)% of the nodes"),
+            ("rendezvous", rollout.rendezvousSecret == nil ? "off" : "on"),
             ("rate", payment.flatMap(Self.rate)),
             ("requests from", payment?.servesOnlyGateways == true ? "gateways" : "all members"),
         ]

@@ -241,15 +241,15 @@ extension Settings {
     }
 
     /// The bootstrap peers from `--peer`, as host names or addresses.
-    func contactNames() throws(UsageError) -> [PeerName] {
-        let texts = list("peer")
+    func contactNames(of option: String = "peer") throws(UsageError) -> [PeerName] {
+        let texts = list(option)
         guard texts.count <= Limits.firstContactCount else {
-            throw UsageError("--peer takes at most \(Limits.firstContactCount) addresses.")
+            throw UsageError("--\(option) takes at most \(Limits.firstContactCount) addresses.")
         }
         return try texts.map { text throws(UsageError) in
             do { return try PeerName(text) } catch {
                 throw UsageError(
-                    "--peer takes an address such as 192.0.2.7:7777, not '\(text)'.")
+                    "--\(option) takes an address such as 192.0.2.7:7777, not '\(text)'.")
             }
         }
     }

@@ -35,7 +35,7 @@ struct HelpTopic {
             commands: [
                 "new", "invite", "admit", "token", "list", "renew", "revoke", "delegate", "apply",
                 "policy", "rollback", "set", "status", "collect", "export", "import", "statement",
-                "adjust", "verify", "backup", "restore",
+                "adjust", "verify", "backup", "restore", "rendezvous",
             ].map { "fleet " + $0 }
                 + ["add", "list", "set", "rotate", "revoke"].map { "api-key " + $0 }
                 + ["earnings"]),

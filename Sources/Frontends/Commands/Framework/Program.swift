@@ -46,6 +46,7 @@ public enum Program {
         FleetRenewCommand.self,
         FleetJoinCommand.self, FleetLeaveCommand.self, FleetListCommand.self, FleetSetCommand.self,
         FleetApplyCommand.self, FleetPolicyCommand.self, FleetRollbackCommand.self,
+        FleetRendezvousCommand.self,
         FleetStatusCommand.self,
         FleetRevokeCommand.self,
         FleetCollectCommand.self, FleetExportCommand.self, FleetImportCommand.self,

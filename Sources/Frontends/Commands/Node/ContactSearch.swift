@@ -1,72 +1,37 @@
-import Mailboxes
+import Identity
 import MeshNode
 import Networking
-import Platform
 import Primitives
 import Runtime
 
-/// Resolves the `--peer` names repeatedly while the node has no peers, because other containers of
-/// a service may start later than this one.
-///
-/// Resolution can block for seconds, so it runs on its own thread.
+/// Resolves the `--peer` names again while one of those peers is missing. Its container may start
+/// later than this one, or its home may have a new address.
 struct ContactSearch: ~Copyable {
-    private let names: [PeerName]
-    private let answers = Mailbox<Answer>(capacity: 1)
-    private var question: PlainThread?
-    private var nextQuestion = SystemClock.now()
-    private var wait = Interval.milliseconds(200)
+    /// A node that is in touch with this many of the named peers does not miss the others.
+    private static let enoughCount = 8
+
+    private var resolver: NameResolver
+    private var latest: NameResolver.Answer?
     private var hasComplained = false
 
-    /// The result of one round of DNS lookups for all `--peer` names.
-    private struct Answer: Sendable {
-        var addresses: [PeerAddress] = []
-        var error: ResolveError?
-    }
+    init(_ names: [PeerName]) { resolver = NameResolver(names) }
 
-    init(_ names: [PeerName]) { self.names = names }
-
-    /// Starts DNS lookups of the `--peer` names if they are due, passes resolved addresses to the
-    /// node, and returns when to call this again.
+    /// Passes resolved addresses to the node, and returns when to call this again.
     mutating func advance(_ loop: inout NodeLoop, _ log: NodeLog) throws -> Instant {
-        if let answer = answers.next() { take(answer, &loop, log) }
-        let now = SystemClock.now()
-        if question == nil, nextQuestion <= now {
-            if loop.node.peerCount > 0 { wait = Self.longestWait } else { try ask() }
-            nextQuestion = now + wait
-            wait = min(wait * 2, Self.longestWait)
+        let answer = try resolver.advance(isMetered: loop.node.record.isMetered) { [latest] in
+            guard let latest, !loop.node.isAlone else { return true }
+            let count = latest.addresses.count(where: Set(loop.node.addressesInTouch).contains)
+            return count < Self.enoughCount
+                && (count < latest.addresses.count || latest.error != nil)
         }
-        return question == nil ? nextQuestion : now + Self.lookInterval
+        if let answer { take(answer, &loop, log) }
+        return resolver.nextDeadline
     }
 
-    /// Retries the DNS lookups of the `--peer` names immediately, because a network change may have
-    /// made them resolvable.
-    mutating func hurry() {
-        nextQuestion = SystemClock.now()
-        wait = .milliseconds(200)
-    }
+    mutating func hurry() { resolver.hurry() }
 
-    private static let longestWait = Interval.seconds(30)
-    private static let lookInterval = Interval.milliseconds(50)
-
-    private mutating func ask() throws {
-        guard !names.isEmpty else { return }
-        let (names, answers) = (names, answers)
-        question = try PlainThread(name: "bored-names") {
-            var answer = Answer()
-            for name in names {
-                do throws(ResolveError) {
-                    answer.addresses += try name.addresses()
-                } catch {
-                    answer.error = error
-                }
-            }
-            answers.post(answer)
-        }
-    }
-
-    private mutating func take(_ found: Answer, _ loop: inout NodeLoop, _ log: NodeLog) {
-        question?.join()
-        question = nil
+    private mutating func take(_ found: NameResolver.Answer, _ loop: inout NodeLoop, _ log: NodeLog)
+    {
         var answer = found
         if let error = answer.error, !hasComplained {
             log.write("waiting", "for a peer: \(error)")
@@ -82,6 +47,12 @@ struct ContactSearch: ~Copyable {
                         + "--listen [::]:\(loop.address.port)")
             }
         }
-        loop.with { node, now, outbox in node.meet(answer.addresses, at: now, into: &outbox) }
+        // A name that fails to resolve keeps its addresses.
+        let former = answer.error == nil ? latest?.addresses ?? [] : []
+        latest = answer
+        loop.with { node, now, outbox in
+            node.forgetBootstrapPeers(Set(former).subtracting(answer.addresses).sorted())
+            node.meet(answer.addresses, at: now, into: &outbox)
+        }
     }
 }

@@ -104,9 +104,10 @@ enum InviteCommand: Command {
         {
             for line in code.lines { Console.line(line) }
         }
-        if addresses.allSatisfy(\.isPrivate) {
-            Console.note(
-                "(The code works only on this local network.)")
+        if addresses.allSatisfy(\.isPrivate), invitation.rendezvousSecret == nil {
+            Console.note("(The code works only on this local network.)")
+            guard invitation.admitsToFleet else { return }
+            Console.note("(For one that works anywhere, first run bored fleet rendezvous on.)")
         }
     }
 

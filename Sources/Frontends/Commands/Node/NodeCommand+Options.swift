@@ -1,4 +1,5 @@
 import Devices
+import Discovery
 import Identity
 import MeshNode
 import Platform
@@ -25,7 +26,7 @@ extension NodeCommand {
                 variable: "advertise"),
             .init("no-port-mapping", .flag, "don't ask the router for a port mapping"),
             .init("no-relay", .flag, "don't relay traffic between other peers"),
-            .peers, .swarm, .data,
+            .peers, MainlineAccess.option, .swarm, .data,
             .init(
                 "name", .value("NAME"),
                 "name that your other computers see (default: the fleet member's, or the host "
@@ -66,7 +67,7 @@ extension NodeCommand {
         ])
 
     static func loopSettings(
-        _ settings: Settings, _ directory: DataDirectory, firstSequence: UInt64
+        _ settings: Settings, _ directory: DataDirectory, firstSequence: UInt64, log: NodeLog
     ) throws -> NodeLoopSettings {
         var node = NodeSettings(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: firstSequence)
@@ -85,6 +86,10 @@ extension NodeCommand {
             throw UsageError("--listen takes an address such as [::]:7777.")
         }
         node.advertisedAddresses = try settings.advertisedAddresses()
+        if let code = settings.joined(), try code.swarm == settings.swarmName(), code.admitsToFleet
+        {
+            node.rendezvousSecret = code.rendezvousSecret
+        }
         node.isRelay = !settings.flag("no-relay")
         var loop = NodeLoopSettings(node: node, listen: listen)
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
@@ -114,6 +119,8 @@ extension NodeCommand {
         loop.presence = presence
         loop.price = try settings.price()
         loop.directory = directory
+        loop.warn = { log.write("model", $0) }
+        loop.logLedger = { log.write("ledger", $0) }
         // A dedicated machine does not need to run at low priority.
         loop.isBackground = ![.always, .circle].contains(presence.policy.mode)
         return loop

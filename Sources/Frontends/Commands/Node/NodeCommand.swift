@@ -22,6 +22,7 @@ enum NodeCommand: Command {
         // Parse addresses first, so that an invalid one fails before anything starts.
         var contacts = ContactSearch(try settings.contactNames())
         let directory = try settings.dataDirectory()
+        var mainline = try MainlineAccess(settings, in: directory)
         let lock = try directory.lock()
         let metrics = try settings.metricsAddress().map { address in
             try MetricsServer(
@@ -41,13 +42,11 @@ enum NodeCommand: Command {
             let last = first + SystemClock.now().since(startedAt).milliseconds
             try? directory.noteSequence(last, isLast: true)
         }
-        var given = try loopSettings(settings, directory, firstSequence: first)
+        var given = try loopSettings(settings, directory, firstSequence: first, log: log)
         try settings.addMembership(to: &given, for: keys.id)
         try settings.addCircle(to: &given, ofNodeIn: directory)
         remember(settings.invitation(), in: directory, log)
-        given.warn = { log.write("model", $0) }
         given.openLedger = LedgerWriter.open
-        given.logLedger = { log.write("ledger", $0) }
         let swarmSwitch = SwarmSwitch(settings, in: directory)
         given.presence?.changeSwarm = { try swarmSwitch.request($0) }
         var loop = try start(keys: keys, given, store: store)
@@ -71,9 +70,12 @@ enum NodeCommand: Command {
             node.meet(directory.keptPeers(), at: now, into: &outbox)
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
-        try serve(&contacts, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop) {
+        try serve(
+            &contacts, &mainline, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop
+        ) {
             events, node in
             notice.note(local?.problem, in: log, holding: lock)
+            notice.note(isMainlineReachable: node.isMainlineReachable, in: log, holding: lock)
             for case .inventoriesChanged in events { notice.update(node, holding: lock) }
             for case .keepSeeds(let records) in events {
                 try? directory.keep(peers: records)
@@ -228,7 +230,7 @@ enum NodeCommand: Command {
     }
 
     private static func serve(
-        _ contacts: inout ContactSearch, _ local: LocalNetwork?,
+        _ contacts: inout ContactSearch, _ mainline: inout MainlineAccess, _ local: LocalNetwork?,
         log: NodeLog, metrics: MetricsServer?, until swarmSwitch: SwarmSwitch, loop: inout NodeLoop,
         afterTurn: ([NodeEvent], borrowing Node) -> Void
     ) throws {
@@ -244,7 +246,8 @@ enum NodeCommand: Command {
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
             }
             let nextLook = min(
-                try contacts.advance(&loop, log), membership.write(loop.node, to: log))
+                try contacts.advance(&loop, log), try mainline.advance(&loop),
+                membership.write(loop.node, to: log))
             let events = try loop.turn(until: nextLook)
             for case .note(let note) in events { log.write(note, names: loop.node.names) }
             afterTurn(events, loop.node)

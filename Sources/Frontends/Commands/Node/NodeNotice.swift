@@ -9,6 +9,7 @@ struct NodeNotice {
     private var running: RunningNode
     private var written: RunningNode?
     private var problem: LocalNetwork.Problem?
+    private var isMainlineReachable: Bool?
     private let directory: DataDirectory
     /// Whether the newest chat model of the fleet becomes the default. A node that is started by
     /// hand, or with `--model`, keeps to its own.
@@ -47,6 +48,27 @@ struct NodeNotice {
         running.warnings.removeAll { $0.subject == "local network" }
         if let latest {
             running.warnings.append(.init("local network", latest.sentence, latest.remedy))
+        }
+        write(holding: lock)
+    }
+
+    /// Records and logs a change in whether rendezvous works.
+    mutating func note(
+        isMainlineReachable latest: Bool?, in log: NodeLog, holding lock: borrowing DataLock
+    ) {
+        guard exchange(&isMainlineReachable, with: latest) != latest else { return }
+        let warning = RunningNode.Warning(
+            "rendezvous",
+            "The BitTorrent DHT does not respond, so distant computers may be missing.",
+            "Check that this network has IPv4 and allows BitTorrent, or name a computer with --peer."
+        )
+        running.warnings.removeAll { $0.subject == warning.subject }
+        switch latest {
+        case true: log.write(warning.subject, "announced on the BitTorrent DHT")
+        case nil: log.write(warning.subject, "no longer uses the BitTorrent DHT")
+        case false:
+            log.write(warning.subject, warning.sentence + " " + warning.remedy)
+            running.warnings.append(warning)
         }
         write(holding: lock)
     }

@@ -13,6 +13,9 @@ struct Bootstrap: Sendable {
         var isSilent = false
     }
 
+    /// These span the five minutes for which dynamic DNS records are commonly cached.
+    private static let earlyRetries = (count: 16, interval: Interval.seconds(20))
+
     private var contacts: [Contact] = []
     private var random: SeededRandom
     /// The maximum backoff for retrying a bootstrap peer, if there are only a few of them.
@@ -48,6 +51,16 @@ struct Bootstrap: Sendable {
     mutating func note(isSilent: Bool, at address: PeerAddress) {
         guard let index = contacts.firstIndex(where: { $0.address == address }) else { return }
         contacts[index].isSilent = isSilent
+    }
+
+    /// Gives a new address on the internet a few more attempts, even if the node has other peers.
+    /// Its NAT may let this node in only once it has learned of this node's address too.
+    mutating func retrySoon(_ address: PeerAddress, at now: Instant) {
+        guard !address.isPrivate, contacts.count <= NodeSettings.firstContactTurnCount,
+            let index = contacts.firstIndex(where: { $0.address == address }),
+            contacts[index].tryCount < Self.earlyRetries.count
+        else { return }
+        contacts[index].nextTry = min(contacts[index].nextTry, now + Self.earlyRetries.interval)
     }
 
     /// Whether there are bootstrap peers on the internet, and all of them have timed out.

@@ -76,12 +76,12 @@ package struct PeerDirectory: Sendable {
         book.add(record)
     }
 
-    mutating func inquiryTimedOut(at address: PeerAddress) {
+    mutating func inquiryTimedOut(at address: PeerAddress, now: Instant) {
         bootstrap.note(isSilent: true, at: address)
+        bootstrap.retrySoon(address, at: now)
     }
 
-    /// Stops contacting a bootstrap address that turned out to be this node's own.
-    mutating func reachedSelf(at address: PeerAddress) { bootstrap.remove(address) }
+    mutating func removeBootstrapPeer(_ address: PeerAddress) { bootstrap.remove(address) }
 
     /// Records that another node answered with this node's key.
     mutating func keyUsedElsewhere(at address: PeerAddress) {
