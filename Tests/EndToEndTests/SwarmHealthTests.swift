@@ -1,3 +1,4 @@
+import Foundation
 import Primitives
 import TestProcesses
 import Testing
@@ -26,6 +27,31 @@ import Testing
         #expect(text.output.split(separator: "\n").allSatisfy { $0.count <= 80 }, "\(text.output)")
         let watched = try mesh.run(question + ["--watch"])
         #expect(watched.code == 64 && watched.output.contains("--watch"), "\(watched.output)")
+    }
+
+    @Test func `the page shows names as text, no addresses, and an outage`() throws {
+        let mesh = try ProcessMesh(named: "page")
+        let (name, site) = ("<b>&lt", mesh.clientData + "/site")
+        let model = try TinyModelFile().write(in: mesh)
+        _ = try mesh.run(["model", "import", model, "--name", name, "--data", mesh.data(0)])
+        try mesh.start(0, ["--model", name])
+        try mesh.waitForLayers(0)
+        let command = [
+            "health", "--html", site, "--peer", try mesh.address(0).description, "--swarm",
+            mesh.swarm, "--data", mesh.clientData,
+        ]
+        func read(_ file: String = "index.html") throws -> String {
+            try String(contentsOfFile: "\(site)/\(file)", encoding: .utf8)
+        }
+        #expect(try mesh.run(command).code == 0)
+        let (page, json) = (try read(), try read("health.json"))
+        #expect(page.contains("<td>&lt;b>&amp;lt</td>") && page.contains("no missing"), "\(page)")
+        #expect(json.contains(#""responded":true"#) && !(page + json).contains("127.0.0.1"))
+        mesh.kill(0)
+        #expect(try mesh.run(command + ["--wait", "1"]).code == 2)
+        #expect(try read().contains("did not respond"))
+        try Data("my home page".utf8).write(to: URL(filePath: site + "/index.html"))
+        #expect(try mesh.run(command).code == 1 && read() == "my home page")
     }
 
     @Test func `where nobody answers the command says so`() throws {

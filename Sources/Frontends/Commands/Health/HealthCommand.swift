@@ -19,7 +19,7 @@ enum HealthCommand: Command {
             .init("here", .flag, "query the local node, whatever its port and swarm"),
             .init("watch", .flag, "refresh every two seconds"),
             .init("all", .flag, "query every node in the swarm, not just one neighborhood"),
-            SwarmHealth.option,
+            SwarmHealth.option, HealthPage.option,
             .init(
                 "wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
             .config, .json,
@@ -28,8 +28,8 @@ enum HealthCommand: Command {
     )
 
     static func run(_ given: Settings) throws -> Int32 {
-        let settings = given.flag("here") ? try ofOwnNode(given) : given
-        if settings.flag("swarm-wide") { return try SwarmHealth.run(settings) }
+        if given.flag("swarm-wide") || given.isSet("html") { return try SwarmHealth.run(given) }
+        let settings = try resolvingHere(given)
         let directory = try? settings.dataDirectory()
         let contacts = try settings.bootstrapPeers(directory)
         let isSurvey = settings.flag("all")
@@ -86,9 +86,9 @@ enum HealthCommand: Command {
         return names
     }
 
-    /// A copy of the command's options that makes `bored health` query the node on this machine, at
-    /// its port and in its swarm.
-    private static func ofOwnNode(_ settings: Settings) throws -> Settings {
+    /// The command's options, with `--here` replaced by the local node's address and swarm.
+    static func resolvingHere(_ settings: Settings) throws -> Settings {
+        guard settings.flag("here") else { return settings }
         let directory = try settings.dataDirectory()
         let service = settings.string("data") == nil ? RunningNode.ofInstalledService() : nil
         guard let node = directory.runningNode() ?? service else {
@@ -99,7 +99,7 @@ enum HealthCommand: Command {
         var arguments = ["--data", directory.path, "--swarm", node.swarm]
         arguments += ["--peer", node.reachableAddress.description]
         arguments += ["--wait", settings.string("wait") ?? "5"]
-        for name in ["watch", "all", "swarm-wide", "json"] where settings.flag(name) {
+        for name in ["watch", "all", "json"] where settings.flag(name) {
             arguments.append("--" + name)
         }
         return try Settings(
