@@ -220,6 +220,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 return
         is_mended = "rain" in question
         last = {"choices": [{"delta": {}, "finish_reason": "stop"}], "mended": is_mended}
+        last["unverified"] = is_mended
         drafts = {"drafted": 9, "accepted": 6, "wasted": 3, "speedup": 1.84}
         self.event(last | {"computed_by": ["this computer", "00000002"], "speculation": drafts})
         self.event({"choices": [], "usage": {"completion_tokens": len(words)}})

@@ -44,6 +44,33 @@ import Wire
         #expect(mesh.log(1).ranges(of: " ready ").count == 2, "\(mesh.log(1))")
     }
 
+    @Test func `a stranger's response says so unless a second chain confirms it`() throws {
+        let mesh = try ProcessMesh(named: "unverified")
+        let peer = try start(1, in: mesh)
+        func warns(_ options: [String]) throws -> Bool {
+            let run = try mesh.prompt(Self.question, through: peer, options)
+            #expect(run.code == 0, "\(run.output)")
+            return run.output.contains("not verified")
+        }
+        // With this option, nodes on the local network are strangers too.
+        let spot = ["--check", "spot"]
+        let id = try DataDirectory(mesh.data(0)).keys().id.description
+        #expect(try warns(spot))
+        #expect(try !warns([]) && !warns(spot + ["--trust", id]))
+        let (server, address) = try mesh.serve(
+            spot + ["--peer", peer.description, "--swarm", mesh.swarm, "--data", mesh.clientData])
+        defer { server.stop() }
+        for isStream in [false, true] {
+            let messages = #""messages":[{"role":"user","content":"Hi"}]"#
+            let body = #"{"stream":\#(isStream),"max_tokens":5,\#(messages)}"#
+            let reply = try HTTPExchange("POST", "/v1/chat/completions", at: address, body: body)
+            #expect(reply.body.contains(#""unverified":true"#), "\(reply.body)")
+        }
+        try mesh.start(1, peer: peer)
+        try mesh.waitForLayers(1)
+        #expect(try !warns(["--check", "twice"]))
+    }
+
     @Test func `a node with wrong weights is outvoted, and anybody can see the evidence`() throws {
         let mesh = try ProcessMesh(named: "liar")
         _ = try start(2, in: mesh)

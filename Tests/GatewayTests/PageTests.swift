@@ -93,7 +93,7 @@ extension PageTests {
         "table": "cloud | height | rain | cumulonimbus | 12 km | showers",
         "colours": "def | return",
         "thoughts": "It is about rain.",
-        "badge": "Recovered from a failure.",
+        "badge": "Recovered from a failure. | Not verified: strangers computed this response.",
         "tags in the answer": "none",
         "tasks": "Done Not done",
         "links": "https://example.org/ noopener noreferrer | "
@@ -101,7 +101,8 @@ extension PageTests {
         "hebrew": "rtl",
         "code in a list": "\"let x = 1;\"",
         "grows as if written at once": "True",
-        "asked again": "Identical to the original.",
+        "asked again":
+            "Identical to the original. | Not verified: strangers computed this response.",
         "same seed": "True",
         "secure": "False",
         "copied answer": #""- [x] done\n- [ ] open <b""#,

@@ -204,7 +204,7 @@ final class RunningRequest: @unchecked Sendable {
         if wantsText, !text.isEmpty || !reports.isEmpty {
             emit(.text(answer: index, text, reports))
         }
-        if let advice = LinkText.uploadAdvice(for: answer) { emit(.notice(advice)) }
+        for notice in answer.notices { emit(.notice(notice)) }
         let stopString = answers[index].generation.stopString
         let reason: AnswerEnd.Reason =
             answer.finish == .stop ? stopString.map { .stopString($0) } ?? .stop : .length
@@ -216,6 +216,7 @@ final class RunningRequest: @unchecked Sendable {
                     firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
                     decodeMicroseconds: answer.stats.decodeMicroseconds,
                     computers: answers[index].computers,
-                    cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts)))
+                    cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts,
+                    isUnverified: answer.stats.isUnverified)))
     }
 }

@@ -83,6 +83,8 @@ public struct AnswerStats: Hashable, Sendable {
     /// The estimated time that the chain's slowest uplink took to send the prompt.
     public var uploadTime = Interval.zero
     public var check = CheckOutcome.trusted
+    /// Whether a stranger computed some step that no second chain confirmed.
+    public var isUnverified = false
 
     public var tokensPerSecond: Double {
         guard decodeMicroseconds > 0 else { return 0 }

@@ -274,6 +274,9 @@ public final class DistributedGeneration {
             guard Step.isFinite(step.rows) else {
                 throw .generation(.notFinite(nodes: answer.chain.map(\.node.short)))
             }
+            if loop.node.isUnverified(step.request, chain: answer.chain) {
+                answer.stats.isUnverified = true
+            }
             if let privateSequence {
                 privateSequence.receive(step)
                 return nil

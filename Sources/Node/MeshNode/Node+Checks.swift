@@ -1,3 +1,4 @@
+internal import Circle
 internal import Identity
 public import Pipelines
 public import Primitives
@@ -15,6 +16,13 @@ extension Node {
     /// How far a request's results were verified. Call this before closing the request.
     public func checkOutcome(of id: RequestID) -> CheckOutcome {
         verifier.outcome(of: id) ?? router[id]?.outcome ?? .unchecked
+    }
+
+    /// Whether a request's results now come from a stranger with no second chain to confirm them.
+    /// Members of the fleet or circle don't count, although they are checked too.
+    public func isUnverified(_ id: RequestID, chain: [StageAssignment]) -> Bool {
+        if case .confirmed = checkOutcome(of: id) { return false }
+        return !isInFleet && chain.contains { isStranger($0.node) && !circle.contains($0.node) }
     }
 
     /// Removes and returns the models for which a client has disputed this node's results. The

@@ -89,7 +89,7 @@ final class AnswerPrinter {
     func finish(_ answer: Answer) {
         spoken.show(thoughts?.finish() ?? [])
         show(answer)
-        if let advice = LinkText.uploadAdvice(for: answer) { Console.note("(\(advice))") }
+        for notice in answer.notices { Console.note("(\(notice))") }
         guard answer.isCutShort else { return }
         Console.note(
             "(response truncated after \(answer.ids.count) tokens: no node has memory for more; "

@@ -78,6 +78,7 @@ export class Answering {
       if (this.phase !== "writing") this.phase = "reading";
       if (chunk.seed) answer.seed = chunk.seed;
       if (chunk.mended) answer.isMended = true;
+      if (chunk.unverified) answer.isUnverified = true;
       if (Array.isArray(chunk.computed_by)) answer.computers = chunk.computed_by;
       if (chunk.speculation) answer.speculation = chunk.speculation;
       if (chunk.usage) answer.tokens = chunk.usage.completion_tokens;

@@ -188,7 +188,8 @@ function foot(message) {
     message.computers?.length && `computed by ${message.computers.map(computerName).map(isolated).join(", ")}`,
   ];
   tools.append(make("span", "facts", facts.filter(Boolean).join(" · ")));
-  return [notice(message), tools].filter(Boolean);
+  const caveat = message.isUnverified && make("div", "badge", "Not verified: strangers computed this response.");
+  return [notice(message), caveat, tools].filter(Boolean);
 }
 
 /// Whether another tab is generating this response, judging by its heartbeat.

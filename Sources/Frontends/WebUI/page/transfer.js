@@ -55,7 +55,7 @@ function messageFrom({ id, chat, parent, role, files, settings, seed, ...rest })
     settings: { system: text(system), temperature: number(temperature), length: number(length) },
     state: rest.state === "done" ? "done" : "stopped", reason: text(rest.reason), tokens: number(rest.tokens),
     isMended: !!rest.isMended, sawPreview: !!rest.sawPreview, from: text(rest.from), speed: number(rest.speed),
-    computers: Array.isArray(rest.computers) ? rest.computers.map(text) : [],
+    computers: Array.isArray(rest.computers) ? rest.computers.map(text) : [], isUnverified: !!rest.isUnverified,
   };
 }
 

@@ -80,11 +80,15 @@ public struct AnswerEnd: Hashable, Sendable {
     /// The computers that ran the layers of a response: `this computer`, or a short node ID.
     public var computers: [String]
     public var drafts: DraftReport?
+    /// Whether a stranger computed some step that no second chain confirmed.
+    public var isUnverified: Bool
 
     public init(
         reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
-        computers: [String] = [], cachedTokenCount: Int = 0, drafts: DraftReport? = nil
+        computers: [String] = [], cachedTokenCount: Int = 0, drafts: DraftReport? = nil,
+        isUnverified: Bool = false
     ) {
+        self.isUnverified = isUnverified
         self.drafts = drafts
         self.cachedTokenCount = cachedTokenCount
         self.computers = computers
