@@ -54,6 +54,28 @@ struct CongestionTests {
         #expect(percents[0] >= 88 && queue < ms(30))
     }
 
+    /// A shaper lets the first flight pass faster than it does the rest.
+    @Test(arguments: [12_000, 16_000, 40_000], [250, 400])
+    func `steps to a distant peer keep the queue short after a misleading start`(
+        firstKilobits: Int, period: Int
+    ) {
+        var link = AccessLink.cable
+        (link.upKilobits, link.roundTrip) = (8_000, ms(280))
+        let (sender, receivers) = network.home(behind: link)
+        sender.uplink?.bytesPerSecond = firstKilobits * 125
+        let step = network.noise(link.goodput * period / 1_000 * 6 / 10)
+        network.every(ms(period)) { [unowned network] in
+            network.send(step, from: sender, to: receivers[0], .activation)
+        }
+        network.run(for: ms(100))
+        sender.uplink?.bytesPerSecond = link.upKilobits * 125
+        network.run(for: .seconds(3))
+        let queue = measure([], at: sender, link, seconds: 12).queue
+        show("first \(firstKilobits) kbit/s, every \(period) ms: queue \(queue.milliseconds) ms")
+        #expect(queue < ms(30))
+        #expect(receivers[0].messages.count >= 14_500 / period)
+    }
+
     /// A stage that waits for a slower one sends each step into an empty queue.
     @Test(arguments: [AccessLink.dsl, .cable], [80, 120, 250])
     func `steps that almost fill the link keep the queue short`(link: AccessLink, period: Int) {

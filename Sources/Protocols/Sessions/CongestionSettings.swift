@@ -15,6 +15,8 @@ enum CongestionSettings {
     /// From this round-trip time on, `growthDelay` is so small a part of it that slow start has to
     /// find the whole rate.
     static let longRoundTrip = Interval.milliseconds(120)
+    /// A queueing delay of this much, for `longRoundTrip` on end, shows that the link is full.
+    static let lastingQueueDelay = Interval.milliseconds(12)
     /// The longest burst of packets that the pacer allows, as a time at the pacing rate.
     static let burstTime = Interval.milliseconds(2)
 

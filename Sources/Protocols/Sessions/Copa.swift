@@ -101,7 +101,11 @@ struct Copa: CongestionController {
             bandwidthDelayProduct = round.roundTrip.byteCount(at: rate)
         }
         guard !advanceDrain(round, isShared: share.isShared, at: now) else { return }
-        let proposed = isInSlowStart ? slowStartWindow(round, share) : nextWindow(round, share)
+        var proposed = isInSlowStart ? slowStartWindow(round, share) : nextWindow(round, share)
+        if round.isLong, let rate = round.queuedRate, round.queueDelay < targetDelay * 2 {
+            let full = (round.roundTrip - round.queueDelay + targetDelay).byteCount(at: rate)
+            (proposed, isInSlowStart) = (min(proposed, max(full, steadyWindow / 2)), false)
+        }
         previousWindow = steadyWindow
         raiseCeiling()
         steadyWindow = min(max(min(proposed, usableWindow(round)), share.minimumWindow), ceiling)

@@ -19,6 +19,9 @@ struct Round {
     /// The rate at which the round trip's last burst arrived, if it had one. Unlike the delivery
     /// rate, it is not lowered by the sender's pauses.
     var burstRate: Int?
+    /// The rate at which packets left a queue that lasted for `longRoundTrip`, if there was one. A
+    /// long round trip's minimum delay misses such a queue.
+    var queuedRate: Int?
     /// Whether the sender ran out of data while the packets of one round trip were sent or in
     /// flight.
     var isApplicationLimited = false
@@ -45,6 +48,8 @@ struct PathModel {
     private var train = Train()
     /// The packets that were sent back to back, as far as they have been acknowledged.
     private var burst = (sentAt: Instant.origin, train: Train())
+    /// The latest packets that all waited in a queue.
+    private var queued = Train()
     private var applicationLimitedRoundCount = 0
 
     /// A packet train for measuring a path's delivery rate: the packets of one round trip that
@@ -54,6 +59,15 @@ struct PathModel {
         var last = Instant.origin
         var byteCount = 0
         var usesPeerClock = false
+
+        /// Starts over if the arrival is timed by another clock.
+        mutating func add(_ count: Int, arrivedAt: Instant, usesPeerClock: Bool) {
+            if first != nil, self.usesPeerClock == usesPeerClock {
+                (last, byteCount) = (arrivedAt, byteCount + count)
+            } else {
+                self = Train(first: arrivedAt, usesPeerClock: usesPeerClock)
+            }
+        }
 
         var rate: Int? {
             guard let first, byteCount >= CongestionSettings.rateSampleByteCount,
@@ -92,22 +106,22 @@ struct PathModel {
         round.peakQueueDelay = max(round.peakQueueDelay, delay)
         let arrivedAt = timing.receivedAt ?? timing.sentAt + timing.roundTrip
         let usesPeerClock = timing.receivedAt != nil
-        if timing.sentAt.since(burst.sentAt) < CongestionSettings.burstTime,
-            burst.train.usesPeerClock == usesPeerClock
-        {
-            burst.train.last = arrivedAt
-            burst.train.byteCount += sample.byteCount
+        if delay < CongestionSettings.lastingQueueDelay {
+            queued = Train()
+        } else {
+            queued.add(sample.byteCount, arrivedAt: arrivedAt, usesPeerClock: usesPeerClock)
+            if arrivedAt.since(queued.first ?? arrivedAt) >= CongestionSettings.longRoundTrip {
+                round.queuedRate = queued.rate
+            }
+        }
+        if timing.sentAt.since(burst.sentAt) < CongestionSettings.burstTime {
+            burst.train.add(sample.byteCount, arrivedAt: arrivedAt, usesPeerClock: usesPeerClock)
             round.burstRate = burst.train.rate ?? round.burstRate
         } else {
             burst = (timing.sentAt, Train(first: arrivedAt, usesPeerClock: usesPeerClock))
         }
         guard timing.sentAt >= roundStartedAt else {
-            if train.usesPeerClock == usesPeerClock {
-                train.last = arrivedAt
-                train.byteCount += sample.byteCount
-            } else {
-                train = Train(first: arrivedAt, usesPeerClock: usesPeerClock)
-            }
+            train.add(sample.byteCount, arrivedAt: arrivedAt, usesPeerClock: usesPeerClock)
             return nil
         }
         var ended = exchange(&round, with: Round())
