@@ -44,7 +44,9 @@ static bool read_segment(span data, size_t *at, size_t *address, span *contents)
 // Writes a byte, and then a number in five bytes of LEB128.
 static uint8_t *put_field(uint8_t *at, uint8_t first, size_t number) {
     *at++ = first;
-    for (int shift = 0; shift < 35; shift += 7) *at++ = (number >> shift & 0x7F) | (shift < 28) << 7;
+    for (int shift = 0; shift < 35; shift += 7) {
+        *at++ = (number >> shift & 0x7F) | (shift < 28) << 7;
+    }
     return at;
 }
 

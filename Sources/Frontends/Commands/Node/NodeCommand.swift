@@ -72,8 +72,7 @@ enum NodeCommand: Command {
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
         try serve(
             &contacts, &mainline, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop
-        ) {
-            events, node in
+        ) { events, node in
             notice.note(local?.problem, in: log, holding: lock)
             notice.note(isMainlineReachable: node.isMainlineReachable, in: log, holding: lock)
             for case .inventoriesChanged in events { notice.update(node, holding: lock) }

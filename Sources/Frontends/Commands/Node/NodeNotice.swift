@@ -60,7 +60,7 @@ struct NodeNotice {
         let warning = RunningNode.Warning(
             "rendezvous",
             "The BitTorrent DHT does not respond, so distant computers may be missing.",
-            "Check that this network has IPv4 and allows BitTorrent, or name a computer with --peer."
+            "Check that this network has IPv4 and allows BitTorrent, or use --peer."
         )
         running.warnings.removeAll { $0.subject == warning.subject }
         switch latest {
