@@ -175,8 +175,8 @@ public struct NodeRecord: Hashable, Sendable {
         software = softwareField == Self.unknownSoftware ? nil : softwareField
         let tagged = softwareField == nil ? [:] : extended.readTaggedFields()
         capabilities = Capabilities(field: tagged[Capabilities.tag] ?? [])
-        var cache = ByteReader(tagged[Self.cacheField.tag] ?? [])
-        cacheByteCount = (try? cache.readCount(limit: Self.cacheField.limit)).map { $0 << 10 }
+        var cache = tagged[Self.cacheField.tag].map { ByteReader($0) }
+        cacheByteCount = (try? cache?.readCount(limit: Self.cacheField.limit)).map { $0 << 10 }
         guard reader.remaining == 64 else { throw reader.remaining < 64 ? .truncated : .trailing }
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
         encoded = bytes
@@ -194,7 +194,9 @@ extension ByteReader {
     /// Reads the first value of each tag, up to the end or to a malformed field.
     fileprivate mutating func readTaggedFields() -> [UInt8: [UInt8]] {
         var fields: [UInt8: [UInt8]] = [:]
-        while let tag = try? readUInt8(), let value = try? readBlob(limit: Limits.recordByteCount) {
+        while remaining > 0, let tag = try? readUInt8(),
+            let value = try? readBlob(limit: Limits.recordByteCount)
+        {
             fields[tag] = fields[tag] ?? value
         }
         return fields
