@@ -163,9 +163,7 @@ struct CongestionTests {
         #expect(measure([download], at: sender, .wifi, seconds: 3).percents[0] >= 85)
     }
 
-    @Test func `relaying yields to the relay's own activations, and then resumes`() throws {
-        let (relay, peers) = network.home(behind: .cable, receiverCount: 3)
-        let (sender, receiver) = (peers[0], peers[1])
+    private func connect(_ sender: Node, to receiver: Node, through relay: Node) throws {
         network.filter = { Set([$0.from, $0.to]) != [sender.address, receiver.address] }
         let opened = relay.core.openChannel(
             from: sender.id, to: receiver.id, isBrief: false, at: network.now)
@@ -180,6 +178,34 @@ struct CongestionTests {
             network.with(end) { $0.use(path, at: network.now, into: &$1) }
         }
         network.run(for: .seconds(2))
+    }
+
+    @Test(arguments: [false, true])
+    func `only a fleet's node relays for its own computer at the link's rate`(isInFleet: Bool)
+        throws
+    {
+        let (relay, peers) = network.home(behind: .cable)
+        let client = network.add(9)
+        client.address = PeerAddress(127, 0, 0, 1, port: 9_000)
+        network.connect(client, to: relay)
+        network.run(for: .seconds(1))
+        try connect(client, to: peers[0], through: relay)
+        if isInFleet {
+            let pass = Certificate(member: relay.id, region: "", until: .max, fleet: relay.keys)
+            relay.core.admission = FleetAdmission(
+                Fleet(key: relay.keys.signingKey), certificate: pass,
+                member: relay.keys, bearer: relay.id, calendarSeconds: 0)
+        }
+        let upload = Upload(from: client, to: peers[0], .bulk, in: network)
+        network.run(for: .seconds(4))
+        let percent = measure([upload], at: relay, .cable, seconds: 3).percents[0]
+        #expect(isInFleet ? percent >= 80 : percent <= 30, "\(percent)")
+    }
+
+    @Test func `relaying yields to the relay's own activations, and then resumes`() throws {
+        let (relay, peers) = network.home(behind: .cable, receiverCount: 3)
+        let (sender, receiver) = (peers[0], peers[1])
+        try connect(sender, to: receiver, through: relay)
         let relayed = Upload(from: sender, to: receiver, .activation, in: network)
         let own = Upload(from: relay, to: peers[2], .activation, in: network)
         network.run(for: .seconds(1))

@@ -185,13 +185,16 @@ struct RelayedChannels {
     /// Charges one packet that this node relays to the rate limits. Returns whether it may be
     /// forwarded.
     ///
-    /// - Parameter isYielding: Whether this node needs its uplink for its own activations.
-    mutating func take(_ number: UInt32, isYielding: Bool, at now: Instant) -> Bool {
+    /// - Parameters:
+    ///   - isYielding: Whether this node needs its uplink for its own activations.
+    ///   - isOwn: Whether an endpoint is on this computer, so that no limit applies.
+    mutating func take(_ number: UInt32, isYielding: Bool, isOwn: Bool, at now: Instant) -> Bool {
         var isAllowed = false
         channels.update(number) { channel in
             channel.usedAt = now
             isAllowed = channel.allowance.take(at: now)
         }
+        guard !isOwn else { return true }
         return isAllowed && allowance.take(at: now)
             && (!isYielding || yieldingAllowance.take(at: now))
     }
@@ -288,7 +291,10 @@ extension SessionCore {
             return
         }
         let isYielding = context.uplink.isBacklogged(at: now)
-        guard relayedChannels.take(number, isYielding: isYielding, at: now) else {
+        // Without a public node, this is how a computer's own commands reach other homes. Outside
+        // a fleet, strangers could come from loopback too, through a container's proxy.
+        let isOwn = context.admission != nil && source.isLoopback != target.isLoopback
+        guard relayedChannels.take(number, isYielding: isYielding, isOwn: isOwn, at: now) else {
             context.counters.droppedRateLimited += 1
             return
         }
