@@ -615,7 +615,6 @@ def join_from_anywhere(lab: Lab, options: list[str], *others: str) -> None:
     """Forms a fleet of anna and bert, who hold half of the model each, and some others."""
     for machine in ("anna", "bert"):
         lab.start_node(machine, "--layers", "3", *options)
-    command(lab, "anna", "invite")
     command(lab, "anna", "fleet", "rendezvous", "on")
     code = command(lab, "anna", "invite")
     command(lab, "bert", "join", code)
@@ -634,6 +633,33 @@ def rendezvous(lab: Lab) -> str:
     command(lab, "anna", "fleet", "rendezvous", "off")
     wait_for("bert to stop", lambda: "no longer uses" in lab.log("bert"))
     return result
+
+
+@setup
+def rendezvous_after_restart(lab: Lab) -> None:
+    """A restarted node does not take its old hole for an open port, and a revoked one stops."""
+    options = start_mainline(lab, "anna=cone", "bert=cone")
+    join_from_anywhere(lab, options)
+    lab.nodes["bert"].process.terminate()
+    lab.nodes["bert"].process.wait()
+    bert = lab.start_node("bert", "--layers", "3", *options)
+    check_recovery(lab, 120)
+    if "publicly reachable" in bert.log:
+        raise Failure("bert takes itself for a public node")
+    wait_for("bert's announcement", lambda: "announced" in bert.log)
+    command(lab, "anna", "fleet", "revoke", "invite-1")
+    wait_for("bert to stop", lambda: "no longer uses" in bert.log)
+
+
+@setup
+def rendezvous_blocked(lab: Lab) -> None:
+    """Where the DHT does not respond, bored status says so."""
+    lab.build("anna=cone")
+    del lab.environment["BORED_SWARM"]
+    lab.start_node("anna", "--dht-router", "198.19.224.2:6881")
+    command(lab, "anna", "fleet", "rendezvous", "on")
+    status = ("status", "--data", lab.data("anna"))
+    wait_for("the warning", lambda: "DHT does not respond" in lab.run("anna", *status).stdout, 60)
 
 
 @setup

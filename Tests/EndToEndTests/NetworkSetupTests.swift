@@ -13,7 +13,7 @@ struct NetworkSetupTests {
     @Test(arguments: [
         "slow-natpmp", "router-announces-restart", "pcp-after-crash", "nat64", "mtu-1100",
         "uplink-failover", "udp-blocked", "published-container-port", "public-on-ipv6-only",
-        "dynamic-dns",
+        "dynamic-dns", "rendezvous-blocked",
     ])
     func `nodes work on a network as people have it`(setup: String) throws {
         try run(setup)

@@ -239,6 +239,7 @@ extension Node {
                 askForChannel(to: record, at: now, into: &outbox)
             }
         case .reachedByStranger(let peer, let origin):
+            if origin.isIPv4, !origin.isPrivate, mayHaveInheritedHoles(at: now) { return }
             reachability.called(by: peer, from: origin, at: now)
         case .unreachable(let peer):
             if let record = knownRecord(of: peer) {

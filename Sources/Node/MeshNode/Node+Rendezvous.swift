@@ -32,10 +32,17 @@ extension Node {
         }
     }
 
+    /// Whether an unsolicited handshake is no proof yet that anyone can reach this node.
+    func mayHaveInheritedHoles(at now: Instant) -> Bool {
+        now < rendezvous.inheritsHolesUntil && rendezvousSituation != nil
+            && !record.addresses.contains { $0.isIPv4 && !$0.isPrivate }
+    }
+
     private var rendezvousSituation: RendezvousCore.Situation? {
         let invited = settings.rendezvousSecret
         let isPolicyCurrent = policy?.sequence ?? 0 >= invited?.policySequence ?? 0
-        guard !isTransient, !isLeaving,
+        guard !isTransient, !isLeaving, let admission = sessions.admission,
+            admission.holds(admission.certificate, for: id),
             let secret = isPolicyCurrent ? policy?.rendezvousSecret : invited
         else { return nil }
         var situation = RendezvousCore.Situation(

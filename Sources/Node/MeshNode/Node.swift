@@ -116,7 +116,7 @@ public struct Node: ~Copyable, Core {
             keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
         let isClient = settings.flags.contains(.transient)
         circle = CircleCore(own: keys.id, isClient: isClient, settings: settings.circle)
-        rendezvous = RendezvousCore(entropy: entropy)
+        rendezvous = RendezvousCore(entropy: entropy, at: now)
         groups = GroupCore(entropy: entropy)
         policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
         duties = FleetDuties(own: keys.id, settings: settings)

@@ -30,6 +30,8 @@ public struct RendezvousCore: Sendable {
         }
     }
 
+    /// Until then, peers may get in through holes that the node punched before a restart.
+    public let inheritsHolesUntil: Instant
     private var client: MainlineClient
     private var schedule: DialSchedule
     /// A random number that decides whether this node is among its fleet's announcers.
@@ -43,7 +45,8 @@ public struct RendezvousCore: Sendable {
     public private(set) var arrivalCount = 0
 
     /// - Parameter entropy: Secret random bytes, which keep outsiders from forging replies.
-    public init(entropy: Bytes32) {
+    public init(entropy: Bytes32, at now: Instant = .origin) {
+        inheritsHolesUntil = now + RendezvousSettings.inheritedMappingTime
         var stream = EntropyStream(seed: Digest.of(entropy.bytes, for: .rendezvous).raw)
         client = MainlineClient(entropy: stream.next32())
         (schedule, lot) = (DialSchedule(seed: stream.nextUInt64()), stream.nextUInt64())

@@ -13,12 +13,14 @@ enum RendezvousSettings {
     static let parallelism = 6
     static let queryTimeout = Interval.seconds(2)
     /// The shortest and the longest wait after a lookup that found nobody.
-    static let retryWaits = Interval.seconds(5)...Interval.minutes(2)
+    static let retryWaits = Interval.seconds(5)...Interval.minutes(1)
     /// Half the time for which DHT nodes commonly keep an announcement.
     static let announceInterval = Interval.minutes(15)
     /// These two are below the 30 s after which many NATs drop a mapping.
     static let pollInterval = Interval.seconds(20)
     static let eagerDialInterval = Interval.seconds(20)
+    /// How long a NAT may keep the mappings of the node's previous process.
+    static let inheritedMappingTime = Interval.minutes(3)
     static let eagerDialCount = 9
     static let lateDialInterval = Interval.minutes(2)
     static let dialBatchCount = 8

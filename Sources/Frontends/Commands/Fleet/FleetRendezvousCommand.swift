@@ -1,6 +1,8 @@
 import FleetAdministration
 import Platform
+import Policies
 import Primitives
+import Store
 
 /// `bored fleet rendezvous`: lets a fleet's nodes find each other through the mainline DHT.
 enum FleetRendezvousCommand: Command {
@@ -17,13 +19,24 @@ enum FleetRendezvousCommand: Command {
         guard let isOn = ["on": true, "off": false][settings.operands[0].lowercased()] else {
             throw UsageError("bored fleet rendezvous takes on or off.")
         }
+        let isDryRun = settings.flag("dry-run")
+        var isNewFleet = false
+        if isOn, !isDryRun, try FleetKeyDirectory(settings).use({ try $0.roster() }) == nil,
+            let founder = try HomeFleet.founder(settings)
+        {
+            _ = try HomeFleet.create(for: founder, settings)
+            isNewFleet = true
+        }
+        var wasOn = false
         let code = try PolicyUpdate.run(settings) { draft, _ in
+            wasOn = draft.rollout.rendezvousSecret != nil
             draft.setRendezvous(isOn: isOn, newSecret: Bytes32(SystemEntropy.bytes(32)))
         }
-        if isOn {
-            Console.note("(\(disclosure))")
+        if isOn { Console.note("(\(disclosure))") }
+        if isOn, !wasOn, !isDryRun, !isNewFleet {
             Console.note(
-                "(A computer that is out of reach now needs a new code from bored invite.)")
+                "(Earlier codes and backups lack the new secret. Run bored invite for computers "
+                    + "that are out of reach, and bored fleet backup.)")
         }
         return code
     }

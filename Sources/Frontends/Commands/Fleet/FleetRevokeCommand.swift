@@ -37,6 +37,11 @@ enum FleetRevokeCommand: Command {
                 throw error
             }
             FleetListCommand.show(roster, settings)
+            if access.rendezvousSecret != nil {
+                Console.note(
+                    "(It can still look up your computers' addresses, until you turn bored fleet "
+                        + "rendezvous off and on.)")
+            }
             let tokens = try directory.delegations().filter { $0.role == .enrollment }.map(\.id)
             if !roster.isHome,
                 roster.members(named: word).contains(where: { tokens.contains($0.id) })

@@ -7,6 +7,16 @@ import Store
 
 /// The fleet that `bored invite` creates for one household, and its invite codes.
 enum HomeFleet {
+    /// The local node, if it has chosen no mesh yet and other computers can reach it.
+    static func founder(_ settings: Settings) throws -> NodeID? {
+        let directory = try settings.dataDirectory()
+        guard let node = settings.askedNode(directory), node.hasChosenMesh == false,
+            Fleet(swarm: node.swarm) == nil, !settings.hasInvited(directory),
+            !node.address.isLoopback
+        else { return nil }
+        return node.id
+    }
+
     /// Creates the fleet, moves this computer into it, and returns the name of its swarm. A key
     /// from before the computer left or was reinstalled brings it back into the same fleet.
     static func create(for node: NodeID, _ settings: Settings) throws -> String {

@@ -47,7 +47,8 @@ enum JoinCommand: Command {
             settings.wantsJSON
                 ? line.text : "This computer is now in \(meshName(code.swarm))\(company).")
         if !computer.isRunning {
-            Console.note("(To lend it to the others, run: \(Installation.startCommand))")
+            let aim = code.rendezvousSecret == nil ? "lend it to" : "find"
+            Console.note("(To \(aim) the others, run: \(Installation.startCommand))")
         }
         guard isChecked, others.isEmpty else { return 0 }
         throw CommandError(

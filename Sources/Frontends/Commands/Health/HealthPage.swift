@@ -12,8 +12,10 @@ struct HealthPage {
     /// Returns nil without `--html`.
     init?(_ settings: Settings) throws {
         guard let directory = settings.string("html") else { return nil }
-        guard !directory.isEmpty else { throw UsageError("--html takes a directory.") }
-        try Files.makeDirectory(directory)
+        if !directory.isEmpty { try Files.makeDirectory(directory) }
+        guard Files.isDirectory(directory) else {
+            throw UsageError("--html takes a directory, not '\(directory)'.")
+        }
         let page = directory + "/index.html"
         if Files.byteCount(page) != nil, Files.text(page)?.hasPrefix(Self.signature) != true {
             throw CommandError("\(page) is another page. Choose another directory for --html.")

@@ -34,15 +34,13 @@ enum InviteCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let node = try runningNode(settings, directory)
-        let running = settings.askedNode(directory)
-        let isUnattached = running?.hasChosenMesh == false && !settings.hasInvited(directory)
         if Fleet(swarm: node.swarm) != nil {
             guard !settings.flag("guest") else {
                 throw CommandError("A fleet has no guests. Omit --guest.")
             }
             show(try HomeFleet.invitation(to: node.swarm, settings), settings)
-        } else if let running, isUnattached, !running.address.isLoopback, !settings.flag("guest") {
-            let swarm = try HomeFleet.create(for: running.id, settings)
+        } else if let founder = try HomeFleet.founder(settings), !settings.flag("guest") {
+            let swarm = try HomeFleet.create(for: founder, settings)
             show(try HomeFleet.invitation(to: swarm, settings), settings)
         } else {
             show(try swarmInvitation(to: node, settings, directory), settings)

@@ -64,7 +64,12 @@ struct NodeNotice {
         )
         running.warnings.removeAll { $0.subject == warning.subject }
         switch latest {
-        case true: log.write(warning.subject, "announced on the BitTorrent DHT")
+        case true:
+            log.write(warning.subject, "announced on the BitTorrent DHT")
+            running.warnings.append(
+                .init(
+                    warning.subject, "On.",
+                    "If a distant computer stays missing, give it a new code, or forward a port."))
         case nil: log.write(warning.subject, "no longer uses the BitTorrent DHT")
         case false:
             log.write(warning.subject, warning.sentence + " " + warning.remedy)

@@ -29,7 +29,9 @@ enum StatusCommand: Command {
         let replaced =
             ["models in the mesh"] + (served != nil || needsServer ? ["fleet"] : [])
             + (listing.computers.count > 1 ? ["other nodes"] : [])
-        let warnings = ["limits", "local network", "web UI", "service", "jobs", "this node"]
+        let warnings = [
+            "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
+        ]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)
             return (finding.outcome == .fault || isWarning) && !replaced.contains(finding.subject)
@@ -91,8 +93,8 @@ enum StatusCommand: Command {
             findings.append(
                 Finding(
                     "fleet", .hint, "No other computer responds.",
-                    "If one is on, check that both are on one network, and that firewalls allow "
-                        + "UDP ports 7777 and 5353."))
+                    "If one is on, check that firewalls allow UDP ports 7777 and 5353. One on "
+                        + "another network needs bored fleet rendezvous on, or --peer."))
         }
         guard !isExplained else { return findings }
         if models.isEmpty {
