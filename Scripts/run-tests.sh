@@ -11,6 +11,9 @@ tests=("$(realpath "$1")/BoredMeshPackageTests.xctest" --testing-library swift-t
 shift
 slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
 waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
+# This one compiles every OpenCL kernel into the driver's cache, before the others that wait. Among
+# them, a compilation can get so little CPU time that the driver counts as hung.
+compiling=EndToEndTests.DeviceLayerTests
 # These take longest, so they start first.
 long='\.(Device.*|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
 # A module or suite that takes this long has hung.
@@ -53,8 +56,10 @@ if [ $# -gt 0 ]; then
     limit=0 run selection "$@"
 else
     "${tests[@]}" --list-tests | sed -E 's/^(EndToEndTests\.[^/]*|[^.]*).*/\1/' | sort -u \
-        > "$work/names"
+        | grep -Fvx "$compiling" > "$work/names"
     run_all 1 < <(grep -Ev "$waiting" "$work/names") &
+    run_all 1 <<< "$compiling" &
+    wait $!
     run_all "$slot_count" < <(grep -E "$long" "$work/names"
         grep -E "$waiting" "$work/names" | grep -Ev "$long") &
     wait
