@@ -101,8 +101,7 @@ extension PageTests {
         "hebrew": "rtl",
         "code in a list": "\"let x = 1;\"",
         "grows as if written at once": "True",
-        "asked again":
-            "Identical to the original. | Not verified: strangers computed this response.",
+        "asked again": "Identical to the original.",
         "same seed": "True",
         "secure": "False",
         "copied answer": #""- [x] done\n- [ ] open <b""#,

@@ -11,7 +11,7 @@ import Testing
         (.nameTopic, "nameTopic"), (.signature, "signatureHash"), (.token, "token"),
         (.handshakeMAC, "handshakeMAC"), (.cookieKey, "cookieKey"), (.entropy, "entropy"),
         (.prefix, "prefix"), (.simulated, "simulated"), (.tab, "tab"), (.policy, "policy"),
-        (.apiKey, "apiKey"), (.task, "task"), (.blob, "blob"),
+        (.apiKey, "apiKey"), (.task, "task"), (.blob, "blob"), (.rendezvous, "rendezvous"),
     ]
 
     @Test func `each purpose hashes as another library does`() throws {

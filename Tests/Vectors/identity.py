@@ -78,6 +78,7 @@ def identity():
         "tab": blake(b"abc", "bored tab"), "policy": blake(b"abc", "bored policy"),
         "apiKey": blake(b"abc", "bored api key"),
         "task": blake(b"abc", "bored task"), "blob": blake(b"abc", "bored blob"),
+        "rendezvous": blake(b"abc", "bored rendezvous"),
         "signatureHash": blake(b"abc", "bored signature"), "token": blake(b"abc", "bored token"),
         "handshakeMAC": blake(b"abc", "bored mac1"), "cookieKey": blake(b"abc", "bored cookie"),
         "entropy": blake(b"abc", "bored entropy"), "prefix": blake(b"abc", "bored prefix"),
