@@ -39,8 +39,9 @@ public enum ArithmeticScheme: UInt8, Sendable {
 /// specifies the format.
 ///
 /// The record with the highest sequence number wins. Bytes after the known fields are preserved and
-/// covered by the signature, so that later versions can add fields.
-public struct NodeRecord: Hashable, Sendable {
+/// covered by the signature, so that later versions can add fields. It is an immutable class,
+/// because a node has each record in many tables.
+public final class NodeRecord: Hashable, Sendable {
     public static let version: UInt8 = 1
     private static let addressByteCount = 19
     /// The tag of the field with the memory for KV caches, and its largest value, in KiB.
@@ -75,6 +76,12 @@ public struct NodeRecord: Hashable, Sendable {
     public let id: NodeID
     /// The whole node record in wire format, including the signature.
     public let encoded: [UInt8]
+
+    public static func == (left: NodeRecord, right: NodeRecord) -> Bool {
+        left.encoded == right.encoded
+    }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(encoded) }
 
     public var isTransient: Bool { flags.contains(.transient) }
     /// Whether the node is behind NAT or a firewall, so that unsolicited packets to its listed
