@@ -13,7 +13,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
-.PHONY: jobs install-jobs package-jobs ci-links ci-household ci-arm64 ci-reference
+.PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-arm64 ci-reference
 .PHONY: service-files release test-release ci-install
 
 help:
@@ -223,7 +223,7 @@ ci: lint python build-tests reference-models jobs
 	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test
-	$(MAKE) -j 4 ci-links ci-household ci-arm64 ci-install $(if $(FIXED_REFERENCE),ci-reference)
+	$(MAKE) -j 4 ci-links ci-household ci-arm64 ci-install ci-curated $(if $(FIXED_REFERENCE),ci-reference)
 
 # The last checks of `make ci` run side by side. The first two mostly wait, and the one that measures
 # time gets the CPU first.
@@ -232,6 +232,8 @@ ci-links:
 ci-household:
 	nice -n 5 Scripts/check-conformance.sh $(BIN)/bored
 	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
+ci-curated:
+	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-curated-swarm.py $(BIN)/bored
 ci-arm64:
 	nice -n 15 Scripts/fail-on-skip.sh Scripts/check-arm64.sh
 ci-install:

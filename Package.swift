@@ -257,7 +257,8 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "Circle", "MeshNode",
                 "Tensors", "Checkpoints", "Transformers", "Adapters", "Platform", "Store",
-                "Runtime", "Downloads", "MeshSession", "ModelMeasurement", "Groups",
+                "Runtime", "Downloads", "MeshSession", "ModelMeasurement", "Groups", "Policies",
+                "Mailboxes",
             ]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
@@ -387,7 +388,10 @@ let package = Package(
         tests("Accounting", ["Primitives", "Identity", "Wire", "Accounting", "TestVectors"]),
         tests(
             "Policies",
-            ["Primitives", "Identity", "Wire", "Policies", "TestNetwork", "TestVectors"]),
+            [
+                "Primitives", "Identity", "Wire", "Discovery", "Policies", "TestNetwork",
+                "TestVectors",
+            ]),
         tests("Tasks", ["Primitives", "Identity", "Wire", "Tasks", "TestVectors"]),
         tests("Trust", ["Primitives", "Wire", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),

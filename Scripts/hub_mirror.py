@@ -111,7 +111,7 @@ class Handler(BaseHTTPRequestHandler):
     def cached_file(self) -> Path | None:
         route = self.path.partition("?")[0]
         for name, paths in REPOSITORIES.items():
-            if route == f"/api/models/{name}":
+            if re.fullmatch(rf"/api/models/{name}(/revision/\w+)?", route):
                 return CACHE / name / "listing"
             found = re.fullmatch(rf"/{name}/resolve/\w+/(.+)", route)
             if found and found[1] in paths:

@@ -21,7 +21,18 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from network_lab import PORT, SCRIPTS, Failure, Lab, Node, Unavailable, require, wait_for
+from network_lab import (
+    PORT,
+    SCRIPTS,
+    Failure,
+    Lab,
+    Node,
+    Unavailable,
+    command,
+    require,
+    start_mainline,
+    wait_for,
+)
 
 # Returns a measurement to print, if it has one.
 Setup = Callable[[Lab], str | None]
@@ -578,27 +589,6 @@ def twenty_homes(lab: Lab) -> str:
 
 
 # MARK: homes without a public node
-
-
-def start_mainline(lab: Lab, *places: str) -> list[str]:
-    """Creates the places beside a DHT of libtorrent's nodes. Returns the options that use it."""
-    if subprocess.run(["/usr/bin/python3", "-c", "import libtorrent"], check=False).returncode:
-        raise Unavailable("python3-libtorrent is not installed")
-    lab.build("dht=open", *places)
-    hosts = [f"198.19.{number}.2" for number in range(224, 240)]
-    lab.shell("dht", "\n".join(f"ip address add {host}/32 dev eth0" for host in hosts))
-    lab.shell("internet", f"ip route add 198.19.224.0/20 via {lab.public_ipv4('dht')}")
-    lab.spawn("dht", "dht", [str(SCRIPTS / "mainline_nodes.py"), *hosts])
-    wait_for("the DHT to form", lambda: "ready" in lab.log("dht"), 120)
-    del lab.environment["BORED_SWARM"]
-    return ["--dht-router", f"{hosts[0]}:6881"]
-
-
-def command(lab: Lab, machine: str, *arguments: str) -> str:
-    done = lab.run(machine, *arguments, "--data", lab.data(machine))
-    if done.returncode != 0:
-        raise Failure(f"bored {arguments[0]} failed on {machine}: {done.stderr.strip()}")
-    return done.stdout.strip()
 
 
 def move_both(lab: Lab) -> list[str]:

@@ -15,6 +15,7 @@ from typing import Any, Self
 
 SCRIPTS = Path(__file__).resolve().parent
 PORT = 7777
+MAINLINE_HOSTS = [f"198.19.{number}.2" for number in range(224, 240)]
 LAB_NUMBERS = itertools.count(1)
 
 
@@ -215,3 +216,23 @@ class Lab:
         if done.returncode != 0:
             raise Unavailable(f"{' '.join(command)}: {done.stderr.strip()}")
         return done.stdout
+
+
+def start_mainline(lab: Lab, *places: str) -> list[str]:
+    """Creates the places beside a DHT of libtorrent's nodes. Returns the options that use it."""
+    if subprocess.run(["/usr/bin/python3", "-c", "import libtorrent"], check=False).returncode:
+        raise Unavailable("python3-libtorrent is not installed")
+    lab.build("dht=open", *places)
+    lab.shell("dht", "\n".join(f"ip address add {host}/32 dev eth0" for host in MAINLINE_HOSTS))
+    lab.shell("internet", f"ip route add 198.19.224.0/20 via {lab.public_ipv4('dht')}")
+    lab.spawn("dht", "dht", [str(SCRIPTS / "mainline_nodes.py"), *MAINLINE_HOSTS])
+    wait_for("the DHT to form", lambda: "ready" in lab.log("dht"), 120)
+    del lab.environment["BORED_SWARM"]
+    return ["--dht-router", f"{MAINLINE_HOSTS[0]}:6881"]
+
+
+def command(lab: Lab, machine: str, *arguments: str) -> str:
+    done = lab.run(machine, *arguments, "--data", lab.data(machine))
+    if done.returncode != 0:
+        raise Failure(f"bored {arguments[0]} failed on {machine}: {done.stderr.strip()}")
+    return done.stdout.strip()

@@ -20,7 +20,7 @@ WRITERS = {
     name: [name]
     for name in (
         "pipelines", "customers", "image-tokens", "records", "parity", "fleet", "invitations",
-        "circle", "accounting", "tasks", "sparse-models", "groups", "rendezvous",
+        "circle", "accounting", "tasks", "sparse-models", "groups", "rendezvous", "curated",
     )
 }  # fmt: skip
 # These print their file instead.

@@ -16,4 +16,16 @@ struct RareModelTests {
         show("found after \(times.compactMap { $0?.milliseconds }.sorted()) ms")
         #expect(!times.contains(nil))
     }
+
+    @Test func `distant clients spread over more holders than a popular model advertises`() {
+        var settings = WorldSettings(nodeCount: 250, seed: 1)
+        (settings.isCalm, settings.promptInterval) = (true, .hours(1))
+        (settings.isInternet, settings.hasAccessLinks, settings.publicPerMillion) = (
+            true, false, 1_000_000
+        )
+        (settings.activeViewCount, settings.neighbourhoodCount) = (3, 4)
+        let chosen = World.serveDistantClients(holderCount: 48, in: settings)
+        show("\(chosen.count) distant clients chose \(Set(chosen).count) of 48 holders")
+        #expect(Set(chosen).count > 24)
+    }
 }

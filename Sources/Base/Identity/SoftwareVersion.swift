@@ -1,7 +1,7 @@
 import Primitives
 
 /// The release and Git commit of the program that a node runs, as the node reports them in its
-/// record. They are only shown to people, and never decide how nodes talk to each other.
+/// record. They never decide how nodes talk to each other.
 public struct SoftwareVersion: Hashable, Sendable, CustomStringConvertible {
     /// What the low four bits of the version field's commit word say about the commit.
     private enum Commit: UInt32 {
@@ -11,7 +11,8 @@ public struct SoftwareVersion: Hashable, Sendable, CustomStringConvertible {
         case modified = 2
     }
 
-    private let numbers: [UInt8]
+    /// The major, minor and patch numbers.
+    public let numbers: [UInt8]
     /// The first seven hexadecimal digits of the Git commit, followed by a `Commit` value.
     private let commit: UInt32
 

@@ -167,7 +167,9 @@ extension NodeState {
 extension Node {
     /// The names of all models that neighboring nodes serve, whether or not those nodes are idle.
     public var namedModels: [String] {
-        HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
+        isCurated
+            ? curatedModelNames
+            : HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
     }
 
     /// The names of those models, and of the ones that the user's other computers store.

@@ -156,6 +156,23 @@ public final class ModelDownload {
         }
     }
 
+    /// The name of a repository's model with its commit and file, which always means the same
+    /// weights. Throws for a model elsewhere.
+    public func pinned(_ text: String) throws(DownloadError) -> String {
+        let endpoint = hub.settings.endpoint
+        guard case .repository(let address) = try ModelAddress(text, endpoint: endpoint),
+            [nil, endpoint, HubSettings.standardEndpoint].contains(address.endpoint)
+        else {
+            throw DownloadError(
+                "\(text) is not a Hugging Face repository. Upload the model to one.")
+        }
+        let listing = try listing(of: address, at: endpoint)
+        let choice = try ModelChoice(address.choice, from: listing)
+        let isWhole = choice.isFolder && address.choice == .any
+        let file = choice.files.first { WeightFile.isOne($0.path[...]) }
+        return "\(listing.name)@\(listing.commit)" + (isWhole ? "" : ":" + (file?.path ?? ""))
+    }
+
     /// Opens a remote model from its headers, configuration and tokenizer. Its weights read as
     /// zeros. Throws a `DownloadError` if the headers can't be fetched, and a `CheckpointError` if
     /// they are invalid.

@@ -151,8 +151,11 @@ public struct DatagramSocket: ~Copyable {
 
     /// The total bytes that the UDP socket has sent and received, IP and UDP headers included.
     public var trafficByteCount: UInt64 {
-        counters.receivedByteCount + counters.sentByteCount + headerByteCount
+        counters.receivedByteCount + counters.sentByteCount + headerByteCount + outsideByteCount
     }
+
+    /// The node's traffic on other sockets, which counts toward the same limit.
+    public var outsideByteCount: UInt64 = 0
 
     /// The UDP socket's traffic cap. Once it has sent and received this many bytes, it communicates
     /// only over loopback.

@@ -7,11 +7,15 @@ public struct ChildProcess: Sendable {
     /// The path of this program's executable.
     public static var ownPath: String { "/proc/self/exe" }
 
+    /// The same under the program's name, unless that file has been replaced.
+    public static var namedOwnPath: String {
+        Files.linkTarget(ownPath).flatMap { Files.byteCount($0) == nil ? nil : $0 } ?? ownPath
+    }
+
     /// Replaces this process with a new run of the same command line. The process ID stays, so a
     /// service manager notices nothing.
     public static func restartSelf() throws(SystemError) -> Never {
-        // The path gives the process its name. It is gone if the program has been replaced.
-        for path in [Files.linkTarget(ownPath) ?? ownPath, ownPath] {
+        for path in [namedOwnPath, ownPath] {
             // The arguments are null-terminated and live as long as the process.
             _ = unsafe execv(path, CommandLine.unsafeArgv)
         }

@@ -89,7 +89,9 @@ public struct NodeLoopSettings: Sendable {
     /// A node's settings together with those that only its driver can supply.
     fileprivate func completedNode(hasStore: Bool) -> NodeSettings {
         var settings = node
-        settings.taskSlotCount = hasStore ? threadCount : 0
+        // A curated swarm's node runs layers, and no jobs, training or other tasks.
+        let isVolunteer = node.curatedSwarm != nil && presence != nil
+        settings.taskSlotCount = hasStore && !isVolunteer ? threadCount : 0
         settings.ownerRules = ownerRules
         settings.cacheByteCount = cacheByteLimit
         settings.hasGPU = kernels.device != nil
@@ -227,7 +229,7 @@ public struct NodeLoop: ~Copyable {
         storeWatch = settings.node.circle.hasInventory ? store.map(StoreWatch.init) : nil
         directory = settings.directory
         warn = settings.warn
-        fleet = settings.node.sessions.door?.fleet
+        fleet = settings.node.policySigner
         node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
             settings: settings.completedNode(hasStore: store != nil),
@@ -765,4 +767,12 @@ extension NodeLoop {
 extension NodeLoop {
     /// The bytes that the node's socket has sent and received, including IP and UDP headers.
     public var trafficByteCount: UInt64 { socket.trafficByteCount }
+
+    /// How many more bytes of pieces the daily traffic limit allows.
+    public var pieceBudget: Int { toldPieceBudget }
+
+    /// Counts a download from a hub toward the daily traffic limit.
+    public mutating func charge(trafficByteCount: Int) {
+        socket.outsideByteCount += UInt64(trafficByteCount)
+    }
 }

@@ -4,7 +4,7 @@ internal import Kademlia
 internal import Pieces
 internal import Pipelines
 internal import Placement
-internal import Primitives
+package import Primitives
 internal import Sessions
 internal import Wire
 
@@ -36,6 +36,10 @@ extension Node {
     /// Publishes provider records in the DHT, under each block of layers and under the model's
     /// name.
     mutating func publishAds(at now: Instant) {
+        guard !isLearningSwarm(at: now) else {
+            deadlines.publish = now + NodeSettings.adGatherTime
+            return
+        }
         let isFar = placement.isPartOfMore
         let interval =
             isFar ? NodeSettings.farAdPublishInterval : NodeSettings.adPublishInterval
@@ -46,10 +50,12 @@ extension Node {
             let near = holders(of: holding.model, at: now)
             // This neighborhood may have all the holders, so one of them always publishes.
             let holderCount =
-                near.isFirstHolder(of: holding.layers)
+                !near.isWidespread && near.isFirstHolder(of: holding.layers)
                 ? 1
                 : near.expectedHolderCount(
                     of: holding.layers, nodeCountEstimate: kademlia.nodeCountEstimate)
+            topicLoad.publicationCount += min(
+                1, Double(NodeSettings.advertisersPerLayer) / Double(max(1, holderCount)))
             guard
                 let (sequence, topics) = catalog.advertise(
                     holding.model, expectedHolderCount: holderCount, random: &random)
@@ -61,14 +67,38 @@ extension Node {
         }
     }
 
-    /// Samples the number of running requests for each model, and reports it to layer placement.
+    /// Whether a newcomer to a large swarm has yet to learn its size or its own neighbors. Until
+    /// then it would take its layers for rare, and so would every other newcomer.
+    private func isLearningSwarm(at now: Instant) -> Bool {
+        guard now.since(min(now, deadlines.joinedAt)) < NodeSettings.adSettleTime else {
+            return false
+        }
+        let limit = settings.neighbourhoodLimit
+        return kademlia.hasSizeSample
+            ? nodeCountEstimate > 4 * limit && gossip.known.count < limit / 4
+            : kademlia.tableCount >= Limits.bucketEntryCount
+    }
+
+    /// Makes the periodic publication due now, for a simulation that is shorter than its interval.
+    package mutating func republish(at now: Instant) { deadlines.publish = now }
+
+    /// Samples the number of running requests for each model, for layer placement and gossip.
     mutating func measureDemand(at now: Instant) {
         updateStageCounts(at: now)
         for model in catalog.digests {
             let active = stageCount(of: model)
-            apply(catalog.measureDemand(of: model, activeRequestCount: active), at: now)
+            if catalog.measureDemand(of: model, activeRequestCount: active) {
+                deadlines.load.hasChanged = true
+            }
             placement.setDemand(
                 model, activeRequestCount: active, tenths: catalog[model]?.demand.told ?? 0)
         }
+        // Load changes too often to gossip every change. A clear rise is urgent, though, because
+        // entries keep choosing a node that looks free.
+        let announced = gossip.ownState.activeRequestCount
+        guard deadlines.load.hasChanged || announced != stageCount,
+            deadlines.load.next <= now || !hasLargeNeighborhood || stageCount >= announced + 2
+        else { return }
+        (stateChanged, deadlines.load) = (true, (now + NodeSettings.crowdedLoadInterval, false))
     }
 }

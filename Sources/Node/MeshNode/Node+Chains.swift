@@ -227,7 +227,10 @@ extension Node {
     /// Probes possible replacements while a step is overdue, so that a failover wastes no time on
     /// nodes that are gone too.
     mutating func askSpares(of id: RequestID, at now: Instant) {
-        guard let request = router.takeSpareTurn(of: id, at: now) else { return }
+        let interval =
+            hasLargeNeighborhood
+            ? NodeSettings.crowdedSpareAskInterval : NodeSettings.spareAskInterval
+        guard let request = router.takeSpareTurn(of: id, every: interval, at: now) else { return }
         for spare in planner(for: request, at: now).spares() {
             directory.probed(spare, at: now)
             gossip.askOwnState(of: spare.id, into: &outgoing)

@@ -235,6 +235,7 @@ extension Node {
         case .offerPiece(let piece): pieceCore.offer(root: piece.root, chunkCount: piece.chunkCount)
         case .withdrawPiece(let piece): pieceCore.withdraw(root: piece.root)
         case .fetchPiece(let model, let index, let piece, let status):
+            guard !leavesToHub(piece, of: model, at: now) else { return }
             fetch(piece, status, from: sources(of: index, model, at: now), at: now)
         case .cancelFetch(let piece): pieceCore.cancel(root: piece.root)
         case .abandonFetches(let pieces, let manifest):
@@ -271,6 +272,7 @@ extension Node {
 
     mutating func handle(_ event: PieceEvent, at now: Instant) {
         switch event {
+        case .manifestArrived where isCurated: break
         case .manifestArrived(let manifest):
             // An unrequested manifest stays in memory for its name, but is not stored.
             guard catalog.searches.accept(manifest.manifest) || isAwaited(manifest.manifest) else {
@@ -284,7 +286,7 @@ extension Node {
             pieceCore.offer(manifest)
             emit(.storeManifest(manifest))
         case .manifestMissing(let query):
-            catalog.searches.denied(query)
+            catalog.searches.denied(query, at: now)
             reportMissingManifests()
         case .readChunk(let token, let root, let index):
             if let piece = piece(withRoot: root) {
@@ -332,9 +334,19 @@ extension Node {
                 if catalog.searches.accept(known.manifest) { emit(.storeManifest(known)) }
                 continue
             }
+            guard !isCurated else {
+                if curatedCatalog != nil, !isAlone, !isCatchingUpWithPolicy {
+                    emit(event: .manifestMissing(attempt.query))
+                }
+                continue
+            }
             let holders = pieceSources(at: now).manifestHolders(for: attempt.query)
             let asked = holders + circlePeers(for: nil).filter { !holders.contains($0) }
             pieceCore.findManifest(attempt.query, from: asked, at: now, into: &outgoing)
+            guard catalog.searches.needsDHT(attempt, hasAskedPeers: !asked.isEmpty, at: now),
+                !asked.isEmpty || !awaitsNeighbors(at: now)
+            else { continue }
+            topicLoad.lookupCount += 1
             let lookup = kademlia.findAds(
                 topic: attempt.query.topic, wanted: NodeSettings.pieceSourceCount, urgent: true,
                 at: now, into: &outgoing)

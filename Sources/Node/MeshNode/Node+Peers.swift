@@ -121,6 +121,7 @@ extension Node {
     /// The number of handshakes that this node initiated, including rekeying.
     public var handshakeCount: UInt64 { sessions.counters.handshakesStarted }
     public var nodeCountEstimate: Int { kademlia.nodeCountEstimate }
+    package var routingTableCount: Int { kademlia.tableCount }
     /// The number of times that placement has chosen layers, including initial choices.
     public var placementMoveCount: Int { placement.moveCount }
     public func roundTrip(to peer: NodeID) -> Interval? { sessions.roundTrip(to: peer) }
@@ -163,7 +164,7 @@ extension Node {
                 gossip.join(through: record, at: now, into: &outgoing)
             }
         case .foundAds(let lookup, let ads):
-            directory.learn(ads, at: now)
+            directory.learn(ads.filter { settings.isCompletePeer($0.record) }, at: now)
             catalog.searches.lookupEnded(lookup, hasFoundHolders: !ads.isEmpty)
             reportMissingManifests()
             searchManifests(at: now)
@@ -175,6 +176,7 @@ extension Node {
 
     /// Fetches the manifests of a peer's models, so that users can refer to them by name.
     private mutating func learnManifests(_ state: NodeState, at now: Instant) {
+        guard !isCurated else { return }
         for holding in state.holdings where pieceCore.manifest(holding.model) == nil {
             pieceCore.findManifest(
                 .digest(holding.model), from: [state.id], at: now, into: &outgoing)
@@ -203,8 +205,17 @@ extension Node {
             at: now)
     }
 
+    var hasLargeNeighborhood: Bool { gossip.known.count >= NodeSettings.largeNeighborhoodCount }
+
+    /// Whether the node has only just joined, and its first neighbors' states are on their way.
+    func awaitsNeighbors(at now: Instant) -> Bool {
+        now.since(min(now, deadlines.joinedAt)) < NodeSettings.neighborWait
+    }
+
     /// Starts a DHT lookup for the provider records of a block of layers.
     mutating func findHolders(of block: LayerBlock, isUrgent: Bool, at now: Instant) {
+        guard !awaitsNeighbors(at: now) else { return }
+        topicLoad.lookupCount += 1
         _ = kademlia.findAds(
             topic: block.topic, wanted: Limits.holderAdCount, urgent: isUrgent, at: now,
             into: &outgoing)
@@ -266,6 +277,7 @@ extension Node {
     ) {
         if !directory.hasJoined { router.joiningProgressed(at: now) }
         directory.sessionEstablished(with: record)
+        deadlines.joinedAt = min(deadlines.joinedAt, now)
         circle.peerEstablished(record.id, into: &outgoing)
         greetPolicyPeer(record)
         groups.peerLost(record.id)
@@ -275,6 +287,7 @@ extension Node {
             record, address: address, roundTrip: roundTrip, at: now, into: &outgoing)
         if !record.isTransient { note(ofPeer: .met(record.id, address), at: now) }
         askForWantedChannels(of: record, at: now)
+        guard settings.isCompletePeer(record) else { return }
         if isTransient {
             if !record.isTransient { gossip.askStates(of: record.id, at: now, into: &outgoing) }
         } else {

@@ -13,7 +13,10 @@ extension Node {
     /// Reacts to a change in the states of nearby nodes. Downloads and waiting requests react at
     /// once, and layer placement gets a batched update.
     mutating func neighborhoodChanged(at now: Instant) {
-        deadlines.placement = min(deadlines.placement, now + NodeSettings.placementGatherTime)
+        let gatherTime =
+            hasLargeNeighborhood
+            ? NodeSettings.crowdedPlacementGatherTime : NodeSettings.placementGatherTime
+        deadlines.placement = min(deadlines.placement, now + gatherTime)
         offerSources(at: now)
         advanceRequests(at: now)
     }
@@ -75,7 +78,8 @@ extension Node {
         guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed else {
             return
         }
-        placement.noteRequest(for: model, at: now)
+        // In a curated swarm, a stranger's word must not make a node drop one model for another.
+        if !isCurated { placement.noteRequest(for: model, at: now) }
         guard entry.loaded?.contains(layers) != true else { return }
         let holders = holders(of: model, at: now).idlePeers(holding: layers)
         for peer in directory.probeHolders(holders, of: model, at: now) {

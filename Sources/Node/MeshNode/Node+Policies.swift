@@ -23,6 +23,7 @@ extension Node {
     /// The models that the fleet's policy has its nodes serve, including those of the previous
     /// rules during a rollout.
     public var policyModels: [Digest] {
+        if let curatedCatalog { return curatedCatalog.models.map(\.manifest.digest) }
         guard let rollout = try? Rollout(decoding: policy?.rules ?? []) else { return [] }
         return (rollout.current.models + (rollout.percent < 100 ? rollout.previous.models : []))
             .map(\.digest)
@@ -87,6 +88,8 @@ extension Node {
 
     mutating func handle(_ event: PolicyEvent, at now: Instant) {
         switch event {
+        case .adopted(let policy) where isCurated: followCatalog(in: policy, at: now)
+        case .historyGrew where isCurated: break
         case .adopted(let policy):
             takePolicyHistory()
             if !isTransient { obey(policy, at: now) }

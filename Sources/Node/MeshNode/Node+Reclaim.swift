@@ -46,9 +46,13 @@ extension Node {
     }
 
     /// Whether the node is running a stage or a task, or downloading or loading layers.
-    public var isWorkingForOthers: Bool {
-        stageCount > 0 || catalog.isBusy || tasks.isWorkingForOthers
-    }
+    public var isWorkingForOthers: Bool { isServing || catalog.isBusy }
+
+    /// Whether the node is running a stage or a task.
+    public var isServing: Bool { stageCount > 0 || tasks.isWorkingForOthers }
+
+    /// Whether the computer is idle, and if not, why, whatever the node still does for its circle.
+    public var presenceForStrangers: Presence { sensedPresence }
 
     /// Hands over the stages of the clients that may no longer use this node, and keeps the layers
     /// for the others.

@@ -8,7 +8,8 @@ internal import Rendezvous
 internal import Sessions
 internal import Wire
 
-/// Connects a node to the mainline DHT, if its fleet has turned rendezvous on.
+/// Connects a node to the mainline DHT, in a curated swarm or if its fleet has turned rendezvous
+/// on.
 extension Node {
     /// Whether the mainline DHT responds, or nil while the node is not using it.
     public var isMainlineReachable: Bool? { rendezvous.isReachable }
@@ -38,15 +39,19 @@ extension Node {
             && !record.addresses.contains { $0.isIPv4 && !$0.isPrivate }
     }
 
-    private var rendezvousSituation: RendezvousCore.Situation? {
+    private var rendezvousSecret: Bytes32? {
+        if let swarm = settings.curatedSwarm { return swarm.curator.raw }
         let invited = settings.rendezvousSecret
         let isPolicyCurrent = policy?.sequence ?? 0 >= invited?.policySequence ?? 0
-        guard !isTransient, !isLeaving, let admission = sessions.admission,
-            admission.holds(admission.certificate, for: id),
-            let secret = isPolicyCurrent ? policy?.rendezvousSecret : invited
+        guard let admission = sessions.admission, admission.holds(admission.certificate, for: id)
         else { return nil }
+        return (isPolicyCurrent ? policy?.rendezvousSecret : invited)?.value
+    }
+
+    private var rendezvousSituation: RendezvousCore.Situation? {
+        guard !isTransient, !isLeaving, let secret = rendezvousSecret else { return nil }
         var situation = RendezvousCore.Situation(
-            secret: secret.value, unixSeconds: stock.unixSeconds)
+            secret: secret, unixSeconds: stock.unixSeconds)
         situation.members = addressesInTouch
         situation.forwardedPort = reachability.forwardedAddress?.port
         // The estimate outlasts a partition, whereas neighbors don't.

@@ -69,7 +69,7 @@ extension Node {
 
     /// Whether this node's circle or its fleet's policy has asked it for a model.
     public func isShared(_ model: Digest) -> Bool {
-        duties.servedModels.contains(model)
+        duties.servedModels.contains(model) || curatedCatalog?[model] != nil
             || !isTransient && circle.models.entries.contains { $0.model == model }
     }
 

@@ -3,6 +3,7 @@ internal import Identity
 internal import Kademlia
 internal import Pieces
 internal import Pipelines
+internal import Policies
 internal import Primitives
 internal import Sessions
 internal import Wire
@@ -30,6 +31,11 @@ extension Node {
         }
         var request = request
         request.avoided += pipelines.client.nodesClosed(to: request.load.customer)
+        if let curatedCatalog {
+            request.avoided += holders.nodeIDs.filter {
+                $0 != id && !curatedCatalog.admits(knownRecord(of: $0)?.software)
+            }
+        }
         var planner = ChainPlanner(
             for: request, chain: chain, holders: holders,
             links: links(to: holders.nodeIDs + chain.map(\.node), at: now),

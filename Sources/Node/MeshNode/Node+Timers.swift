@@ -15,6 +15,11 @@ struct NodeDeadlines: Sendable {
     var far: Instant
     /// When the node releases its layers after it stops being idle.
     var release = Instant.never
+    /// The earliest time at which the node gossips a change of its load alone, and whether there is
+    /// one.
+    var load = (next: Instant.origin, hasChanged: false)
+    /// When the node had its first session.
+    var joinedAt = Instant.never
 
     init(start: Instant) {
         measure = start + NodeSettings.roundTripSampleInterval
@@ -46,14 +51,13 @@ extension Node {
             apply(deposits.expire(at: now), at: now)
             tendPolicyModels(at: now)
             restorePins(at: now)
+            tendCuratedEnds(at: now)
             reviewInventories(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
             seekSilentStages(at: now, into: &outbox)
             tendUplink(at: now)
             tendRendezvous(at: now, into: &outbox)
-            // Load changes too often to gossip every change, so it is sampled here.
-            if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
         }
         if deadlines.placement <= now { updatePlacement(at: now) }
         lookAtWantedLayers(at: now)

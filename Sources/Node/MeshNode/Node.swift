@@ -7,7 +7,7 @@ internal import Kademlia
 internal import Pieces
 internal import Pipelines
 internal import Placement
-internal import Policies
+public import Policies
 public import Primitives
 internal import Reachability
 internal import Rendezvous
@@ -42,6 +42,12 @@ public struct Node: ~Copyable, Core {
     var membership = MembershipCore()
     var policies: PolicyCore
     var duties: FleetDuties
+    /// Nil outside a curated swarm, and until its catalog has arrived.
+    public internal(set) var curatedCatalog: CuratedCatalog?
+    var hub = HubTurns()
+    /// The roots of the pieces that are left to a hub.
+    var hubPieces: Set<Digest> = []
+    package internal(set) var topicLoad = TopicLoad()
     /// Nil unless this is a client that asks its fleet for status reports.
     var statusPoll: StatusPoll?
     var sharing: ModelSharing
@@ -118,7 +124,7 @@ public struct Node: ~Copyable, Core {
         circle = CircleCore(own: keys.id, isClient: isClient, settings: settings.circle)
         rendezvous = RendezvousCore(entropy: entropy, at: now)
         groups = GroupCore(entropy: entropy)
-        policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
+        policies = PolicyCore(fleet: settings.policySigner, suite: settings.suite)
         duties = FleetDuties(own: keys.id, settings: settings)
         sharing = ModelSharing(takesModels: settings.circle.takesModels && !isClient)
         directory = PeerDirectory(random: random.split(), isClient: isClient)

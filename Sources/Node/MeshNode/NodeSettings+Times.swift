@@ -31,6 +31,12 @@ extension NodeSettings {
     static let adGatherTime = Interval.seconds(3)
     /// How many holders of a layer, across the swarm, publish provider records in each round.
     static let advertisersPerLayer = 16
+    /// A model is widespread if neighbors in this many networks have it.
+    static let widespreadNetworkCount = 16
+    /// How long after joining a node relies on its neighbors alone, and looks up no topic.
+    static let neighborWait = Interval.milliseconds(1_500)
+    /// How long after joining a large swarm a node may wait to learn whether its layers are rare.
+    static let adSettleTime = Interval.minutes(1)
     /// How long a node remembers a holder that it learned of from a provider record in the DHT.
     static let adHolderSeconds: UInt32 = 600
     /// The maximum number of peers from which one model piece is downloaded at a time.
@@ -122,6 +128,11 @@ extension NodeSettings {
     /// current, refreshing them within `freshStateAge`.
     static let largeNeighborhoodCount = 64
     static let freshStateAge = Interval.seconds(30)
+    /// In such a neighborhood, a state reaches dozens of nodes and some state is always changing. A
+    /// node then gossips its load, updates its placement and probes spares only this often.
+    static let crowdedLoadInterval = Interval.seconds(12)
+    static let crowdedPlacementGatherTime = Interval.seconds(2)
+    static let crowdedSpareAskInterval = suspicionTime
     /// For choosing a chain: the cap on the assumed response length, and the number of prompt
     /// tokens that a node processes in the time of one generated token.
     static let usualResponseCount = 256

@@ -16,6 +16,10 @@ public struct NodeSettings: Sendable {
     /// The secret from the node's invite code, which it uses until it has the fleet's policy.
     public var rendezvousSecret: RendezvousSecret?
     public var swarm: SwarmKey
+    /// Nil unless `swarm` is a curated one.
+    public var curatedSwarm: CuratedSwarm?
+    /// Whether a peer takes part in gossip and chains. The simulator's light nodes don't.
+    package var isCompletePeer: @Sendable (NodeRecord) -> Bool = { _ in true }
     /// The cryptography for signatures and key exchange. Only the simulator uses the fast, insecure
     /// `.simulated` suite.
     public var suite: CryptoSuite
@@ -83,9 +87,12 @@ public struct NodeSettings: Sendable {
     /// The flags of a node's record: the configured ones, and the extensions that it implements.
     var recordFlags: RecordFlags {
         flags.union([.linkAware, .keepsAccounts, .separatesCaches])
-            .union(sessions.door == nil ? [] : .followsPolicies)
+            .union(policySigner == nil ? [] : .followsPolicies)
             .union(taskSlotCount == 0 || flags.contains(.transient) ? [] : .runsTasks)
     }
+
+    /// The fleet or curator whose policies the node follows.
+    public var policySigner: Fleet? { sessions.door?.fleet ?? curatedSwarm?.signer }
 
     var capabilities: Capabilities {
         [

@@ -39,9 +39,7 @@ public final class CoarseWorld {
     }
 
     private let settings: Settings
-    /// The IDs of all nodes in a simulated DHT, sorted. A node's index in this array is called its
-    /// place.
-    private let ids: [(id: NodeID, keySeed: UInt64)]
+    private let ids: IDSpace
     private var records: [NodeRecord?]
     /// The simulated nodes that the current DHT lookup has contacted.
     private var members = OrderedTable<Int, Member>()
@@ -52,10 +50,7 @@ public final class CoarseWorld {
     public init(_ settings: Settings) {
         precondition(settings.nodeCount > 1)
         self.settings = settings
-        ids = (0..<UInt64(settings.nodeCount)).map { number in
-            let keySeed = settings.seed << 32 | number
-            return (id: NodeKeys.seeded(keySeed, suite: .simulated).id, keySeed: keySeed)
-        }.sorted { $0.id < $1.id }
+        ids = IDSpace(count: settings.nodeCount, seed: settings.seed)
         records = Array(repeating: nil, count: ids.count)
     }
 
@@ -108,7 +103,7 @@ public final class CoarseWorld {
     /// behind NAT.
     private func send(from sender: Int, isCall: Bool) {
         while let message = outgoing.next() {
-            let receiver = firstPlace { $0 >= message.recipient }
+            let receiver = ids.firstPlace { $0 >= message.recipient }
             guard !isGone(receiver) else { continue }
             let there = site(receiver)
             let wayCount = !isCall ? 1 : there.routerKind ?? .fullCone == .fullCone ? 3 : 9
@@ -143,17 +138,6 @@ public final class CoarseWorld {
         return record
     }
 
-    /// Binary-searches the sorted node IDs for the first one that satisfies a predicate. All later
-    /// IDs must satisfy it too.
-    private func firstPlace(where holds: (NodeID) -> Bool) -> Int {
-        var (low, high) = (0, ids.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if holds(ids[middle].id) { high = middle } else { low = middle + 1 }
-        }
-        return low
-    }
-
     private func meet(_ place: Int, at member: Member) {
         let record = record(place)
         member.core.peerEstablished(
@@ -170,23 +154,9 @@ public final class CoarseWorld {
                 own: record(place), suite: .simulated, puzzleBitCount: 0,
                 settings: KademliaSettings(), seed: random.next()))
         members[place] = member
-        // `near` is the range of nodes that share an ID prefix with this node. The half that
-        // differs in the next bit forms one bucket.
-        var near = ids.indices
-        for bit in (0..<UInt64(64)).reversed() where near.count > 1 {
-            let border = (ids[place].id.raw.first >> bit | 1) << bit
-            let middle = firstPlace { $0.raw.first >= border }
-            let (lower, upper) = (near.lowerBound..<middle, middle..<near.upperBound)
-            let bucket = place < middle ? upper : lower
-            near = place < middle ? lower : upper
-            var chosen: [Int] = []
-            while chosen.count < min(bucket.count, settings.bucketEntryCount) {
-                let other = bucket.lowerBound + random.below(bucket.count)
-                guard !chosen.contains(other) else { continue }
-                chosen.append(other)
-                meet(other, at: member)
-                member.core.peerClosed(ids[other].id, at: now, into: &outgoing)
-            }
+        for other in ids.routingTable(of: place, perBucket: settings.bucketEntryCount, &random) {
+            meet(other, at: member)
+            member.core.peerClosed(ids[other].id, at: now, into: &outgoing)
         }
         return member
     }

@@ -93,6 +93,7 @@ extension World {
             settings.gossip.neighbourhoodLimit = count
         }
         settings.taskSlotCount = taskTime == nil ? 0 : 1
+        if lightNodes != nil { settings.isCompletePeer = { !LightNodes.isLight($0) } }
         if simulated.isClient {
             (settings.flags, settings.neighbourhoodLimit) = (.transient, Limits.jobWorkerCount)
         }

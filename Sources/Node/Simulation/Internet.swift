@@ -43,7 +43,7 @@ public struct InternetReport: Hashable, Sendable {
 
     /// Returns a percentile of the times that simulated requests took to open their chains.
     public func chainTime(percent: Int) -> Interval {
-        chainTimes.isEmpty ? .zero : chainTimes[(chainTimes.count - 1) * percent / 100]
+        chainTimes.percentile(percent) ?? .zero
     }
 }
 

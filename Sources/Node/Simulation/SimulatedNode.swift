@@ -50,6 +50,9 @@ final class SimulatedNode {
     /// The peer records saved on disk, which survive a restart.
     var keptPeers: [NodeRecord] = []
     let layerMicroseconds: Int
+    /// If steps are queued: when the last one ends, and the time that all have taken.
+    var computesUntil = Instant.origin
+    var busyTime = Interval.zero
     /// The memory that the node offers, and the maximum number of layers that it holds.
     var memoryByteCount: UInt64
     let layerLimit: Int?
@@ -71,12 +74,12 @@ final class SimulatedNode {
 
     init(
         keys: NodeKeys, address: PeerAddress, random: inout SeededRandom, memoryByteCount: UInt64,
-        layerLimit: Int?
+        layerLimit: Int?, layerMicroseconds times: Range<Int>
     ) {
         self.keys = keys
         self.address = address
         place = (random.below(1_000), random.below(1_000))
-        layerMicroseconds = 50 + random.below(400)
+        layerMicroseconds = times.lowerBound + random.below(times.count)
         self.memoryByteCount = memoryByteCount
         self.layerLimit = layerLimit
     }
@@ -123,6 +126,8 @@ final class Machine {
     var placementMoveCount: Int { read { $0.placementMoveCount } }
     var handshakeCount: UInt64 { read { $0.handshakeCount } }
     var metrics: NodeMetrics { read { $0.metrics } }
+    var tableCount: Int { read { $0.routingTableCount } }
+    var topicLoad: TopicLoad { read { $0.topicLoad } }
     var record: NodeRecord { read { $0.record } }
     func hasPeer(_ id: NodeID) -> Bool { read { $0.hasPeer(id) } }
     func isLookingUp(_ id: NodeID) -> Bool { read { $0.isLookingUp(id) } }

@@ -42,9 +42,16 @@ extension World {
         guard !isClosing else { return }
         schedule(.prompt, about: settings.promptInterval)
         let index = random.below(prompterCount ?? nodes.count)
+        startPrompt(at: index, patience: isHealed ? .seconds(20) : .seconds(5))
+    }
+
+    /// Returns false if the node is not running, or has enough requests.
+    @discardableResult
+    func startPrompt(at index: Int, patience: Interval) -> Bool {
         let simulated = nodes[index]
-        guard simulated.isAlive, !simulated.isPaused, simulated.prompts.count < 4 else { return }
-        let patience: Interval = isHealed ? .seconds(20) : .seconds(5)
+        guard simulated.isAlive, !simulated.isPaused, simulated.prompts.count < 4 else {
+            return false
+        }
         let ticket = simulated.machine?.node.openRequest(
             model: model.digest, positionLimit: 4_096,
             load: RequestLoad(promptTokenCount: 60, responseTokenCount: settings.promptStepCount),
@@ -58,6 +65,7 @@ extension World {
             simulated.prompts[ticket] = prompt
         }
         performEffects(of: index)
+        return true
     }
 
     /// Generates a request's prefill steps. The first few may repeat those of the node's previous
@@ -175,6 +183,7 @@ extension World {
     private func finishPrompt(_ ticket: RequestID, _ prompt: SimulatedPrompt, index: Int) {
         nodes[index].prompts[ticket] = nil
         promptsFinished += 1
+        watchFinished?(prompt.startedAt)
         if prompt.startedAt >= healedAt { healedPrompts.finished += 1 }
         nodes[index].machine?.node.closeRequest(ticket, at: now, into: &outbox)
     }

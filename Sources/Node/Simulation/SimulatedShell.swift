@@ -147,9 +147,12 @@ extension World {
         {
             output?.replaceSubrange(count - rowByteCount..<count, with: randomRows(1))
         }
+        let start = settings.queuesSteps ? max(now, simulated.computesUntil) : now
+        simulated.computesUntil = start + .microseconds(time)
+        simulated.busyTime = simulated.busyTime + .microseconds(time)
         add(
             .stage(.computed(step, output: output, microseconds: UInt32(time))),
-            for: index, after: .microseconds(time))
+            for: index, after: simulated.computesUntil.since(now))
     }
 
     // MARK: caches

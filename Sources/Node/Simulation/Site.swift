@@ -39,9 +39,15 @@ struct Site {
 
     /// Picks a simulated computer's city and kind of NAT at random. Computer 0 never has a router,
     /// because it is the bootstrap peer.
-    init(number: Int, random: inout SeededRandom) {
+    init(number: Int, publicPerMillion: Int? = nil, random: inout SeededRandom) {
         city = number % Self.cities.count
-        routerKind = number == 0 ? nil : Self.kinds[random.below(Self.kinds.count)]
+        if let share = publicPerMillion {
+            let closed = Self.kinds.filter { $0 ?? .fullCone != .fullCone }
+            let isPublic = number == 0 || random.chance(perMillion: share)
+            routerKind = isPublic ? nil : closed[random.below(closed.count)]
+        } else {
+            routerKind = number == 0 ? nil : Self.kinds[random.below(Self.kinds.count)]
+        }
         lastMile = random.interval(.milliseconds(5), .milliseconds(20))
     }
 

@@ -33,6 +33,7 @@ public final class World {
         case rejoin
         case prompt
         case check
+        case light(LightNodes.Event)
     }
 
     /// The completion of a simulated node's asynchronous job: loading layers, a download or a
@@ -50,6 +51,8 @@ public final class World {
     var queue = EventQueue<Event>()
     var nodes: [SimulatedNode] = []
     var indexOfAddress = OrderedTable<PeerAddress, Int>()
+    /// Further nodes that run only the DHT, if any.
+    var lightNodes: LightNodes?
     var outbox = Outbox()
     var now = Instant(nanoseconds: 1_000_000_000)
     let model: SimulatedModel
@@ -93,6 +96,8 @@ public final class World {
     /// An observer that is called with each effect and its node's index, before the effect is
     /// performed.
     var watch: ((NodeEffect, Int) -> Void)?
+    /// Is called with the start of each request that completes.
+    var watchFinished: ((Instant) -> Void)?
     /// How many simulated requests completed and failed, of those that started after the injected
     /// faults ended.
     var healedPrompts = (finished: 0, failed: 0)
@@ -124,13 +129,15 @@ public final class World {
             let node = SimulatedNode(
                 keys: keys, address: World.address(index, life: 0), random: &random,
                 memoryByteCount: memory[index % memory.count],
-                layerLimit: settings.size == nil ? settings.layersPerNode : nil)
+                layerLimit: settings.size == nil ? settings.layersPerNode : nil,
+                layerMicroseconds: settings.layerMicroseconds)
             node.hasPiece = Array(
                 repeating: settings.size == nil || index == 0, count: model.layerCount + 1)
             nodes.append(node)
             var wait = Interval.milliseconds(random.below(500))
             if settings.isInternet {
-                let site = Site(number: index, random: &random)
+                let site = Site(
+                    number: index, publicPerMillion: settings.publicPerMillion, random: &random)
                 node.site = site
                 node.router = site.routerKind.map {
                     SimulatedRouter($0, host: Site.host(index, port: 1))
@@ -233,6 +240,7 @@ public final class World {
         case .rejoin: for node in nodes { node.side = 0 }
         case .prompt: prompt()
         case .check: check()
+        case .light(let event): lightNodes?.handle(event)
         }
     }
 
@@ -278,6 +286,9 @@ extension World {
             return
         }
         let from = nodes[source].router?.translate(from, to: to, at: now) ?? from
+        if let lightNodes, target >= nodes.count {
+            return lightNodes.carry(bytes, from: from, to: to)
+        }
         guard nodes[target].side == nodes[source].side else { return }
         var sentAt = now
         if nodes[source].link != nil {

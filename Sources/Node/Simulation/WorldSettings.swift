@@ -44,6 +44,12 @@ public struct WorldSettings: Sendable {
     /// Whether the computers' connections to the simulated internet have rate limits, queues,
     /// packet loss and outages. Applies only with `isInternet`.
     public var hasAccessLinks = true
+    /// With `isInternet`, the share of computers that anyone can reach. If nil, it is a fifth.
+    public var publicPerMillion: Int?
+    /// The time per layer and token on the fastest and the slowest computers.
+    public var layerMicroseconds = 50..<450
+    /// Whether a computer runs one step at a time, so that it has a capacity.
+    public var queuesSteps = false
     /// The settings with which simulated nodes verify the results of their own requests.
     public var trust = TrustSettings()
     /// Whether simulated requests may be served from the stages' prefix caches.

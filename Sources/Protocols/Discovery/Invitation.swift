@@ -29,6 +29,7 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///         8  a fleet's delegation to the key in field 5, instead of a certificate
 ///         9  nothing; the fleet is one household's
 ///        10  the fleet's rendezvous secret
+///        11  nothing; the key in field 3 is a curator's, and anyone may join
 ///         unknown kinds are skipped
 ///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
@@ -59,6 +60,8 @@ public struct Invitation: Hashable, Sendable {
     /// Whether an invite code lets its recipient join a fleet, with a certificate or by enrolling.
     public var admitsToFleet: Bool { certificate != nil || delegation?.role == .enrollment }
 
+    public var curatedSwarm: CuratedSwarm? { CuratedSwarm(name: swarm) }
+
     /// The key and permission in an enrollment token or an administrator's code.
     public var delegate: Delegate? {
         guard let secret, let delegation else { return nil }
@@ -86,18 +89,20 @@ public struct Invitation: Hashable, Sendable {
         case delegation = 8
         case home = 9
         case rendezvous = 10
+        case curated = 11
     }
 
     // MARK: writing
 
     public var text: String {
         var fields = ByteWriter()
-        let fleet = Fleet(swarm: swarm)
+        let fleet = Fleet(swarm: swarm) ?? curatedSwarm?.signer
         let credentials = [
             (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
             (.secret, secret?.bytes), (.circleSecret, circleSecret),
             (.memberName, memberName.map { Array($0.utf8) }), (.delegation, delegation?.encoded),
             (.home, isHome ? [] : nil), (.rendezvous, rendezvousSecret?.encoded),
+            (.curated, curatedSwarm == nil ? nil : []),
         ]
         for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
@@ -179,6 +184,7 @@ public struct Invitation: Hashable, Sendable {
     private init(fields: ByteReader) throws(WireError) {
         var reader = fields
         self.init(swarm: Self.publicSwarm, addresses: [])
+        var isCurated = false
         while !reader.isAtEnd {
             let kind = try reader.readUInt8()
             let bytes = try reader.readBlob(limit: Limits.invitationByteCount)
@@ -213,9 +219,16 @@ public struct Invitation: Hashable, Sendable {
             case .delegation: delegation = try Delegation(decoding: bytes)
             case .home: isHome = true
             case .rendezvous: rendezvousSecret = try RendezvousSecret(decoding: bytes)
+            case .curated: isCurated = true
             case nil: continue
             }
         }
+        if isCurated {
+            guard let key = Fleet(swarm: swarm)?.key else { throw .invalid }
+            swarm = CuratedSwarm(curator: key).name
+        }
+        // A stranger's code must not make anyone a member of a circle.
+        if curatedSwarm != nil { self = Invitation(swarm: swarm, addresses: addresses) }
     }
 }
 

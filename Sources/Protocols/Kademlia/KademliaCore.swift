@@ -108,6 +108,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
     /// is about 25% after one lookup and 6% after 25.
     public var nodeCountEstimate: Int { max(sizeEstimator.median ?? 0, table.count + 1) }
 
+    public var hasSizeSample: Bool { sizeEstimator.median != nil }
+
     public var tableCount: Int { table.count }
 
     /// The number of provider records that this node stores for the DHT, including its own.
@@ -192,6 +194,18 @@ public struct KademliaCore: ~Copyable, MessageCore {
         guard record.id != own.id, !record.isTransient else { return }
         adopt(record)
         if table.count == 0, nextSelfLookupAt == .never { joinNow(at: now) }
+    }
+
+    /// Gives a simulated node the routing table and the timers of one that joined long ago.
+    package mutating func assumeJoined(with records: [NodeRecord], at now: Instant) {
+        for record in records {
+            _ = table.admit(
+                TableEntry(record: record, address: record.addresses[0], lastHeard: now))
+        }
+        (isFirstRefreshRound, selfLookupGap) = (false, settings.selfLookupInterval)
+        nextCheckAt = now + random.interval(.zero, settings.quietInterval)
+        nextSelfLookupAt = now + random.interval(.zero, settings.selfLookupInterval)
+        nextRefreshAt = now + random.interval(.zero, settings.refreshInterval)
     }
 
     // MARK: time

@@ -69,7 +69,8 @@ struct DefaultModelQueue {
     /// model's name.
     mutating func takeDecided(_ node: borrowing Node) -> [(ClientRequestID?, String)] {
         guard !waiting.isEmpty else { return [] }
-        let knowsMesh = end <= SystemClock.now() || node.knowsItsModels
+        let knowsMesh =
+            end <= SystemClock.now() || node.knowsItsModels || !node.curatedModelNames.isEmpty
         // If the mesh's only model lacks layers, a request for it can at least say what is missing.
         let answering = node.answeringModels
         let around = answering.isEmpty ? node.namedModels : answering
@@ -78,6 +79,7 @@ struct DefaultModelQueue {
         return decided.map { id, candidates in
             var choice = candidates
             choice.around = around
+            choice.served = node.curatedModelNames + choice.served
             return (id, choice.name)
         }
     }

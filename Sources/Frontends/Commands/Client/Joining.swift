@@ -16,7 +16,7 @@ extension OptionSpecification {
         .peers,
         .init(
             "join", .value("CODE"),
-            "use the mesh of this invite code"),
+            "use the mesh of this invite code, or with curated, this computer's curated swarm"),
         .init(
             "fleet", .value("KEY"),
             "connect only to members of this fleet (default: the fleet already joined)"),
@@ -37,6 +37,8 @@ enum Joining {
         environment: (String) -> String?, readFile: (String) -> [UInt8]?
     ) throws(UsageError) {
         guard command.option("swarm") != nil else { return }
+        let directory = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
+        if try CuratedJoining.fill(&values, of: command, in: directory) { return }
         if let key = values["fleet"]?.last {
             let name = "fleet:" + key.trimmingSpaces.lowercased()
             guard Fleet(swarm: name) != nil, values["swarm"]?.last ?? name == name else {
@@ -60,7 +62,6 @@ enum Joining {
         }
         // A swarm that is named needs no saved state, unless it is a fleet.
         guard values["swarm"]?.last.map({ Fleet(swarm: $0) != nil }) ?? true else { return }
-        let directory = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
         let isService = directory == Installation.path
         let isAlone = values["alone"]?.last == "true"
         // The gateway reads the node's settings itself, because it may start before the node does.
@@ -186,6 +187,7 @@ extension Settings {
     /// Gives a node the credentials that prove its membership in its circle, and in the swarm if
     /// that is a fleet. Throws if this machine is not a member of the fleet.
     func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
+        if let curatedSwarm { return try addCatalog(of: curatedSwarm, to: &loop) }
         loop.node.circle.key = try circleKey()
         guard let membership = try membership() else { return }
         try checkingMembership { try membership.apply(to: &loop, for: bearer) }

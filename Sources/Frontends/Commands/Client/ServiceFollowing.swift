@@ -25,7 +25,7 @@ enum ServiceFollowing {
                 "BORED_JOIN in \(ServiceSwarm.nodeSettingsPath) is not a valid invite code. "
                     + "Replace it with: sudo bored join CODE")
         }
-        return invitation
+        return invitation.curatedSwarm == nil ? invitation : nil
     }
 
     /// The name of the installed service's swarm, or nil if nothing on this machine names one.

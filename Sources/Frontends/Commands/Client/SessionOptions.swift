@@ -175,5 +175,6 @@ extension ClientIdentity {
 
 /// What messages call a swarm. A fleet's swarm is named after its key, which tells users nothing.
 func meshName(_ swarm: String) -> String {
-    Fleet(swarm: swarm) == nil ? "swarm '\(TerminalText.shown(swarm))'" : "the fleet"
+    guard CuratedSwarm(name: swarm) == nil else { return "the curated swarm" }
+    return Fleet(swarm: swarm) == nil ? "swarm '\(TerminalText.shown(swarm))'" : "the fleet"
 }

@@ -23,6 +23,9 @@ enum FleetJoinCommand: Command {
                 try (service?.keys() ?? settings.dataDirectory().keys()).id
             }
         }
+        guard invitation.curatedSwarm == nil else {
+            throw CommandError("This code is for a curated swarm. Pass it to bored join.")
+        }
         if let service {
             try service.join(invitation)
         } else {

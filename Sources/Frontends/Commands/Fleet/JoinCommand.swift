@@ -16,11 +16,12 @@ enum JoinCommand: Command {
             .init(
                 "wait", .value("SECONDS"),
                 "how long to wait for another computer; 90 with rendezvous", standard: "15"),
-            .data, .config, .json,
+            CuratedMembership.consentOption, .data, .config, .json,
         ],
         notes: [
             "It also takes the codes of bored fleet invite, admit, token and delegate. If CODE is "
                 + "-, it is read from standard input, which hides it from other users.",
+            "A code from bored curate lends this computer to strangers, and keeps it in its fleet.",
             "exit codes: 0 joined, 1 refused, 2 joined, but no other computer of the fleet "
                 + "responded.",
         ])
@@ -30,6 +31,7 @@ enum JoinCommand: Command {
         guard code.delegation?.role != .administrator else {
             return try FleetAcceptCommand.accept(code, settings)
         }
+        if code.curatedSwarm != nil { return try CuratedMembership.join(code, settings) }
         let computer = try LocalComputer(settings)
         if let swarm = try? settings.followingLocalNode().swarmName(), Fleet(swarm: swarm) != nil,
             swarm != code.swarm
@@ -73,11 +75,20 @@ enum JoinCommand: Command {
 /// `bored leave`: takes this computer out of its fleet or swarm.
 enum LeaveCommand: Command {
     static let specification = CommandSpecification(
-        "leave", "take this computer out of its fleet", options: [.data, .config, .json],
+        "leave", "take this computer out of its curated swarm, or else its fleet",
+        options: [.data, .config, .json],
         notes: ["Its models stay. To shut out a computer for good, use bored fleet revoke."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try LocalComputer(settings).move(to: nil)
+        let computer = try LocalComputer(settings)
+        guard computer.curated.invitation == nil else {
+            try computer.lend(to: nil)
+            let sentence =
+                "This computer has left the curated swarm. To leave a fleet too, run this again."
+            Console.line(settings.wantsJSON ? #"{"left":true}"# : sentence)
+            return 0
+        }
+        try computer.move(to: nil)
         Console.line(settings.wantsJSON ? #"{"left":true}"# : "This computer is now in no fleet.")
         return 0
     }

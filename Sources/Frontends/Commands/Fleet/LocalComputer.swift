@@ -34,6 +34,20 @@ struct LocalComputer {
 
     var isRunning: Bool { node.runningNode() != nil }
 
+    var curated: CuratedSwarmFiles { CuratedSwarmFiles(in: node.path) }
+
+    /// Joins a curated swarm beside the computer's other one, or leaves it if the code is nil.
+    func lend(to invitation: Invitation?) throws {
+        if let membership {
+            try membership.lend(to: invitation)
+        } else if !isInstalled {
+            try curated.keep(invitation)
+            if invitation == nil, !isRunning { curated.removeNode() }
+        } else if try !node.changeSwarm(to: invitation?.text) {
+            throw CommandError("The local node did not respond. Restart it, and try again.")
+        }
+    }
+
     /// Joins with an invite code, or leaves if it is nil, and waits until a running node has.
     func move(to invitation: Invitation?) throws {
         let before = Files.stamp(node.path + "/node.json")

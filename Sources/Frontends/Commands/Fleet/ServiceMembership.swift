@@ -57,6 +57,10 @@ struct ServiceMembership {
         try apply(invitation.swarm)
     }
 
+    func lend(to invitation: Invitation?) throws {
+        try target.change { try CuratedSwarmFiles(in: $0.path).keep(invitation) }
+    }
+
     func leave() throws {
         try target.change { try $0.forgetInvitation() }
         try ServiceSwarm.withdraw()

@@ -230,7 +230,9 @@ extension Settings {
 
     func swarmName() throws -> String {
         let name = string("swarm") ?? "public"
-        guard !name.isEmpty, name.utf8.count <= 64 || Fleet(swarm: name) != nil else {
+        guard !name.isEmpty,
+            name.utf8.count <= 64 || Fleet(swarm: name) != nil || curatedSwarm != nil
+        else {
             throw UsageError("--swarm takes a name of 1 to 64 bytes.")
         }
         return name
@@ -272,15 +274,15 @@ extension Settings {
     }
 
     /// The addresses from `--advertise`, at which peers can reach this node.
-    func advertisedAddresses() throws(UsageError) -> [PeerAddress] {
-        let texts = list("advertise")
+    func advertisedAddresses(of option: String = "advertise") throws(UsageError) -> [PeerAddress] {
+        let texts = list(option)
         guard texts.count <= Limits.recordAddressCount else {
-            throw UsageError("--advertise takes at most \(Limits.recordAddressCount) addresses.")
+            throw UsageError("--\(option) takes at most \(Limits.recordAddressCount) addresses.")
         }
         return try texts.map { text throws(UsageError) in
             guard let address = PeerAddress(text), !address.isUnspecified else {
                 throw UsageError(
-                    "--advertise takes the address and port that peers connect to, such as "
+                    "--\(option) takes the address and port that peers connect to, such as "
                         + "203.0.113.7:7777, not '\(text)'.")
             }
             return address

@@ -31,14 +31,14 @@ struct HelpTopic {
                 "presence", "counters", "devices", "key",
             ]),
         HelpTopic(
-            name: "operators", summary: "members, policies and billing of a large fleet",
+            name: "operators", summary: "members, policies and billing of a fleet; curated swarms",
             commands: [
                 "new", "invite", "admit", "token", "list", "renew", "revoke", "delegate", "apply",
                 "policy", "rollback", "set", "status", "collect", "export", "import", "statement",
                 "adjust", "verify", "backup", "restore", "rendezvous",
             ].map { "fleet " + $0 }
                 + ["add", "list", "set", "rotate", "revoke"].map { "api-key " + $0 }
-                + ["earnings"]),
+                + ["earnings", "curate"]),
         HelpTopic(
             name: "tools", summary: "the demo, the simulator, benchmarks and model internals",
             commands: [
@@ -61,6 +61,7 @@ enum OptionGroups {
         ],
         "privacy and verification": ["alone", "private", "private-layers", "check", "trust"],
         "when to serve others": OptionSpecification.policy.map(\.name),
+        "in a curated swarm": CuratedNodeOptions.limits.map(\.name),
         "speed": [
             "threads", "kernel", "device", "device-memory", "cache", "keep", "draft", "activations",
             "kv-cache", "expert-memory", "draft-limit", "tensor-parallel", "as",

@@ -38,7 +38,7 @@ public enum Program {
         JobRunCommand.self, JobListCommand.self, JobFollowCommand.self, JobCancelCommand.self,
         TrainCommand.self,
         ServeCommand.self, LaunchCommand.self, PageCommand.self, NodeCommand.self,
-        InviteCommand.self,
+        InviteCommand.self, CurateCommand.self,
         APIKeyAddCommand.self, APIKeyListCommand.self, APIKeySetCommand.self,
         APIKeyRotateCommand.self, APIKeyRevokeCommand.self,
         FleetNewCommand.self, FleetInviteCommand.self, FleetAdmitCommand.self,

@@ -60,7 +60,8 @@ extension NodeCommand {
                 standard: "600"),
             .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
             .jobs, .threads, .kernel, .tensorParallel,
-        ] + OptionSpecification.policy + OptionSpecification.watching + [.config, .json],
+        ] + CuratedNodeOptions.limits + OptionSpecification.policy + OptionSpecification.watching
+            + [.config, .json],
         notes: [
             "example: bored node --peer 192.0.2.7:7777 --model boredling",
             "SIGTERM and SIGINT shut the node down gracefully.",

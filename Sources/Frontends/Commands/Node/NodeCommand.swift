@@ -19,15 +19,13 @@ import Wire
 /// `bored node`: runs a node of the mesh on this computer.
 enum NodeCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
+        if settings.curatedSwarm != nil { return try CuratedNode.run(settings) }
         // Parse addresses first, so that an invalid one fails before anything starts.
         var contacts = ContactSearch(try settings.contactNames())
         let directory = try settings.dataDirectory()
         var mainline = try MainlineAccess(settings, in: directory)
         let lock = try directory.lock()
-        let metrics = try settings.metricsAddress().map { address in
-            try MetricsServer(
-                at: address, of: ControlClient(path: directory.path), price: try settings.price())
-        }
+        let metrics = try metricsServer(settings, directory)
         defer { metrics?.finish() }
         let keys = try directory.keys()
         if directory.path == Installation.path { try serveUsers(settings, directory, keys) }
@@ -66,13 +64,15 @@ enum NodeCommand: Command {
         loop.restoreCircle(directory.sharedModels(inSwarm: swarm, key: given.node.circle.key))
         var notice = NodeNotice(running, settings, in: directory)
         notice.update(loop.node, holding: lock)
-        loop.with { node, now, outbox in
-            node.meet(directory.keptPeers(), at: now, into: &outbox)
-        }
+        loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
+        let curated = try CuratedNodeSupervisor(settings, in: directory, log: log)
+        defer { curated.finish() }
         try serve(
             &contacts, &mainline, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop
         ) { events, node in
+            curated.advance(beside: node)
+            notice.note(curated: curated.report, holding: lock)
             notice.note(local?.problem, in: log, holding: lock)
             notice.note(isMainlineReachable: node.isMainlineReachable, in: log, holding: lock)
             for case .inventoriesChanged in events { notice.update(node, holding: lock) }
@@ -87,6 +87,15 @@ enum NodeCommand: Command {
         loop.finish()
         guard isStopped else { throw Restart() }
         return 0
+    }
+
+    private static func metricsServer(_ settings: Settings, _ directory: DataDirectory) throws
+        -> MetricsServer?
+    {
+        try settings.metricsAddress().map { address in
+            try MetricsServer(
+                at: address, of: ControlClient(path: directory.path), price: try settings.price())
+        }
     }
 
     private static func leave(_ loop: inout NodeLoop, _ local: LocalNetwork?, log: NodeLog) throws {

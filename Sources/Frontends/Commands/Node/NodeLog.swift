@@ -13,10 +13,15 @@ struct NodeLog {
     let isJSON: Bool
     let swarm: String
 
+    private var isCurated: Bool { CuratedSwarm(name: swarm) != nil }
+
     /// Writes a line to a node's log, as `12:34:56 event  text` or as one JSON object. The text
     /// form omits the time under journald.
     func write(_ event: String, _ text: String) {
         let time = clockText()
+        // A computer's two nodes share one log.
+        let (event, text) =
+            isCurated ? ("curated", "\(event) \(text)") : (event, text)
         if isJSON {
             var line = JSONLine()
             line.add("time", time)
@@ -68,7 +73,7 @@ struct NodeLog {
         case .chosen(let model, let layers):
             write("chosen", "\(model) layers \(layers.inclusiveText)")
         case .fetching(let model, let count):
-            write("fetching", "\(count) pieces of \(model) from peers")
+            write("fetching", "\(count) pieces of \(model)" + (isCurated ? "" : " from peers"))
         case .ready(let model, let layers):
             write("ready", "\(model) layers \(layers.inclusiveText)")
         case .expertsOnDisk(let model, let resident, let whole):

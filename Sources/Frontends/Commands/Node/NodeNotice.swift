@@ -78,6 +78,15 @@ struct NodeNotice {
         write(holding: lock)
     }
 
+    mutating func note(curated latest: RunningNode.Warning?, holding lock: borrowing DataLock) {
+        guard running.warnings.first(where: { $0.subject == CuratedNode.subject }) != latest else {
+            return
+        }
+        running.warnings.removeAll { $0.subject == CuratedNode.subject }
+        if let latest { running.warnings.append(latest) }
+        write(holding: lock)
+    }
+
     private mutating func write(holding lock: borrowing DataLock) {
         if exchange(&written, with: running) != running {
             try? directory.announce(running, holding: lock)

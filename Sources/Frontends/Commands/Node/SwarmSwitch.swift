@@ -34,7 +34,14 @@ final class SwarmSwitch: Sendable {
     /// - Parameter code: An invite code, or nil to leave.
     func request(_ code: String?) throws {
         if let refusal { throw CommandError(refusal) }
-        try directory.changeSwarm(to: code.map(Joining.read))
+        let (invitation, curated) = (
+            try code.map(Joining.read), CuratedSwarmFiles(in: directory.path)
+        )
+        // A curated swarm is joined beside the other one, and left before it.
+        guard (invitation ?? curated.invitation)?.curatedSwarm == nil else {
+            return try curated.keep(invitation)
+        }
+        try directory.changeSwarm(to: invitation)
         state.withLock { state in
             state.isDue = true
             state.doorbell?.ring()

@@ -27,6 +27,7 @@ enum SimulateCommand: Command {
             .init(
                 "metered", .value("PERCENT"), "with --rest, share of nodes on metered links",
                 standard: "25"),
+            SimulateRushCommand.option,
             .init("curves", .flag, "use real signatures and key exchange instead of a keyed hash"),
         ] + SimulateInternetCommand.options + SimulateLiarsCommand.options
             + SimulateHomeCommand.options + [.config, .json],
@@ -36,6 +37,9 @@ enum SimulateCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         if settings.string("like") != nil { return try SimulateHomeCommand.run(settings) }
+        if let count = try settings.integer("rush", in: 2...100_000) {
+            return try SimulateRushCommand.run(settings, completeCount: count)
+        }
         if settings.flag("rest") { return try SimulateRestCommand.run(settings) }
         if settings.flag("internet") || settings.flag("coarse") {
             return try SimulateInternetCommand.run(settings)

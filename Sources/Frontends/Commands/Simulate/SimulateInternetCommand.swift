@@ -11,6 +11,9 @@ enum SimulateInternetCommand {
         .init(
             "ideal-links", .flag,
             "with --internet: no rate limits, queues, packet loss or outages on access links"),
+        .init(
+            "public", .value("PERCENT"),
+            "with --internet: share of nodes that anyone can reach (default: 20)"),
         .init("coarse", .flag, "simulate only lookups, with up to two million nodes"),
     ]
 
@@ -29,6 +32,9 @@ enum SimulateInternetCommand {
             } else {
                 var world = try SimulateCommand.worldSettings(settings, seed: seed)
                 world.hasAccessLinks = !settings.flag("ideal-links")
+                world.publicPerMillion = try settings.number("public", in: 0...100).map {
+                    Int($0 * 10_000)
+                }
                 let report = Internet(world).run()
                 sentences = [describe(report.lookups, in: &line)]
                 sentences += describe(report, in: &line)

@@ -31,6 +31,7 @@ enum StatusCommand: Command {
             + (listing.computers.count > 1 ? ["other nodes"] : [])
         let warnings = [
             "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
+            CuratedNode.subject,
         ]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)

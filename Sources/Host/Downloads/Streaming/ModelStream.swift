@@ -50,7 +50,21 @@ public final class ModelStream {
         pinned = bytes(of: outline.shapingTensors, in: outline)
         for (name, range) in headers { pinned.insert(contentsOf: pages(range, ofFile: name)) }
         try requireUnfreed(pinned)
-        let missing = pinned.subtracting(files.record.present)
+        try fetch(pinned)
+    }
+
+    /// Downloads only some tensors, in place of a schedule, and frees all others. No checksum
+    /// covers them, so the caller must verify what it makes of them.
+    public func fetchUnverified(_ tensors: [TensorEntry], of checkpoint: Checkpoint)
+        throws(DownloadError)
+    {
+        let wanted = bytes(of: tensors, in: checkpoint).union(pinned)
+        try files.save(keeping: wanted, freeing: files.record.present)
+        try fetch(wanted)
+    }
+
+    private func fetch(_ bytes: RangeSet<Int>) throws(DownloadError) {
+        let missing = bytes.subtracting(files.record.present)
         try download.requireRoom(for: missing.byteCount, in: folder)
         let requests = missing.split(every: Limits.downloadPartByteCount)
         let all = RangeSet(files.entries.map(\.range))

@@ -167,8 +167,12 @@ final class StreamFiles {
     }
 
     /// Saves a streaming download's progress, and frees the hashed bytes that are not `needed`.
-    func save(keeping needed: RangeSet<Int>) throws(DownloadError) {
-        let spare = hashed.subtracting(needed)
+    ///
+    /// - Parameter unhashed: Further bytes to free, which no checksum has to cover.
+    func save(keeping needed: RangeSet<Int>, freeing unhashed: RangeSet<Int> = RangeSet())
+        throws(DownloadError)
+    {
+        let spare = hashed.union(unhashed).subtracting(needed)
         // The first call also frees what a killed run had already taken out of its record.
         let holes = spare.ranges.filter {
             saved == nil || !record.present.intersection(RangeSet($0)).isEmpty

@@ -229,6 +229,22 @@ public final class PieceImport {
         progress.byteCount += entry.byteCount
     }
 
+    // MARK: single pieces
+
+    /// The tensors that a piece reads, or nil if the checkpoint has no such piece of that size.
+    public func tensors(ofPiece index: Int, byteCount: UInt64) -> [TensorEntry]? {
+        planned.pieces.dropFirst(index).first?.byteCount == byteCount
+            ? builder.tensors(of: index) : nil
+    }
+
+    /// Converts one piece of a resumable import, and moves it into the store if it is the expected
+    /// one. The store must have a manifest that lists it.
+    public func store(_ index: Int, ifEqualTo expected: PieceEntry) throws(DataError) -> Bool {
+        guard try convert(index) == expected else { return false }
+        _ = try move(expected, from: files, to: store.files)
+        return true
+    }
+
     // MARK: handing off
 
     /// Offers a converted piece to other computers. If one takes it, the local copy is deleted,

@@ -20,6 +20,9 @@ struct ManifestSearches: Sendable {
         var nextTry: Instant
         /// Whether every peer asked in the current attempt to find a model's manifest lacks it.
         var isDenied = false
+        /// Until when the first peers that were asked may reply before the DHT is queried.
+        var peersUntil: Instant?
+        var hasUsedDHT = false
         /// The DHT lookup that a manifest search is waiting for.
         var lookup: LookupID?
         /// The model that a manifest search has settled on, while its manifest is being stored.
@@ -79,16 +82,29 @@ struct ManifestSearches: Sendable {
         return attempts
     }
 
-    /// Records that peers were asked for a model's manifest, along with the DHT lookup if one was
-    /// started.
-    mutating func sent(_ attempt: Attempt, lookup: LookupID?) {
-        (searches[attempt.index].isDenied, searches[attempt.index].lookup) = (false, lookup)
+    /// Whether an attempt should query the DHT too. Neighbors go first: they know every popular
+    /// model, whose topic would otherwise get a lookup from each newcomer.
+    mutating func needsDHT(_ attempt: Attempt, hasAskedPeers: Bool, at now: Instant) -> Bool {
+        searches[attempt.index].isDenied = false
+        guard hasAskedPeers else { return true }
+        let until = searches[attempt.index].peersUntil ?? now + NodeSettings.manifestSearchInterval
+        searches[attempt.index].peersUntil = until
+        return until <= now
+    }
+
+    /// Records the DHT lookup of an attempt.
+    mutating func sent(_ attempt: Attempt, lookup: LookupID) {
+        (searches[attempt.index].hasUsedDHT, searches[attempt.index].lookup) = (true, lookup)
     }
 
     /// Records that none of the peers asked for a model's manifest has it.
-    mutating func denied(_ query: ManifestQuery) {
+    mutating func denied(_ query: ManifestQuery, at now: Instant) {
         for index in searches.indices where searches[index].query == query {
-            searches[index].isDenied = true
+            if searches[index].peersUntil ?? now > now {
+                (searches[index].peersUntil, searches[index].nextTry) = (now, now)
+            } else {
+                searches[index].isDenied = searches[index].hasUsedDHT
+            }
         }
     }
 

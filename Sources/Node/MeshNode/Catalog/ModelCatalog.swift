@@ -573,10 +573,10 @@ extension ModelCatalog {
         models.update(model) { $0.demand.hasUntoldUse = true }
     }
 
-    /// Samples the number of requests that are running on a model.
-    mutating func measureDemand(of model: Digest, activeRequestCount: Int) -> [CatalogEvent] {
+    /// Samples the number of requests that are running on a model. Returns whether that is news.
+    mutating func measureDemand(of model: Digest, activeRequestCount: Int) -> Bool {
         var hasChanged = false
         models.update(model) { hasChanged = $0.demand.measure(activeRequestCount) }
-        return hasChanged ? [.changed] : []
+        return hasChanged
     }
 }

@@ -82,6 +82,13 @@ package struct ModelHolders: Sendable {
             || layers.range.contains { layer in !earlier.contains { $0.layers.contains(layer) } }
     }
 
+    /// Whether so many unrelated neighbors have the model that other neighborhoods must too.
+    package var isWidespread: Bool {
+        let networks = peers.filter { $0.state.holding(of: model) != nil }
+            .compactMap { $0.record.addresses.first { !$0.isPrivate }?.prefix }
+        return Set(networks).count >= NodeSettings.widespreadNetworkCount
+    }
+
     /// Estimates how many nodes in the swarm hold the rarest of this node's layers, by
     /// extrapolating from the gossip neighborhood.
     package func expectedHolderCount(of layers: LayerRange, nodeCountEstimate: Int) -> Int {

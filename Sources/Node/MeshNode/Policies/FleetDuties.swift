@@ -50,6 +50,11 @@ struct FleetDuties: Sendable {
         return true
     }
 
+    /// Serves a curated swarm's models. Former ones get no grace, since strangers could prolong it.
+    mutating func serveOnly(_ digests: [Digest]) {
+        (models, nextSearch) = (digests.map { NodeRules.Model($0) }, .origin)
+    }
+
     /// The policy's models that the node doesn't serve yet, if it is time to look for them again.
     mutating func takeMissingModels(
         in catalog: ModelCatalog, aliases: ModelAliases, at now: Instant

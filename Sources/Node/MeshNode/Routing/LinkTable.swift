@@ -94,7 +94,7 @@ package struct LinkTable: Sendable {
     )? {
         let wide = Int(Interval.wideAreaRoundTrip.microseconds)
         guard roundTrip(sender, receiver) >= wide,
-            max(roundTrip(nil, sender), roundTrip(nil, receiver)) >= wide
+            roundTrip(nil, sender) >= wide || roundTrip(nil, receiver) >= wide
         else { return nil }
         let assumed = NodeSettings.assumedUplinkRate
         guard let sender, sender != own else {

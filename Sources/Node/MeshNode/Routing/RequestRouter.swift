@@ -223,10 +223,12 @@ package struct RequestRouter: Sendable {
 
     /// Returns a request if the nodes that could replace its stages should be probed for liveness
     /// now, and schedules the next probe.
-    mutating func takeSpareTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
+    mutating func takeSpareTurn(of id: RequestID, every interval: Interval, at now: Instant)
+        -> RoutedRequest?
+    {
         guard let request = requests[id], request.nextSpares <= now, request.lineSince == nil
         else { return nil }
-        requests.update(id) { $0.nextSpares = now + NodeSettings.spareAskInterval }
+        requests.update(id) { $0.nextSpares = now + interval }
         return request
     }
 

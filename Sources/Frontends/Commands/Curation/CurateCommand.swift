@@ -1,0 +1,203 @@
+import Discovery
+import Downloads
+import FleetAdministration
+import Identity
+import JSON
+import MeshSession
+import ModelManagement
+import Platform
+import Policies
+import Primitives
+import Runtime
+import Store
+import Wire
+
+/// `bored curate`: creates a curated swarm, or replaces its catalog.
+enum CurateCommand: ModelManagingCommand {
+    static let specification = CommandSpecification(
+        "curate", "start a swarm that anyone can join, or change its models",
+        operands: "[REPOSITORY...]", operandCount: 0...Limits.modelsPerNode,
+        options: [
+            .init(
+                "min-version", .value("X.Y.Z"),
+                "oldest release that may serve (default: at first, this one)"),
+            .init(
+                "address", .list("ADDR:PORT"), "address of a node of the swarm, to put in the code",
+                variable: "addresses"),
+            CuratedMembership.consentOption, .data, .config, .json,
+        ],
+        notes: [
+            "example: bored curate HuggingFaceTB/SmolLM2-360M-Instruct",
+            "It prints a code that may be published, and this computer joins. The repositories, "
+                + "written as for bored pull, replace the whole catalog. Without any, the "
+                + "models stay.",
+            "exit codes: 0 success, 1 failure, 2 signed, but no node has the catalog yet.",
+        ])
+
+    static func manage(_ settings: Settings) throws -> Int32 {
+        let computer = try LocalComputer(settings)
+        let (version, addresses) = (
+            try minimumVersion(settings), try settings.advertisedAddresses(of: "address")
+        )
+        guard computer.isRunning else { throw CommandError.noLocalNode }
+        let directory = try DataDirectory(try settings.dataDirectory().file("curator"))
+        let lock = try directory.lock(otherwise: "Another bored curate is running. Wait for it.")
+        let keys = try directory.keys()
+        let swarm = CuratedSwarm(curator: keys.signingKey)
+        let old = [directory.path, computer.curated.nodePath]
+            .compactMap { DataDirectory.policy(of: swarm.signer, in: $0) }.max {
+                $0.sequence < $1.sequence
+            }
+        guard old != nil || !settings.operands.isEmpty else {
+            throw UsageError("bored curate needs a repository. See bored curate --help.")
+        }
+        try CuratedMembership.prepare(computer, for: swarm.name, settings)
+        var catalog = try old.map(CuratedCatalog.init) ?? CuratedCatalog()
+        catalog.minimumVersion = version ?? (old == nil ? .current() : catalog.minimumVersion)
+        if !settings.operands.isEmpty {
+            catalog.models = try models(settings, after: catalog, in: directory)
+        }
+        let policy = try sign(catalog, after: old, keys)
+        try directory.keep(policy)
+        let saved = computer.curated.invitation?.addresses ?? []
+        let code = Invitation(swarm: swarm.name, addresses: addresses.isEmpty ? saved : addresses)
+        if computer.curated.invitation == nil { try computer.lend(to: code) }
+        show(code, catalog, settings)
+        if old == nil {
+            Console.note("(Back up \(directory.path). Only its key can change the catalog.)")
+        }
+        try deliver(policy, code, to: computer, settings)
+        // New addresses restart the node, so they come last.
+        try computer.lend(to: code)
+        _ = consume lock
+        return 0
+    }
+
+    private static func minimumVersion(_ settings: Settings) throws -> SoftwareVersion? {
+        guard let text = settings.string("min-version") else { return nil }
+        let parts = text.trimmingSpaces.drop { $0 == "v" }.split(
+            separator: ".", omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { UInt8($0) }
+        guard parts.count == 3, numbers.count == 3,
+            !SoftwareVersion.current().numbers.lexicographicallyPrecedes(numbers)
+        else {
+            throw UsageError(
+                "--min-version takes a release up to this one, \(Program.version), not '\(text)'.")
+        }
+        return SoftwareVersion(numbers[0], numbers[1], numbers[2])
+    }
+
+    private static func sign(_ catalog: CuratedCatalog, after old: SignedPolicy?, _ keys: NodeKeys)
+        throws
+        -> SignedPolicy
+    {
+        if let old, try CuratedCatalog(in: old) == catalog { return old }
+        // The clock keeps a catalog newer than those that a restored backup has missed.
+        let sequence = max((old?.sequence ?? 0) + 1, SystemClock.wallSeconds())
+        let policy = catalog.signed(sequence: sequence, by: keys)
+        guard policy.encoded.count <= SignedPolicy.byteCountLimit else {
+            throw CommandError("The catalog is larger than 64 KiB. Name fewer models.")
+        }
+        return policy
+    }
+
+    // MARK: models
+
+    private static func models(
+        _ settings: Settings, after old: CuratedCatalog, in directory: DataDirectory
+    )
+        throws -> [CuratedCatalog.Model]
+    {
+        // Volunteers have no token, so a gated repository must fail here too.
+        let download = try ModelDownload(
+            into: directory.file("downloads"),
+            environment: { $0 == "HF_HUB_DISABLE_IMPLICIT_TOKEN" ? "1" : environmentValue($0) },
+            now: SystemClock.now, tell: { _ in true })
+        download.projectorChoice = .none
+        var models: [CuratedCatalog.Model] = []
+        for source in try settings.operands.map(download.pinned)
+        where !models.contains(where: { $0.source == source }) {
+            if let known = old.models.first(where: { $0.source == source }) {
+                models.append(known)
+            } else {
+                for remote in try download.find(source) { _ = try download.open(remote) }
+                models.append(try model(at: source, in: directory))
+            }
+            guard Set(models.map(\.manifest.name)).count == models.count else {
+                throw CommandError(
+                    "\(source) has the same name as another of these models. Choose one.")
+            }
+        }
+        return models
+    }
+
+    /// Imports a model for its hashes, and deletes the weights again.
+    private static func model(at source: String, in directory: DataDirectory) throws
+        -> CuratedCatalog.Model
+    {
+        let pull = try Settings(
+            GetCommand.specification, arguments: [source, "--text-only", "--data", directory.path],
+            environment: { _ in nil }, readFile: { _ in nil })
+        let manifest = try GetCommand.download(source, into: TargetDirectory(pull), pull).manifest
+        try ModelStore(in: directory).remove(manifest.digest)
+        guard manifest.generatesText else {
+            throw CommandError(
+                "\(manifest.name) generates no text, so a curated swarm can't serve it.")
+        }
+        return .init(SignedManifest(manifest, keys: try directory.keys()), source: source)
+    }
+
+    // MARK: results
+
+    private static func deliver(
+        _ policy: SignedPolicy, _ code: Invitation, to computer: LocalComputer, _ settings: Settings
+    ) throws {
+        let failure = CommandError(
+            "The catalog is signed, but no node has it yet. See bored status, and run bored "
+                + "curate again.",
+            exitCode: 2)
+        guard
+            let node = computer.awaitCuratedNode(
+                of: code, atMost: .seconds(30), where: { _ in true })
+        else { throw failure }
+        let client = try Settings(
+            HealthCommand.specification,
+            arguments: ["--join", code.text]
+                + (settings.string("data").map { ["--data", $0] } ?? []),
+            environment: { $0 == "HOME" ? environmentValue($0) : nil },
+            readFile: ServiceFollowing.localFile)
+        let peers = BootstrapPeers(addresses: [node.reachableAddress], swarm: code.swarm)
+        var visit = FleetVisit(
+            try client.joinMesh(through: peers.addresses, isObserver: true), through: peers,
+            timeout: .seconds(15))
+        do { _ = try visit.exchangePolicy { _ in policy } } catch is FleetError { throw failure }
+    }
+
+    private static func show(_ code: Invitation, _ catalog: CuratedCatalog, _ settings: Settings) {
+        let rows = catalog.models.map {
+            [$0.manifest.name, $0.manifest.digest.description, $0.source]
+        }
+        guard settings.wantsJSON else {
+            for row in rows { Console.note("\(row[0]) from \(row[2])") }
+            Console.note(
+                "Anyone with version \(catalog.minimumVersion) or later can run bored join with "
+                    + "this code:"
+            )
+            return Console.line(code.text)
+        }
+        var line = JSONLine()
+        line.add("invitation", code.text)
+        line.add("swarm", code.swarm)
+        line.add("minVersion", catalog.minimumVersion.release)
+        line.add(
+            "models",
+            rows.map { row -> JSONLine in
+                var object = JSONLine()
+                for (key, value) in zip(["name", "digest", "source"], row) {
+                    object.add(key, value)
+                }
+                return object
+            })
+        Console.line(line.text)
+    }
+}

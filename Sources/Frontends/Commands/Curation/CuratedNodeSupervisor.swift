@@ -1,0 +1,113 @@
+import Discovery
+import Glibc
+import MeshNode
+import Platform
+import Primitives
+import Store
+import Wire
+
+/// Keeps a `CuratedNode` running while this computer is in a curated swarm, and pauses it whenever
+/// the owner or the fleet needs the computer.
+final class CuratedNodeSupervisor {
+    private static let lookInterval = Interval.milliseconds(500)
+    /// How long the swarm waits after the first node's last work. A chat's next turn is likely.
+    private static let yieldTime = Interval.seconds(30)
+    private static let restartWaits = Interval.seconds(2)...Interval.minutes(5)
+    private static let stopTime = Interval.seconds(10)
+
+    /// What `bored status` says about the swarm.
+    private(set) var report: RunningNode.Warning?
+    private let files: CuratedSwarmFiles
+    private let arguments: [String]
+    private let log: NodeLog
+    private var child: (process: ChildProcess, code: Invitation, directory: DataDirectory)?
+    private var killAt = Instant.never
+    private var isPaused: Bool?
+    private var yieldsUntil = Instant.origin
+    private var nextLook = Instant.origin
+    private var nextStart = Instant.origin
+    private var restartWait = restartWaits.lowerBound
+
+    init(_ settings: Settings, in directory: DataDirectory, log: NodeLog) throws {
+        (files, self.log) = (CuratedSwarmFiles(in: directory.path), log)
+        arguments = try CuratedNodeOptions.arguments(settings)
+        guard let code = settings.string("lend") else { return }
+        try files.keep(try Joining.read(code))
+        log.write("curated", CuratedMembership.disclosure.joined(separator: " "))
+    }
+
+    func advance(beside node: borrowing Node) {
+        let now = SystemClock.now()
+        if node.isServing { yieldsUntil = now + Self.yieldTime }
+        // The second node judges CPU load for itself, because only it can leave out its own.
+        let mustPause =
+            now < yieldsUntil || ![.idle, .foreignLoad].contains(node.presenceForStrangers)
+        if nextLook <= now {
+            nextLook = now + Self.lookInterval
+            look(at: now)
+        }
+        guard let child, isPaused != mustPause else { return }
+        do {
+            if mustPause {
+                try child.directory.pause(until: nil)
+            } else {
+                try child.directory.resume()
+            }
+            isPaused = mustPause
+        } catch { stop() }
+    }
+
+    /// Ends the second node, and waits for it.
+    func finish() {
+        stop()
+        while let process = child?.process, process.exitCode() == nil {
+            if killAt <= SystemClock.now() { process.kill() }
+            usleep(20_000)
+        }
+        child = nil
+    }
+
+    private func stop() {
+        guard let child, killAt == .never else { return }
+        child.process.terminate()
+        killAt = SystemClock.now() + Self.stopTime
+    }
+
+    private func look(at now: Instant) {
+        let code = files.invitation
+        if let running = child {
+            if running.code != code { stop() }
+            if killAt <= now { running.process.kill() }
+            guard let exitCode = running.process.exitCode() else {
+                report = code == nil ? nil : files.node?.warnings.first ?? report
+                return
+            }
+            if running.code == code { fail("its process ended with code \(exitCode)", at: now) }
+            (child, killAt, isPaused) = (nil, .never, nil)
+        }
+        guard let code else {
+            (report, nextStart) = (nil, .origin)
+            if Files.isDirectory(files.nodePath) { files.removeNode() }
+            return
+        }
+        guard nextStart <= now else { return }
+        do {
+            let directory = try files.nodeDirectory(for: code)
+            let process = try ChildProcess(
+                path: ChildProcess.namedOwnPath,
+                arguments: ["node", "--data", directory.path] + arguments,
+                environment: CuratedNodeOptions.environment)
+            child = (process, code, directory)
+        } catch { fail("\(error)", at: now) }
+    }
+
+    private func fail(_ reason: String, at now: Instant) {
+        let waits = Self.restartWaits
+        let isFirst = nextStart + waits.upperBound < now
+        restartWait = isFirst ? waits.lowerBound : min(restartWait * 2, waits.upperBound)
+        nextStart = now + restartWait
+        log.write("curated", "the swarm's node will be started again: \(reason)")
+        report = .init(
+            CuratedNode.subject, "Its node has failed, and will restart.", "See the node's log.")
+    }
+}

@@ -1,0 +1,53 @@
+public import Discovery
+import Glibc
+import Identity
+public import Platform
+
+/// The files with which a data directory lends its computer to a curated swarm.
+///
+///     curated       the swarm's invite code
+///     curated-node  the data directory of the second node, which serves that swarm
+public struct CuratedSwarmFiles: Sendable {
+    public let codePath: String
+    public let nodePath: String
+
+    public init(in folder: String) {
+        (codePath, nodePath) = (folder + "/curated", folder + "/curated-node")
+    }
+
+    /// The code of the curated swarm that the computer has joined, if any.
+    public var invitation: Invitation? { Self.code(at: codePath) }
+
+    /// What the second node last said of itself. One that was killed leaves this behind.
+    public var node: RunningNode? {
+        (try? FileBytes.read(nodePath + "/node.json")).flatMap { RunningNode(json: $0) }
+    }
+
+    private static func code(at path: String) -> Invitation? {
+        guard let bytes = try? FileBytes.read(path),
+            let code = try? Invitation(in: String(decoding: bytes, as: UTF8.self))
+        else { return nil }
+        return code.curatedSwarm == nil ? nil : code
+    }
+
+    /// Joins a curated swarm, or leaves it if `invitation` is nil. A running node notices.
+    public func keep(_ invitation: Invitation?) throws(DataError) {
+        do {
+            guard let invitation else { return try Files.remove(codePath) }
+            try Files.write(Array((invitation.text + "\n").utf8), to: codePath)
+        } catch { throw DataError(error) }
+    }
+
+    /// Prepares the second node's directory, and empties it if it was another swarm's.
+    public func nodeDirectory(for invitation: Invitation) throws(DataError) -> DataDirectory {
+        let saved = Self.code(at: DataDirectory.invitationPath(in: nodePath))
+        if saved?.swarm != invitation.swarm { removeNode() }
+        // The computer's users read the node's address and the catalog there.
+        do { try Files.makeDirectory(nodePath) } catch { throw DataError(error) }
+        let directory = try DataDirectory(nodePath)
+        if saved != invitation { try directory.keep(invitation) }
+        return directory
+    }
+
+    public func removeNode() { Files.removeAll(nodePath) }
+}

@@ -1,0 +1,59 @@
+public import Identity
+public import Primitives
+public import Wire
+
+/// The models of a curated swarm, and the oldest release that may serve them.
+public struct CuratedCatalog: Hashable, Sendable {
+    public struct Model: Hashable, Sendable {
+        public var signed: SignedManifest
+        /// The Hugging Face repository and commit, as `bored pull` takes them.
+        public var source: String
+
+        public init(_ signed: SignedManifest, source: String) {
+            (self.signed, self.source) = (signed, source)
+        }
+
+        public var manifest: ModelManifest { signed.manifest }
+    }
+
+    private static let sourceByteLimit = 1_024
+
+    public var minimumVersion = SoftwareVersion(0, 0, 0)
+    public var models: [Model] = []
+
+    public init() {}
+
+    /// Reads the catalog in a curator's policy. Later fields are ignored.
+    public init(in policy: SignedPolicy) throws(WireError) {
+        var reader = ByteReader(policy.rules)
+        minimumVersion = SoftwareVersion(
+            try reader.readUInt8(), try reader.readUInt8(), try reader.readUInt8())
+        for _ in 0..<(try reader.readCount(limit: Limits.modelsPerNode)) {
+            let model = Model(
+                try SignedManifest(from: &reader),
+                source: try reader.readString(limit: Self.sourceByteLimit))
+            guard model.source.isPlain, !names.contains(model.manifest.name) else { throw .invalid }
+            models.append(model)
+        }
+    }
+
+    public func signed(sequence: UInt64, by curator: NodeKeys) -> SignedPolicy {
+        var writer = ByteWriter()
+        writer.write(minimumVersion.numbers)
+        writer.writeVarint(models.count)
+        for model in models {
+            model.signed.write(into: &writer)
+            writer.writeString(model.source)
+        }
+        return SignedPolicy(sequence: sequence, payment: nil, rules: writer.bytes, fleet: curator)
+    }
+
+    public var names: [String] { models.map(\.manifest.name) }
+
+    public subscript(digest: Digest) -> Model? { models.first { $0.manifest.digest == digest } }
+
+    /// Whether a node of this version may serve. One that reports none counts as the oldest.
+    public func admits(_ version: SoftwareVersion?) -> Bool {
+        !(version?.numbers ?? [0, 0, 0]).lexicographicallyPrecedes(minimumVersion.numbers)
+    }
+}

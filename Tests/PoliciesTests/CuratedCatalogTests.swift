@@ -1,0 +1,39 @@
+import Discovery
+import Identity
+import Policies
+import Primitives
+import TestVectors
+import Testing
+import Wire
+
+struct CuratedCatalogTests {
+    private let curator = NodeKeys(onlySigningWith: Bytes32([UInt8](repeating: 1, count: 32)))
+
+    private func vector(_ name: String) throws -> [UInt8] { try ByteVectors("curated.json")[name] }
+
+    @Test func `a catalog matches its vector`() throws {
+        let policy = try SignedPolicy(decoding: vector("policy"))
+        let catalog = try CuratedCatalog(in: policy)
+        #expect(catalog.models.map(\.source) == ["owner/repository@0123abc"])
+        #expect(catalog.signed(sequence: 7, by: curator) == policy)
+        let versions = [
+            nil, SoftwareVersion(0, 1, 9), .init(0, 2, 0), .init(0, 2, 1), .init(1, 0, 0),
+        ]
+        #expect(versions.map(catalog.admits) == [false, false, false, true, true])
+    }
+
+    @Test func `a catalog can't give one name to two models`() throws {
+        var catalog = try CuratedCatalog(in: SignedPolicy(decoding: vector("policy")))
+        catalog.models += catalog.models
+        let policy = catalog.signed(sequence: 8, by: curator)
+        #expect(throws: WireError.invalid) { try CuratedCatalog(in: policy) }
+    }
+
+    @Test(arguments: ["inviteCode", "inviteCodeWithCircleSecret"])
+    func `a code names the curator and grants nothing`(name: String) throws {
+        let code = try Invitation(in: String(decoding: vector(name), as: UTF8.self))
+        #expect(code.curatedSwarm?.curator == curator.signingKey)
+        #expect(try Array(code.swarm.utf8) == vector("swarm"))
+        #expect(try Array(code.text.utf8) == vector("inviteCode"))
+    }
+}

@@ -1,0 +1,31 @@
+"""Writes curated.json from the text of "Curated swarms" in Protocol.md, with the package
+`cryptography`. The curator's seed is the byte 1, 32 times, and the manifest is that of wire.json."""
+
+import base64
+import json
+from pathlib import Path
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from fields import blake, blob, u64, varint
+
+CURATOR = Ed25519PrivateKey.from_private_bytes(bytes([1]) * 32)
+KEY = CURATOR.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+WIRE = json.loads(Path(__file__).with_name("wire.json").read_text())
+MODEL = bytes.fromhex(WIRE["signedManifest"]) + blob(b"owner/repository@0123abc")
+BODY = u64(7) + b"\x00" + blob(bytes([0, 2, 1]) + varint(1) + MODEL)
+
+
+def code(fields):
+    data = b"\x01" + blob(b"\x03" + blob(KEY) + fields + b"\x0b" + blob(b""))
+    return b"bored" + base64.b32encode(data + blake(data, "bored token")[:4]).rstrip(b"=").lower()
+
+
+VECTORS = {
+    "swarm": b"curated:" + KEY.hex().encode(),
+    "inviteCode": code(b""),
+    "inviteCodeWithCircleSecret": code(b"\x06" + blob(bytes(16))),
+    "policy": BODY + CURATOR.sign(blake(b"bored policy" + BODY, "bored signature")),
+}
+text = json.dumps({name: value.hex() for name, value in VECTORS.items()}, indent=1)
+Path(__file__).with_suffix(".json").write_text(text + "\n")
