@@ -233,7 +233,7 @@ ci-household:
 	nice -n 5 Scripts/check-conformance.sh $(BIN)/bored
 	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
 ci-curated:
-	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-curated-swarm.py $(BIN)/bored
+	Scripts/fail-on-skip.sh Scripts/test-curated-swarm.py $(BIN)/bored
 ci-arm64:
 	nice -n 15 Scripts/fail-on-skip.sh Scripts/check-arm64.sh
 ci-install:

@@ -49,8 +49,8 @@ class Swarm:
         lab.environment |= {"HF_ENDPOINT": lab.log("hub").strip(), "no_proxy": "*"}
         self.options += ["--layers", "16", "--no-port-mapping"]
 
-    def start(self, machine: str) -> None:
-        self.lab.start_node(machine, *self.options)
+    def start(self, machine: str, *options: str) -> None:
+        self.lab.start_node(machine, *self.options, *options)
 
     def folder(self, machine: str) -> Path:
         return Path(self.lab.data(machine), "curated-node")
@@ -131,8 +131,9 @@ def check_household(swarm: Swarm, name: str) -> None:
           and [model["name"] for model in seen["models"]] == [name])
     check("the household doesn't list the swarm's model", name not in command(lab, "home", "list"))
     stranger = ("--join", "curated", "--data", lab.data("curator"), "--wait", "3")
-    done = lab.run("curator", *QUESTION, "--model", "boredling", *stranger)
-    check("a model outside the catalog is not served", done.returncode == 1)
+    done = lab.run("curator", "run", hub_mirror.EMBEDDER, "Hello", *stranger)
+    check("a model outside the catalog is refused", done.returncode == 1 and name in done.stderr)
+    check("the catalog is listed", name in command(lab, "home", "list", "--join", "curated"))
     command(lab, "home2", "pause")
     swarm.ask("home2", "--peer", "127.0.0.1:7777", "--model", "boredling")
     swarm.await_status("home", "Not serving")
@@ -172,6 +173,15 @@ def check_restart_and_leave(swarm: Swarm) -> None:
     swarm.start("home")
     wait_for("its layers", lambda: "curated   ready" in lab.log("home"), 120)
     check("after a crash, the same node serves again", swarm.node("home")["id"] == before["id"])
+    wait_for("its peers to be saved", (swarm.folder("home") / "peers").exists)
+    lab.nodes["home"].process.terminate()
+    lab.nodes["home"].process.wait()
+    swarm.start("home", "--curated-disk", "10M", "--curated-traffic", "10M")
+    swarm.await_status("home", "--curated-traffic is used up")
+    size = sum(path.stat().st_size for path in (swarm.folder("home") / "models/pieces").iterdir())
+    check("lower limits apply to what is already used", size <= 10 << 20)
+    seen = lab.health("home", "--join", "curated")
+    check("the owner still reaches the swarm", swarm.node("curator")["id"] in str(seen))
     command(lab, "home", "leave")
     wait_for("its files to go", lambda: not swarm.folder("home").exists())
     check("leaving frees the disk, and keeps the fleet", "Your fleet" in command(lab, "home", "status"))
@@ -183,7 +193,7 @@ def run(lab: Lab, is_full: bool) -> None:
     name = found(swarm, repository)
     command(lab, "hub", "pull", repository)
     expected = swarm.ask("hub", "--alone", "--model", name)["text"]
-    answer = swarm.ask("home", "--join", "curated", "--wait", "60")
+    answer = swarm.ask("home", "--model", repository, "--join", "curated", "--wait", "60")
     check("a chain gives one computer's text", answer["text"] == expected and len(answer["chain"]) > 1)
     check_household(swarm, name)
     if is_full:

@@ -106,6 +106,19 @@ import Wire
         #expect(Set(client.denied) == [.name("other")])
     }
 
+    @Test func `a small disk keeps room for the piece that clients need`() {
+        let peer = network.add(1) {
+            ($0.curatedSwarm, $0.software) = (
+                CuratedSwarm(curator: curator.signingKey), .init(0, 2, 0)
+            )
+            $0.diskByteLimit = 3 * 4_096
+        }
+        publish(network.model)
+        runWithHub()
+        #expect(peer.node.ownState.holdings.map(\.hasEnds) == [true])
+        #expect(peer.loaded(network.digest)?.count == 2)
+    }
+
     @Test func `a hub that has failed gets a rest, and then another turn`() throws {
         let peer = add(1)
         publish(network.model)

@@ -21,6 +21,12 @@ public enum FailureText {
         for end: RequestEnd, model: String, advice: Advice = .option,
         names: NodeNames = NodeNames()
     ) -> String {
+        switch end {
+        case .layersMissing, .modelTooLarge, .holdersNotIdle, .memoryInUse:
+            guard names.areVolunteers else { break }
+            return "The swarm has too few idle volunteers for \(model): \(advice.rawValue)."
+        default: break
+        }
         if case .modelTooLarge(let shortage) = end, let absences = absences(behind: end, names),
             names.absences.contains(where: { $0.presence == .leaving })
         {

@@ -350,7 +350,8 @@ public struct NodeLoop: ~Copyable {
         }
         let limit = min(dailyByteLimit ?? .max, fleetDailyByteLimit ?? .max)
         let kept = UInt64(Limits.pieceBudgetReserve)
-        let left = Int(clamping: limit - min(limit, watch.todayByteCount + kept))
+        let isResting = node.isCurated && node.presence != .idle
+        let left = isResting ? 0 : Int(clamping: limit - min(limit, watch.todayByteCount + kept))
         guard left / Limits.chunkByteCount != toldPieceBudget / Limits.chunkByteCount else {
             return
         }

@@ -1,3 +1,4 @@
+public import Primitives
 public import Discovery
 import Glibc
 import Identity
@@ -21,6 +22,15 @@ public struct CuratedSwarmFiles: Sendable {
     /// What the second node last said of itself. One that was killed leaves this behind.
     public var node: RunningNode? {
         (try? FileBytes.read(nodePath + "/node.json")).flatMap { RunningNode(json: $0) }
+    }
+
+    /// Other nodes for commands to contact while the second node has no traffic left.
+    public var substitutes: [PeerAddress]? {
+        (try? FileBytes.read(nodePath + "/substitutes")).map { bytes in
+            bytes.split(separator: 0x0A).compactMap {
+                PeerAddress(String(decoding: $0, as: UTF8.self))
+            }
+        }
     }
 
     private static func code(at path: String) -> Invitation? {
@@ -50,4 +60,19 @@ public struct CuratedSwarmFiles: Sendable {
     }
 
     public func removeNode() { Files.removeAll(nodePath) }
+}
+
+extension DataDirectory {
+    /// Joins or leaves a curated swarm from another process than the node's.
+    public func lend(to invitation: Invitation?) throws(DataError) {
+        let files = CuratedSwarmFiles(in: path)
+        try files.keep(invitation)
+        if invitation == nil, runningNode() == nil { files.removeNode() }
+    }
+
+    /// Saves a second node's `CuratedSwarmFiles.substitutes`.
+    public func keep(substitutes: [PeerAddress]) throws(SystemError) {
+        guard !substitutes.isEmpty else { return try Files.remove(file("substitutes")) }
+        try Files.write(substitutes.flatMap { "\($0)\n".utf8 }, to: file("substitutes"))
+    }
 }

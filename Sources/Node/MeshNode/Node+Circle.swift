@@ -21,9 +21,11 @@ extension Node {
             presences[signed.state.id] = signed.state.presence
         }
         let isComplete = gossip.known.count < settings.neighbourhoodLimit
-        return NodeNames(
+        var names = NodeNames(
             circle.members + [circle.member(id)].compactMap { $0 },
             presences: isComplete ? presences : nil)
+        names.areVolunteers = isCurated
+        return names
     }
 
     /// Moves a client to the circle of another key, if that differs from its own. The local node

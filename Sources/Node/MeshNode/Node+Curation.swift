@@ -75,17 +75,17 @@ extension Node {
         tendPolicyModels(at: now)
     }
 
-    /// Gets the embedding and output head, which clients download, while few peers have them.
+    /// Gets the embedding and output head, which clients download, while few peers have them. They
+    /// go before the layers, which would leave no room for them.
     mutating func tendCuratedEnds(at now: Instant) {
         guard isCurated, presence == .idle else { return }
-        for entry in catalog.servedEntries where entry.loaded != nil && entry.pieces[0] != .complete
-        {
+        for entry in catalog.servedEntries where entry.pieces[0] != .complete {
             let model = entry.manifest.manifest.digest
             let count = pieceSources(at: now).count(of: model, pieceIndex: 0)
             guard count < NodeSettings.pieceSourceCount / 2, entry.requestedPieces.isEmpty,
                 count > 0 || hub.isOpen(for: model, at: now), catalog.hasRoom(for: [entry.piece(0)])
             else { continue }
-            apply(catalog.requestPiece(0, of: model), at: now)
+            apply(catalog.requestPiece(0, of: model) + [.changed], at: now)
         }
     }
 }

@@ -77,11 +77,13 @@ extension Node {
                 note(
                     duties.servedModels.contains(model) ? .policyModel(name) : .shared(model: name))
             }
+            let isNew = catalog[model] == nil
             deposits.claim(manifest.manifest)
             let events = catalog.manifestStored(
                 manifest, pieces: pieces, isKept: isKept, shared: shared)
             apply(events, at: now)
             updateAliases()
+            if isNew { tendCuratedEnds(at: now) }
             emit(event: .manifestFound(manifest))
         }
         settle(at: now, into: &outbox)
@@ -366,7 +368,10 @@ extension Node {
     // MARK: pieces
 
     func pieceSources(at now: Instant) -> PieceSources {
-        PieceSources(own: id, states: gossip.known.values, adHolders: directory.adHolders, now: now)
+        // A curated swarm's volunteers upload only while they are idle.
+        let known = gossip.known.values
+        let states = isCurated ? known.filter { $0.signed.state.presence == .idle } : known
+        return PieceSources(own: id, states: states, adHolders: directory.adHolders, now: now)
     }
 
     /// Adds newly discovered holders as sources for the model pieces that are being downloaded.

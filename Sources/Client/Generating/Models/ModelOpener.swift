@@ -21,6 +21,9 @@ struct ModelOpener: Sendable {
                 try EmbeddedModel.add(to: settings.session.store, keys: settings.session.storeKeys)
             }
         }
+        if settings.session.loop.node.curatedSwarm != nil, EmbeddedModel.isMeant(by: name) {
+            throw .notStored(others: [])
+        }
         var model = try settings.session.store.open(
             name, keys: settings.session.storeKeys, templates: settings.chatTemplates)
         model.draft = try draft(for: model.text)

@@ -39,7 +39,7 @@ enum RunCommand: ModelManagingCommand {
 
     /// The name of a model in the fleet, after importing a file or downloading a repository.
     private static func name(of word: String, _ settings: Settings) throws -> String {
-        guard try settings.isUnknownRepository(word) else {
+        guard try settings.curatedSwarm != nil || settings.isUnknownRepository(word) else {
             return try settings.askedStore().nameOfModel(
                 word, keys: settings.dataDirectory().keys())
         }

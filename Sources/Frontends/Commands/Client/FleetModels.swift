@@ -53,6 +53,7 @@ extension Settings {
 
     /// The user's computers and models, as `FleetReport` words them in JSON.
     func fleetListing() throws -> FleetListing {
+        if curatedSwarm != nil { return try curatedListing() }
         if isGuest, let listing = LocalServer().fleetListing() { return listing }
         let client = try followingLocalNode()
         var snapshot = FleetSnapshot()
@@ -81,8 +82,10 @@ extension Settings {
             && askedStore().model(named: word) == nil
     }
 
-    /// The name of the model that another of the user's computers got from a repository.
+    /// The name of the model that another of the user's computers got from a repository, or of one
+    /// in a curated swarm's catalog.
     func nameOfModel(pulledElsewhere word: String) throws -> String? {
+        if let curatedSwarm { return try nameOfModel(word, in: curatedSwarm) }
         guard !isSet("alone"), try isUnknownRepository(word), let listing = try? fleetListing()
         else { return nil }
         return ModelName.find(word, among: listing.models, by: \.name, origin: \.origin).first?.name

@@ -58,6 +58,8 @@ enum ServiceOptions {
     static func answering(
         _ settings: Settings, as identity: borrowing ClientIdentity, isAlone: Bool
     ) throws -> AnswerSettings {
+        // The default model is the catalog's first.
+        if let swarm = settings.curatedSwarm { _ = try settings.catalog(of: swarm) }
         let session = try session(settings, as: identity, isAlone: isAlone)
         var answering = AnswerSettings(session)
         answering.modelName = try settings.string("model").map {

@@ -37,7 +37,7 @@ enum CurateCommand: ModelManagingCommand {
     static func manage(_ settings: Settings) throws -> Int32 {
         let computer = try LocalComputer(settings)
         let (version, addresses) = (
-            try minimumVersion(settings), try settings.advertisedAddresses(of: "address")
+            try minimumVersion(settings), try addresses(settings)
         )
         guard computer.isRunning else { throw CommandError.noLocalNode }
         let directory = try DataDirectory(try settings.dataDirectory().file("curator"))
@@ -48,6 +48,12 @@ enum CurateCommand: ModelManagingCommand {
             .compactMap { DataDirectory.policy(of: swarm.signer, in: $0) }.max {
                 $0.sequence < $1.sequence
             }
+        guard computer.curated.invitation?.swarm ?? swarm.name == swarm.name else {
+            throw CommandError(
+                "This computer is in a curated swarm whose key is not in \(directory.path). Run "
+                    + "this as "
+                    + "its curator, without sudo, or run bored leave to start another swarm.")
+        }
         guard old != nil || !settings.operands.isEmpty else {
             throw UsageError("bored curate needs a repository. See bored curate --help.")
         }
@@ -71,6 +77,23 @@ enum CurateCommand: ModelManagingCommand {
         try computer.lend(to: code)
         _ = consume lock
         return 0
+    }
+
+    private static func addresses(_ settings: Settings) throws -> [PeerAddress] {
+        let texts = settings.list("address")
+        guard texts.count <= 16 else { throw UsageError("--address takes at most 16 addresses.") }
+        return try texts.map { text in
+            guard let address = PeerAddress(text), !address.isUnspecified, !address.isLoopback
+            else {
+                throw UsageError(
+                    "--address takes an IP address and port that others can reach, such as "
+                        + "203.0.113.7:7778, not '\(text)'.")
+            }
+            if address.port == 7777 {
+                Console.note("Warning: a computer serves a curated swarm on port 7778 by default.")
+            }
+            return address
+        }
     }
 
     private static func minimumVersion(_ settings: Settings) throws -> SoftwareVersion? {
@@ -114,6 +137,9 @@ enum CurateCommand: ModelManagingCommand {
             environment: { $0 == "HF_HUB_DISABLE_IMPLICIT_TOKEN" ? "1" : environmentValue($0) },
             now: SystemClock.now, tell: { _ in true })
         download.projectorChoice = .none
+        if let path = settings.operands.first(where: ModelFiles.isThere) {
+            throw UsageError("\(path) is on this computer. Name a public Hugging Face repository.")
+        }
         var models: [CuratedCatalog.Model] = []
         for source in try settings.operands.map(download.pinned)
         where !models.contains(where: { $0.source == source }) {
@@ -127,6 +153,9 @@ enum CurateCommand: ModelManagingCommand {
                 throw CommandError(
                     "\(source) has the same name as another of these models. Choose one.")
             }
+        }
+        for model in old.models where !models.contains(where: { $0.manifest == model.manifest }) {
+            Console.note("(\(model.source) leaves the catalog.)")
         }
         return models
     }

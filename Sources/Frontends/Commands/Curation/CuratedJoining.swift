@@ -1,12 +1,8 @@
 import Discovery
 import Identity
-import MeshNode
 import MeshSession
-import Policies
 import Primitives
-import Runtime
 import Store
-import Wire
 
 /// Expands `--join` for a curated swarm. The command gets a data directory of its own, so that it
 /// can't offer the household's models to strangers, or take theirs for its own.
@@ -35,7 +31,8 @@ enum CuratedJoining {
             throw UsageError("--join names a curated swarm, so omit --swarm and --fleet.")
         }
         let own = local.first { $0.node?.swarm == code.swarm }
-        let addresses = (own?.node.map { [$0.reachableAddress] } ?? []) + code.addresses
+        let addresses =
+            (own?.substitutes ?? own?.node.map { [$0.reachableAddress] } ?? []) + code.addresses
         values["peer", default: []] += addresses.map(\.description)
         guard values["peer"] != [] else {
             let isJoined = local.contains { $0.invitation?.swarm == code.swarm }
@@ -52,22 +49,4 @@ enum CuratedJoining {
 
 extension Settings {
     var curatedSwarm: CuratedSwarm? { joined()?.curatedSwarm }
-
-    /// Gives a node or client the newest catalog on this computer, and deletes the models that have
-    /// left it, whose names others may now have.
-    func addCatalog(of swarm: CuratedSwarm, to loop: inout NodeLoopSettings) throws {
-        let directory = try dataDirectory()
-        (loop.node.curatedSwarm, loop.directory) = (swarm, directory)
-        if let path = string("curated-node") {
-            try directory.keep(
-                DataDirectory.policies(of: swarm.signer, in: path).all, of: swarm.signer)
-        }
-        guard let policy = DataDirectory.policy(of: swarm.signer, in: directory.path),
-            let catalog = try? CuratedCatalog(in: policy)
-        else { return }
-        let store = ModelStore(in: directory)
-        for model in store.models() where !model.isKept && catalog[model.manifest.digest] == nil {
-            try store.delete(model.manifest.digest)
-        }
-    }
 }

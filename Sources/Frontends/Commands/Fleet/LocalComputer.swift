@@ -41,8 +41,7 @@ struct LocalComputer {
         if let membership {
             try membership.lend(to: invitation)
         } else if !isInstalled {
-            try curated.keep(invitation)
-            if invitation == nil, !isRunning { curated.removeNode() }
+            try directory.lend(to: invitation)
         } else if try !node.changeSwarm(to: invitation?.text) {
             throw CommandError("The local node did not respond. Restart it, and try again.")
         }

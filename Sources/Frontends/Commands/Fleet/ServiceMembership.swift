@@ -58,7 +58,7 @@ struct ServiceMembership {
     }
 
     func lend(to invitation: Invitation?) throws {
-        try target.change { try CuratedSwarmFiles(in: $0.path).keep(invitation) }
+        try target.change { try $0.lend(to: invitation) }
     }
 
     func leave() throws {

@@ -274,15 +274,15 @@ extension Settings {
     }
 
     /// The addresses from `--advertise`, at which peers can reach this node.
-    func advertisedAddresses(of option: String = "advertise") throws(UsageError) -> [PeerAddress] {
-        let texts = list(option)
+    func advertisedAddresses() throws(UsageError) -> [PeerAddress] {
+        let texts = list("advertise")
         guard texts.count <= Limits.recordAddressCount else {
-            throw UsageError("--\(option) takes at most \(Limits.recordAddressCount) addresses.")
+            throw UsageError("--advertise takes at most \(Limits.recordAddressCount) addresses.")
         }
         return try texts.map { text throws(UsageError) in
             guard let address = PeerAddress(text), !address.isUnspecified else {
                 throw UsageError(
-                    "--\(option) takes the address and port that peers connect to, such as "
+                    "--advertise takes the address and port that peers connect to, such as "
                         + "203.0.113.7:7777, not '\(text)'.")
             }
             return address

@@ -8,6 +8,7 @@ extension Settings {
         let resources = [
             ("memory", "memory", MachineMemory.byteCount),
             ("cache", "memory", MachineMemory.byteCount),
+            ("curated-memory", "memory", MachineMemory.byteCount),
             ("disk", "disk space", store.diskRoom?.whole ?? .max),
         ]
         var excesses = try resources.compactMap {

@@ -66,6 +66,7 @@ enum InstalledNodeOptions {
             _ = try settings.byteCount(option.name)
         }
         _ = try settings.address("listen")
+        _ = try settings.contactNames(of: MainlineAccess.option.name)
         _ = try settings.integer("layers", in: 0...Limits.layerCount)
         _ = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum)
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())

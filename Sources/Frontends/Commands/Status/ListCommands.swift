@@ -22,7 +22,7 @@ enum FleetModelsCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let listing = try settings.fleetListing()
         show(listing.models, settings)
-        guard !settings.wantsJSON else { return 0 }
+        guard !settings.wantsJSON, settings.curatedSwarm == nil else { return 0 }
         if listing.computers.isEmpty {
             Console.note("(None of your computers runs a node. See bored status.)")
         }

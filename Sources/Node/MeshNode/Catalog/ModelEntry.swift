@@ -91,7 +91,7 @@ struct ModelEntry: Sendable {
 
     /// Whether a model piece is at least partly on disk, or is being downloaded.
     func takesSpace(piece index: Int) -> Bool {
-        pieces[index] != .absent || isFetching(piece: index)
+        pieces[index] != .absent || isFetching(piece: index) || requestedPieces.contains(index)
     }
 
     func piece(_ index: Int) -> PieceEntry { manifest.manifest.pieces[index] }

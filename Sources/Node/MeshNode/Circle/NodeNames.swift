@@ -14,6 +14,9 @@ public struct NodeNames: Hashable, Sendable {
     /// The nodes of a small circle that have left or are not idle, ordered by name.
     public private(set) var absences: [Absence] = []
 
+    /// Whether the nodes are a curated swarm's, which the user can't configure.
+    public internal(set) var areVolunteers = false
+
     public init() {}
 
     /// Collects the names of a circle's nodes.

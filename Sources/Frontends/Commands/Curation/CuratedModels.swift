@@ -1,0 +1,104 @@
+import Transformers
+import Identity
+import JSON
+import MeshNode
+import MeshSession
+import Policies
+import Primitives
+import Runtime
+import Store
+import Wire
+
+/// Lets a command see a curated swarm's catalog.
+extension Settings {
+    /// The catalog in the data directory, or in the local node's if that is newer.
+    func savedCatalog(of swarm: CuratedSwarm) throws -> CuratedCatalog? {
+        let directory = try dataDirectory()
+        if let path = string("curated-node") {
+            try directory.keep(
+                DataDirectory.policies(of: swarm.signer, in: path).all, of: swarm.signer)
+        }
+        return DataDirectory.policy(of: swarm.signer, in: directory.path).flatMap {
+            try? CuratedCatalog(in: $0)
+        }
+    }
+
+    /// Puts a node or client into the swarm, and deletes the models that have left the catalog,
+    /// whose names others may now have.
+    func addCatalog(of swarm: CuratedSwarm, to loop: inout NodeLoopSettings) throws {
+        (loop.node.curatedSwarm, loop.directory) = (swarm, try dataDirectory())
+        guard let catalog = try savedCatalog(of: swarm) else { return }
+        let store = try ModelStore(in: dataDirectory())
+        for model in store.models() where !model.isKept && catalog[model.manifest.digest] == nil {
+            try store.delete(model.manifest.digest)
+        }
+    }
+
+    /// The newest catalog. Without a local node that follows it, this asks the swarm.
+    func catalog(of swarm: CuratedSwarm) throws -> CuratedCatalog {
+        if string("curated-node") != nil, let saved = try savedCatalog(of: swarm) { return saved }
+        return try visitCuratedSwarm().catalog
+    }
+
+    /// The name of the catalog's model that a word means: its name, digest or repository.
+    func nameOfModel(_ word: String, in swarm: CuratedSwarm) throws -> String {
+        let catalog = try catalog(of: swarm)
+        let found =
+            ModelName.find(word, among: catalog.models, by: \.manifest.name, origin: \.origin)
+            + catalog.models.filter {
+                word.count >= 8 && "\($0.manifest.digest)".hasPrefix(word.lowercased())
+            }
+        guard let model = found.first else {
+            let names = TerminalText.shown(catalog.names.joined(separator: ", "))
+            throw CommandError("Model '\(word)' is not in the swarm's catalog, which has \(names).")
+        }
+        return model.manifest.name
+    }
+
+    /// The catalog's models as `bored list` shows them.
+    func curatedListing() throws -> FleetListing {
+        let (catalog, health) = try visitCuratedSwarm()
+        var line = JSONLine()
+        line.add(
+            "models",
+            catalog.models.map { model -> JSONLine in
+                let manifest = model.manifest
+                let isHeld = health.models.contains { $0.digest == manifest.digest && $0.isHeld }
+                var object = JSONLine()
+                object.add("name", manifest.name)
+                object.add("digest", manifest.digest.description)
+                object.add("bytes", Int(manifest.pieces.reduce(0) { $0 + $1.byteCount }))
+                object.add("kind", "chat")
+                object.add("layers", manifest.layerCount)
+                object.add(
+                    "contextLength", (try? ModelShape(decoding: manifest.shape))?.contextLength ?? 0
+                )
+                object.add("state", isHeld ? "loaded" : "unavailable")
+                if !isHeld { object.add("reason", "some layers have no idle volunteer") }
+                object.add("origin", model.origin)
+                return object
+            })
+        return FleetListing(json: try JSONValue(parsing: Array(line.text.utf8)))
+    }
+
+    private func visitCuratedSwarm() throws -> (catalog: CuratedCatalog, health: HealthReport) {
+        let (peers, time) = (try bootstrapPeers(dataDirectory()), try seconds("wait"))
+        var session = try joinMesh(
+            through: peers.addresses, isObserver: true, watchesSignals: false)
+        guard let health = try session.health(within: time) else {
+            throw CommandError(noResponseFrom: peers)
+        }
+        try session.wait(atMost: time) { $0.curatedCatalog != nil }
+        let catalog = session.loop.node.curatedCatalog
+        try session.leave()
+        session.finish()
+        guard let catalog else {
+            throw CommandError("No node of the swarm has sent its catalog yet. See bored status.")
+        }
+        return (catalog, health)
+    }
+}
+
+extension CuratedCatalog.Model {
+    fileprivate var origin: String { ModelName.origin(String(source.prefix { $0 != "@" })) ?? "" }
+}

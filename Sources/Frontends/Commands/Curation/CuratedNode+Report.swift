@@ -1,0 +1,66 @@
+import Identity
+import MeshNode
+import Policies
+import Presence
+import Primitives
+import Runtime
+import Store
+import Wire
+
+extension CuratedNode {
+    /// What `bored status` says about the swarm.
+    static func report(on loop: borrowing NodeLoop, _ settings: Settings) throws
+        -> RunningNode.Warning
+    {
+        guard let catalog = loop.node.curatedCatalog else {
+            return .init(
+                subject, "None of its nodes has sent the catalog yet.",
+                loop.node.isMainlineReachable == false
+                    ? "The BitTorrent DHT does not respond. Ask the curator for a code with an "
+                        + "address."
+                    : "If that lasts, ask the curator whether the swarm is running.")
+        }
+        guard catalog.admits(settings.software) else {
+            return .init(
+                subject,
+                "It needs version \(catalog.minimumVersion) or later, so nothing is served.",
+                "Update BoredMesh, or run bored leave.")
+        }
+        let sizes = try ["memory", "disk", "daily-data"].map {
+            sizeText(try settings.byteCount($0) ?? 0)
+        }
+        var remedy =
+            "It may use \(sizes[0]) of memory, \(sizes[1]) of disk and \(sizes[2]) of traffic a "
+            + "day."
+        if let port = try settings.address("listen")?.port, ![0, loop.address.port].contains(port) {
+            remedy += " UDP port \(port) was taken, so it uses \(loop.address.port)."
+        }
+        let others = counted(loop.node.knownStates.count, "other node")
+        return .init(subject, "\(activity(of: loop, catalog)); \(others) in sight.", remedy)
+    }
+
+    private static func activity(of loop: borrowing NodeLoop, _ catalog: CuratedCatalog) -> String {
+        func text(_ verb: String, _ holdings: [Holding]) -> String? {
+            let parts = holdings.filter { !$0.layers.isEmpty }.compactMap { held in
+                catalog[held.model].map {
+                    "\($0.manifest.name) layers \(held.layers.inclusiveText)"
+                }
+            }
+            return parts.isEmpty ? nil : verb + " " + parts.joined(separator: ", ")
+        }
+        let state = loop.node.ownState
+        let isSpent =
+            loop.pieceBudget < loop.node.hubOrder?.piece.byteCount ?? UInt64(Limits.chunkByteCount)
+        let download =
+            isSpent ? "Waiting for tomorrow's --curated-traffic to download" : "Downloading"
+        return switch loop.node.presence {
+        case .idle:
+            text("Serving", state.holdings) ?? text(download, state.pending)
+                ?? "Holding no layers. If that lasts, raise --curated-memory or --curated-disk"
+        case .paused:
+            "Not serving while this computer is working for you or not idle (bored presence)"
+        case .dataBudgetSpent: "Not serving until tomorrow: --curated-traffic is used up"
+        default: "Not serving: \(loop.node.presence.clause)"
+        }
+    }
+}
