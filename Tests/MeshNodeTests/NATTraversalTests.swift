@@ -46,6 +46,19 @@ struct NATTraversalTests {
         #expect(network.run(for: .seconds(3)) { home.node.record.isHidden })
     }
 
+    @Test func `a symmetric NAT is recognized with only one public node`() {
+        let relay = homes.addOpen(1)
+        let peers = (UInt8(2)...7).map { homes.addHome($0, $0 < 4 ? .symmetric : .cone).0 }
+        for peer in peers {
+            network.with(peer) { $0.meet([relay.address], at: network.now, into: &$1) }
+        }
+        network.run(for: .seconds(40))
+        #expect(
+            peers.map { $0.node.record.reach?.ipv4 } == [
+                .hard, .hard, .steady, .steady, .steady, .steady,
+            ])
+    }
+
     @Test func `a working port mapping is not doubted, and its clients use no relay`() {
         let relay = homes.addOpen(1)
         let (home, _) = addMappedHome(meeting: relay)

@@ -99,9 +99,9 @@ public enum Limits {
     /// before a handshake. Further ones are immediately reported as unanswered.
     public static let inquiryCount = 512
     /// The maximum number of circuits that a node relays for others, in total and per peer. At
-    /// either limit, the longest-idle one is evicted. If all are active, no more are opened.
-    public static let relayedChannelCount = 1_024
-    public static let relayedChannelsPerPeer = 128
+    /// either limit, an idle one is evicted. If all are active, no more are opened.
+    public static let relayedChannelCount = 32_768
+    public static let relayedChannelsPerPeer = 256
     /// The maximum number of paths to peers through relays that a node remembers. The oldest is
     /// evicted.
     public static let relayedPathCount = 1_024

@@ -14,11 +14,12 @@ public struct TokenBucket: Sendable {
         usedAt = now
     }
 
-    /// Takes one token from the rate limiter's bucket. Returns false if none is available.
-    public mutating func take(at now: Instant) -> Bool {
+    /// Takes `count` tokens from the bucket. Returns false, and takes none, unless at least
+    /// `reserve` would be left.
+    public mutating func take(_ count: Int = 1, leaving reserve: Int = 0, at now: Instant) -> Bool {
         earn(at: now)
-        guard credit >= cost else { return false }
-        credit = credit - cost
+        guard credit >= cost * (count + reserve) else { return false }
+        credit = credit - cost * count
         return true
     }
 

@@ -142,6 +142,7 @@ extension Node {
         }
         let count = isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount
         reachability.chooseAnchors(among: candidates, count: count)
+        if record.isHidden { reachability.noteFailedPunches(sessions.failedPunchCount) }
         publishAddresses(at: now)
         guard record.isHidden || record.reach?.anchors.isEmpty == false else { return }
         // A stage that hears from nobody may have a new public address, which its relays must

@@ -50,6 +50,8 @@ public struct ReachabilityCore: Sendable {
     /// Since when this node has had peers on the internet, as opposed to on private networks; nil
     /// if it has had none.
     private var outsideSince: Instant?
+    /// Whether hole punching has failed with several peers on the current network.
+    private var hasPunchingFailed = false
     private var anchors: [RelayCandidate] = []
     /// The NAT type and home relays that this node announces in its signed record.
     public private(set) var reach = Reach()
@@ -96,6 +98,7 @@ public struct ReachabilityCore: Sendable {
             AddressVotes(), MappingTimeoutProbe(), ShortTimeoutProbe()
         )
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
+        hasPunchingFailed = false
     }
 
     /// Records the external address of the port mapping that the router granted to this node, or
@@ -160,6 +163,11 @@ public struct ReachabilityCore: Sendable {
         if origin.isIPv4 { calledAt.ipv4 = nil } else { calledAt.ipv6 = nil }
     }
 
+    /// Records with how many peers behind cone NATs hole punching has failed.
+    public mutating func noteFailedPunches(_ count: Int) {
+        if count >= ReachabilitySettings.failedPunchCount { hasPunchingFailed = true }
+    }
+
     private func isBehindSameNAT(_ address: PeerAddress) -> Bool {
         mappings.contains { $0.address.hasSameHost(as: address) }
     }
@@ -188,8 +196,10 @@ public struct ReachabilityCore: Sendable {
         if seen.allSatisfy(\.isOwn) {
             return now.since(outsideSince) < ReachabilitySettings.strangerWait ? .unknown : .steady
         }
+        // Behind a symmetric NAT, the swarm's only public node is the only observer.
+        guard seen.count > 1 else { return isIPv4 && hasPunchingFailed ? .hard : .steady }
         let most = seen.map { one in seen.count { $0.address == one.address } }.max() ?? 0
-        return seen.count == 1 || 2 * most > seen.count ? .steady : .hard
+        return 2 * most > seen.count ? .steady : .hard
     }
 
     /// Recomputes the NAT type and home relays that this node announces. Every change is sent to
@@ -206,6 +216,7 @@ public struct ReachabilityCore: Sendable {
         if next.isHidden || (next.isOpen && !hasPublicIPv4) { next.anchors = announcedAnchors }
         let isUrgent =
             next.isHidden != reach.isHidden || next.isOpen != reach.isOpen
+            || (mappings.count == 1 && next.ipv4 == .hard && reach.ipv4 != .hard)
             || (next.isHidden && reach.anchors.allSatisfy { !next.anchors.contains($0) })
             || (next.anchors.count > reach.anchors.count && reach.anchors.count < 2)
         guard next != reach, isUrgent || reachChangedAt + ReachabilitySettings.reachRest <= now

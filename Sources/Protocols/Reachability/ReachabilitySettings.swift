@@ -41,6 +41,9 @@ enum ReachabilitySettings {
     /// to reach it, provided that no unsolicited handshake has arrived for the grace period.
     static let failedDialCount = 2
     static let failedDialGrace = Interval.minutes(1)
+    /// A node that only one peer sees directly takes its NAT for symmetric once hole punching has
+    /// failed with this many others.
+    static let failedPunchCount = 3
     /// The timing tolerance of a NAT timeout trial. It allows for the probe's transit time, and for
     /// its sender's timer, which runs every 2 s.
     static let trialSlack = Interval.seconds(2)

@@ -107,99 +107,6 @@ struct RelayedPaths {
     }
 }
 
-/// The circuits that this node relays for others. It forwards encrypted packets one for one between
-/// two peers that both have a session with it.
-struct RelayedChannels {
-    /// One direction of a circuit over which this node relays packets between two peers.
-    struct Channel {
-        let sender: NodeID
-        let receiver: NodeID
-        /// The number by which the receiving peer knows a circuit that this node relays.
-        let receiverNumber: UInt32
-        var isBrief: Bool
-        /// The packet rate limit for one direction of a circuit that this node relays.
-        var allowance: TokenBucket
-        var usedAt: Instant
-    }
-
-    private var channels = OrderedTable<UInt32, Channel>()
-    /// The packet rate limit for all the circuits that this node relays, taken together.
-    private var allowance = TokenBucket(
-        burst: SessionSettings.relayPaceOfAll.burst, each: SessionSettings.relayPaceOfAll.interval,
-        at: .origin)
-    private var yieldingAllowance = TokenBucket(
-        burst: SessionSettings.yieldingRelayPace.burst,
-        each: SessionSettings.yieldingRelayPace.interval, at: .origin)
-
-    /// Opens a circuit to relay packets between two peers, or finds the existing one. Returns each
-    /// peer's number for it.
-    mutating func open(
-        _ one: NodeID, _ other: NodeID, isBrief: Bool, entropy: inout EntropyStream, at now: Instant
-    ) -> (UInt32, UInt32)? {
-        let pace = isBrief ? SessionSettings.briefRelayPace : SessionSettings.relayPace
-        let allowance = TokenBucket(burst: pace.burst, each: pace.interval, at: now)
-        if let index = channels.values.firstIndex(where: {
-            $0.sender == one && $0.receiver == other
-        }) {
-            let numbers = (channels.keys[index], channels.values[index].receiverNumber)
-            for number in [numbers.0, numbers.1] {
-                channels.update(number) { channel in
-                    // This node may have learned since then that it is publicly reachable.
-                    if channel.isBrief != isBrief { channel.allowance = allowance }
-                    (channel.isBrief, channel.usedAt) = (isBrief, now)
-                }
-            }
-            return numbers
-        }
-        guard makeRoom(for: one, at: now) else { return nil }
-        let numbers = (entropy.nextUInt32(), entropy.nextUInt32())
-        guard numbers.0 != numbers.1, !channels.contains(numbers.0), !channels.contains(numbers.1)
-        else { return nil }
-        channels[numbers.0] = Channel(
-            sender: one, receiver: other, receiverNumber: numbers.1, isBrief: isBrief,
-            allowance: allowance,
-            usedAt: now)
-        channels[numbers.1] = Channel(
-            sender: other, receiver: one, receiverNumber: numbers.0, isBrief: isBrief,
-            allowance: allowance,
-            usedAt: now)
-        return numbers
-    }
-
-    /// Evicts the least recently used relay circuit when a limit is reached; most are only needed
-    /// until hole punching succeeds. A peer that has reached its own limit loses one of its own.
-    private mutating func makeRoom(for asker: NodeID, at now: Instant) -> Bool {
-        let own = channels.values.filter { $0.sender == asker }
-        let hasShare = own.count >= Limits.relayedChannelsPerPeer
-        guard hasShare || channels.count >= 2 * Limits.relayedChannelCount else { return true }
-        guard let oldest = (hasShare ? own : channels.values).min(by: { $0.usedAt < $1.usedAt }),
-            now.since(oldest.usedAt) > SessionSettings.relayedChannelRest,
-            let back = channels.remove(oldest.receiverNumber)
-        else { return false }
-        channels.remove(back.receiverNumber)
-        return true
-    }
-
-    subscript(number: UInt32) -> Channel? { channels[number] }
-
-    /// Charges one packet that this node relays to the rate limits. Returns whether it may be
-    /// forwarded.
-    ///
-    /// - Parameters:
-    ///   - isYielding: Whether this node needs its uplink for its own activations.
-    ///   - isOwn: Whether an endpoint is on this computer, so that no limit applies.
-    mutating func take(_ number: UInt32, isYielding: Bool, isOwn: Bool, at now: Instant) -> Bool {
-        var isAllowed = false
-        channels.update(number) { channel in
-            channel.usedAt = now
-            isAllowed = channel.allowance.take(at: now)
-        }
-        guard !isOwn else { return true }
-        return isAllowed && allowance.take(at: now)
-            && (!isYielding || yieldingAllowance.take(at: now))
-    }
-}
-
 extension SessionCore {
     /// Opens a relay circuit between two peers of this node, and returns each peer's number for it.
     /// Returns nil if either has no direct session with this node, or too many circuits are open.
@@ -262,6 +169,16 @@ extension SessionCore {
         return !context.paths.isBrief(sessions.entries[slot].address)
     }
 
+    /// The number of peers that are still relayed after a round of hole punching, although they
+    /// claim a cone NAT.
+    public var failedPunchCount: Int {
+        sessions.slots.count { slot in
+            sessions.entries[slot].address.isRelayed
+                && sessions.entries[slot].search?.roundCount ?? 0 > 0
+                && sessions.entries[slot].record?.reach?.ipv4 == .steady
+        }
+    }
+
     /// Forwards a relayed packet, or unwraps it if it is addressed to this node.
     mutating func receiveRelayed(
         _ bytes: Span<UInt8>, from source: PeerAddress, at now: Instant, into outbox: inout Outbox
@@ -294,7 +211,10 @@ extension SessionCore {
         // Without a public node, this is how a computer's own commands reach other homes. Outside
         // a fleet, strangers could come from loopback too, through a container's proxy.
         let isOwn = context.admission != nil && source.isLoopback != target.isLoopback
-        guard relayedChannels.take(number, isYielding: isYielding, isOwn: isOwn, at: now) else {
+        guard
+            relayedChannels.take(
+                number, byteCount: bytes.count, isYielding: isYielding, isOwn: isOwn, at: now)
+        else {
             context.counters.droppedRateLimited += 1
             return
         }
