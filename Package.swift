@@ -233,6 +233,7 @@ let package = Package(
                 "Tasks", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Images",
                 "Transformers", "Vision", "Chats", "Mailboxes", "Platform", "Store", "Engine",
                 "ImageDecoding", "Workloads", "Runtime", "MeshSession", "TextGeneration", "Circle",
+                "Policies",
             ]),
         module(
             "Client/TaskRunning",

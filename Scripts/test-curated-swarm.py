@@ -138,7 +138,32 @@ def check_household(swarm: Swarm, name: str) -> None:
     swarm.ask("home2", "--peer", "127.0.0.1:7777", "--model", "boredling")
     swarm.await_status("home", "Not serving")
     check("the fleet's prompt comes first", "working for you" in command(lab, "home", "status"))
+    check("its owner sees the swarm's traffic", "MiB today" in " ".join(command(lab, "home", "status").split()))
     swarm.await_status("home", "Serving")
+
+
+def check_sources(swarm: Swarm) -> None:
+    lab, hub = swarm.lab, swarm.lab.environment["HF_ENDPOINT"]
+
+    def ask(machine: str) -> str:
+        done = lab.run(machine, *QUESTION[:-1], "--join", "curated", "--wait", "60", "--data", lab.data(machine))
+        return done.stderr if done.returncode == 0 else ""
+
+    check("a user gets the embedding from the hub, and keeps no download", "from Hugging Face" in ask("v2")
+          and not list(Path(lab.data("v2")).glob("curated-clients/*/downloads/**/*.safetensors*")))
+    lab.shell("hub", "nft 'add table ip wall; add chain ip wall in { type filter hook input priority 0; };"
+              " add rule ip wall in tcp dport 81 drop'")
+    lab.environment["HF_ENDPOINT"] = f"http://{lab.public_ipv4('hub')}:81"
+    check("or from peers, if a firewall drops the hub's packets", ask("curator"))
+    lab.environment["HF_ENDPOINT"] = hub
+
+
+def check_api(swarm: Swarm, repository: str, name: str) -> None:
+    lab = swarm.lab
+    words = ["serve", "--join", "curated", "--listen", "127.0.0.1:7780", "--data", lab.data("v2")]
+    lab.spawn("v2", "api", [str(lab.bored), *words])
+    fetch = f"curl -sf http://127.0.0.1:7780/v1/models/{repository} || true"
+    wait_for("the API to know the model by its repository", lambda: name in lab.shell("v2", fetch))
 
 
 def check_liars(swarm: Swarm, expected: str) -> None:
@@ -195,6 +220,8 @@ def run(lab: Lab, is_full: bool) -> None:
     expected = swarm.ask("hub", "--alone", "--model", name)["text"]
     answer = swarm.ask("home", "--model", repository, "--join", "curated", "--wait", "60")
     check("a chain gives one computer's text", answer["text"] == expected and len(answer["chain"]) > 1)
+    check_sources(swarm)
+    check_api(swarm, repository, name)
     check_household(swarm, name)
     if is_full:
         check_liars(swarm, expected)

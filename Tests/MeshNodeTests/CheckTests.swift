@@ -105,6 +105,38 @@ struct CheckTests {
         #expect(answer.outcome == .noWitness && answer.resultCount == Self.stepCount)
     }
 
+    @Test func `a spot check is dropped when its chain loses one stage after another`() {
+        let (entry, holders) = village(holderCount: 4, layers: 4) { $0.check = .spot }
+        let answer = ask(entry) { chain in
+            for holder in holders where holder !== chain[0] { holder.ignoresOffers = true }
+            network.run(for: .seconds(40))
+        }
+        #expect(answer.outcome == .noWitness && answer.resultCount == Self.stepCount)
+    }
+
+    @Test func `the nodes of a second chain are known as readers`() {
+        let (entry, holders) = village(holderCount: 2, layers: 4) { $0.check = .spot }
+        let id = network.open(entry)
+        network.run(for: .seconds(1))
+        let readers = (entry.opened[id] ?? []).map(\.node) + entry.node.checkers(of: id)
+        #expect(readers.sorted() == holders.map(\.id).sorted())
+    }
+
+    @Test func `a client whose states have expired learns that a second chain is back`() {
+        let first = network.add(1, flags: .patient, layers: 4)
+        let second = network.add(2, meeting: [first.address], flags: .patient, layers: 4)
+        network.with(second) { $0.setPresence(.paused, at: network.now, into: &$1) }
+        network.run(for: .seconds(10))
+        let client = network.add(3, meeting: [first.address], flags: .transient) {
+            $0.trust.check = .spot
+        }
+        network.run(for: .seconds(20))
+        #expect(ask(client).outcome == .noWitness)
+        network.with(second) { $0.setPresence(.idle, at: network.now, into: &$1) }
+        network.run(for: .seconds(20))
+        #expect(ask(client).outcome == .confirmed(wrongChainCount: 0, doubted: []))
+    }
+
     @Test func `the first ten requests of newcomers are checked, and few after them`() {
         let (entry, _) = village(holderCount: 2, layers: 4) { $0.check = .spot }
         let areChecked = (0..<110).map { _ in ask(entry).outcome != .unchecked }

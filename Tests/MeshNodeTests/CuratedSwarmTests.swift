@@ -14,10 +14,14 @@ import Wire
     private let curator = NodeKeys.seeded(90_000, suite: .simulated)
     private let other = PieceModel(name: "other", layerCount: 4).signed
 
-    private func add(_ number: UInt8, minor: UInt8 = 2, flags: RecordFlags = []) -> Peer {
+    private func add(
+        _ number: UInt8, minor: UInt8 = 2, flags: RecordFlags = [], pieceLimit: UInt64 = 100
+    ) -> Peer {
         network.add(number, meeting: network.nodes.map(\.address), flags: flags) {
             $0.curatedSwarm = CuratedSwarm(curator: curator.signingKey)
             $0.software = SoftwareVersion(0, minor, 0)
+            $0.usesHubAsClient = true
+            $0.diskByteLimit = pieceLimit * 4_096
         }
     }
 
@@ -107,12 +111,7 @@ import Wire
     }
 
     @Test func `a small disk keeps room for the piece that clients need`() {
-        let peer = network.add(1) {
-            ($0.curatedSwarm, $0.software) = (
-                CuratedSwarm(curator: curator.signingKey), .init(0, 2, 0)
-            )
-            $0.diskByteLimit = 3 * 4_096
-        }
+        let peer = add(1, pieceLimit: 3)
         publish(network.model)
         runWithHub()
         #expect(peer.node.ownState.holdings.map(\.hasEnds) == [true])
@@ -130,5 +129,60 @@ import Wire
         network.run(for: .minutes(2))
         runWithHub()
         #expect(peer.loaded(network.digest) != nil)
+    }
+
+    @Test func `a client looks for holders again when its hub fails late`() throws {
+        let holder = add(1)
+        publish(network.model)
+        runWithHub()
+        let client = add(2, flags: .transient)
+        network.with(client) {
+            $0.findModel(.name("network"), isServed: false, at: network.now, into: &$1)
+        }
+        network.run(for: .seconds(3))
+        network.with(client) {
+            $0.fetch(model: network.digest, pieceIndex: 0, at: network.now, into: &$1)
+        }
+        network.run(for: .minutes(1))
+        let next = client.node.hubOrder
+        let order = try #require(next)
+        network.with(client) { $0.finish(order, isStored: false, at: network.now, into: &$1) }
+        network.run(for: .seconds(1))
+        #expect(client.knows(holder))
+    }
+
+    @Test func `a full disk makes room when the holders of the embedding have left`() {
+        let founders = (1...2).map { add($0) }
+        publish(network.model)
+        runWithHub()
+        let others = (5...6).map { add($0, pieceLimit: 3) }
+        for _ in 0..<2 { runWithHub() }
+        var holderCount: Int {
+            others.count { $0.node.ownState.holdings.contains(where: \.hasEnds) }
+        }
+        #expect(holderCount == 0)
+        founders.forEach(network.remove)
+        for _ in 0..<40 { runWithHub() }
+        #expect(holderCount == 1)
+        #expect(others.compactMap { $0.loaded(network.digest)?.count }.sorted() == [2, 3])
+    }
+
+    @Test func `a node announces only the layers that today's traffic pays for`() {
+        let peer = add(1)
+        func allow(pieceCount: Int) {
+            network.with(peer) {
+                $0.setPieceBudget(byteCount: pieceCount * 4_096, at: network.now, into: &$1)
+            }
+        }
+        allow(pieceCount: 0)
+        publish(network.model)
+        allow(pieceCount: 3)
+        network.run(for: .seconds(40))
+        #expect(peer.node.ownState.pending.map(\.layers.count) == [2])
+        allow(pieceCount: 0)
+        #expect(peer.node.ownState.pending == [])
+        allow(pieceCount: 100)
+        for _ in 0..<30 { runWithHub() }
+        #expect(peer.loaded(network.digest)?.count == 4)
     }
 }

@@ -13,6 +13,7 @@ final class Peer: NetworkNode<PeerAddress> {
     var node: Node
     /// Whether its shell has room for a KV cache.
     var opensCaches = true
+    var ignoresOffers = false
     /// How many KV caches fit into its memory.
     var cacheCountMaximum = Int.max
     var caches: Set<RequestID> = []
@@ -165,6 +166,7 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
             peer.node.layersLoaded(
                 model: model, layers: layers, layerMicroseconds: 100, at: now, into: &outbox)
         case .unload(let model): peer.unloaded.append(model)
+        case .stage(.openCache) where peer.ignoresOffers: break
         case .stage(.openCache(let offer)):
             peer.openCacheCount += 1
             let hasRoom = peer.opensCaches && peer.caches.count < peer.cacheCountMaximum

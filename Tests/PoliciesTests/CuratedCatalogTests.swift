@@ -36,4 +36,15 @@ struct CuratedCatalogTests {
         #expect(try Array(code.swarm.utf8) == vector("swarm"))
         #expect(try Array(code.text.utf8) == vector("inviteCode"))
     }
+
+    @Test func `a model is found by its repository, as bored pull takes it`() throws {
+        var catalog = try CuratedCatalog(in: SignedPolicy(decoding: vector("policy")))
+        catalog.models[0].source = "Owner/Repo-GGUF@0123abc:repo-Q4_K_M.gguf"
+        for word in ["owner/repo-gguf", "hf.co/Owner/Repo-GGUF:Q4_K_M", catalog.models[0].source] {
+            #expect(catalog.model(meantBy: word) == catalog.models[0])
+        }
+        for word in ["", "owner/other", "Owner/Repo-GGUF:Q8_0"] {
+            #expect(catalog.model(meantBy: word) == nil)
+        }
+    }
 }

@@ -18,6 +18,9 @@ struct RushHourTests {
         #expect(try #require(report.chainTimes.percentile(95)) < .seconds(2))
         // More than the complete nodes alone could fill.
         #expect(report.tableCount > 50)
+        #expect(
+            report.nicheSearches.count > 0
+                && report.nicheSearches.foundCount == report.nicheSearches.count)
         #expect(median > 0 && most <= 20 * median)
     }
 }

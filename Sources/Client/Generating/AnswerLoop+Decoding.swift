@@ -169,6 +169,11 @@ extension AnswerLoop {
             let reason = WaitText.words(
                 for: obstacle, model: model.traits.name, names: session.loop.node.names)
             request.reportWaiting(for: missing, because: reason)
+        case .stepDone(let step):
+            let checkers = session.loop.node.checkers(of: step.request).filter {
+                $0 != request.localNode
+            }
+            if !checkers.isEmpty { session.announce(checkers, asReadersOf: "prompt's check") }
         default: break
         }
     }

@@ -24,7 +24,8 @@ public enum FailureText {
         switch end {
         case .layersMissing, .modelTooLarge, .holdersNotIdle, .memoryInUse:
             guard names.areVolunteers else { break }
-            return "The swarm has too few idle volunteers for \(model): \(advice.rawValue)."
+            return "Too few of the swarm's volunteers for \(model) are idle and in reach: "
+                + "\(advice.rawValue)."
         default: break
         }
         if case .modelTooLarge(let shortage) = end, let absences = absences(behind: end, names),

@@ -26,6 +26,10 @@ public struct ClientSettings: Sendable {
     public var findCircleKey: @Sendable () -> CircleKey? = { nil }
     /// Returns the node currently running on this computer. It may read a file.
     public var findNode: @Sendable () -> RunningNode? = { nil }
+    /// Carries out the node's `HubOrder`s. It is called on each turn of the event loop.
+    public var tendHub: (@Sendable (inout NodeLoop) -> Void)? {
+        didSet { loop.node.usesHubAsClient = tendHub != nil }
+    }
     /// How long a request waits for busy nodes and missing layers, and a task for a worker.
     public var timeout = Interval.seconds(15)
     /// Returns whether the user has joined a mesh, invited someone or named a peer, which decides

@@ -51,6 +51,7 @@ public struct SessionLoop: ~Copyable {
         if !exchange(&hasJoined, with: true) { meet(settings.peers, circleKey: nil) }
         for (nodes, subject) in jobs.advance(&loop) { announce(nodes, asReadersOf: subject) }
         searchForPeers()
+        settings.tendHub?(&loop)
         defer {
             if loop.takeSignal() {
                 wasSignalled = true

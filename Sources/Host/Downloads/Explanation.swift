@@ -15,6 +15,8 @@ struct Explanation {
     /// Whether a Hugging Face access token is configured but was not sent, because it is for a
     /// different server.
     var hasOtherToken: Bool
+    /// Whether tokens are disabled, as for a curated swarm.
+    var isAnonymous = false
     /// The HTTP proxy environment variables that are set, such as `https_proxy`, with their values.
     var proxies: [(name: String, value: String)]
 
@@ -39,7 +41,7 @@ struct Explanation {
     func sentence(aboutPause pause: Interval) -> String? {
         guard pause >= .seconds(2) else { return nil }
         return "\(site) is limiting requests. Retrying in \(Int(pause.seconds.rounded(.up))) s."
-            + (tokenSource == nil ? " Set HF_TOKEN for a higher limit." : "")
+            + (tokenSource == nil && !isAnonymous ? " Set HF_TOKEN for a higher limit." : "")
     }
 
     /// Builds the user's error message for a download request that got no complete response, such
@@ -86,6 +88,10 @@ struct Explanation {
             hasOtherToken
             ? " (the token is sent only to HF_ENDPOINT, which is a different server)" : ""
         switch (answer.errorCode, answer.status) {
+        case ("GatedRepo", _) where isAnonymous:
+            return DownloadError(
+                "\(subject) is gated, but curated swarms and HF_HUB_DISABLE_IMPLICIT_TOKEN allow "
+                    + "no token. Choose a public repository.")
         case ("GatedRepo", _):
             guard let tokenSource else {
                 return DownloadError(
@@ -106,7 +112,8 @@ struct Explanation {
             let time = answer.pause.map { " for \(Int($0.seconds)) s" } ?? ""
             return DownloadError(
                 "\(site) is limiting requests from this machine\(time). Try again later"
-                    + (tokenSource == nil ? ", or set HF_TOKEN for a higher limit." : ".")
+                    + (tokenSource == nil && !isAnonymous
+                        ? ", or set HF_TOKEN for a higher limit." : ".")
             )
         case (_, 500...):
             return DownloadError(
@@ -126,7 +133,7 @@ struct Explanation {
             return DownloadError(
                 "\(subject) doesn't exist on \(site), or is private. Check the name, or "
                     + (tokenSource.map { "the permissions of the token in \($0)." }
-                        ?? "set HF_TOKEN\(hint)."))
+                        ?? (isAnonymous ? "choose a public repository." : "set HF_TOKEN\(hint).")))
         default:
             return DownloadError(
                 "\(site) refused the request for \(subject) (status \(answer.status)"

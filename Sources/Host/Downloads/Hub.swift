@@ -45,7 +45,8 @@ final class Hub {
         return Explanation(
             site: String(url[..<(end ?? url.endIndex)]), subject: subject,
             isRepository: isRepository, tokenSource: token == nil ? nil : settings.tokenSource,
-            hasOtherToken: token == nil && settings.token != nil, proxies: proxies)
+            hasOtherToken: token == nil && settings.token != nil, isAnonymous: settings.isAnonymous,
+            proxies: proxies)
     }
 
     /// Fetches the list of files in a Hugging Face repository. `note` receives messages about rate

@@ -14,6 +14,8 @@ public struct HubSettings: Hashable, Sendable {
     /// The environment variable or file that the Hugging Face access token came from, for error
     /// messages.
     public var tokenSource = "HF_TOKEN"
+    /// Whether tokens are disabled, so that setting one would not help.
+    var isAnonymous = false
     /// The directory in which other tools cache their Hugging Face downloads (`HF_HUB_CACHE`).
     public var cacheFolder: String?
     /// Whether `HF_HUB_OFFLINE` is set, which keeps model downloads from making network requests.
@@ -56,7 +58,8 @@ public struct HubSettings: Hashable, Sendable {
             token = readFile(file)?.trimmed
             tokenSource = file
         }
-        if token?.isEmpty == true || isOn(value("HF_HUB_DISABLE_IMPLICIT_TOKEN")) { token = nil }
+        isAnonymous = isOn(value("HF_HUB_DISABLE_IMPLICIT_TOKEN"))
+        if token?.isEmpty == true || isAnonymous { token = nil }
         // The token goes into a header of every request.
         if let token, !token.utf8.allSatisfy({ (33...126).contains($0) }) {
             throw DownloadError(

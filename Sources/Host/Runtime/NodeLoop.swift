@@ -769,6 +769,9 @@ extension NodeLoop {
     /// The bytes that the node's socket has sent and received, including IP and UDP headers.
     public var trafficByteCount: UInt64 { socket.trafficByteCount }
 
+    /// Today's traffic, which counts toward the daily limit.
+    public var todayByteCount: UInt64 { watch?.todayByteCount ?? 0 }
+
     /// How many more bytes of pieces the daily traffic limit allows.
     public var pieceBudget: Int { toldPieceBudget }
 

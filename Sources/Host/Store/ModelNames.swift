@@ -142,7 +142,7 @@ extension ModelStore {
     }
 
     /// Sanitizes the name from a model's metadata for use on the command line. May return "".
-    static func usableName(_ name: String) -> String {
+    public static func usableName(_ name: String) -> String {
         let plain = plain(name).map { $0 == "/" ? "-" : $0 }.drop { $0 == "-" || $0 == "." }
         var cut = cut(String(plain))
         for ending in [".gguf", ".json", ".model"] where cut.hasSuffix(ending) {

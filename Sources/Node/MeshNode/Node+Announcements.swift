@@ -19,7 +19,8 @@ extension Node {
         }
         updateDiskRooms(at: now)
         var state = gossip.ownState
-        let plans = placement.holdings.filter { !$0.isReady }
+        // Peers must not count on layers that will arrive only tomorrow.
+        let plans = catalog.isOverBudget ? [] : placement.holdings.filter { !$0.isReady }
         catalog.describe(
             in: &state, memory: { placement.byteCount(of: $0, layers: $1) },
             pendingLayers: { model in plans.first { $0.model == model }?.layers })
@@ -48,22 +49,20 @@ extension Node {
         let lifetime = isFar ? NodeSettings.farAdLifetimeSeconds : NodeSettings.adLifetimeSeconds
         for holding in catalog.advertisableHoldings(isMetered: record.isMetered) {
             let near = holders(of: holding.model, at: now)
-            // This neighborhood may have all the holders, so one of them always publishes.
-            let holderCount =
-                !near.isWidespread && near.isFirstHolder(of: holding.layers)
-                ? 1
-                : near.expectedHolderCount(
-                    of: holding.layers, nodeCountEstimate: kademlia.nodeCountEstimate)
-            topicLoad.publicationCount += min(
-                1, Double(NodeSettings.advertisersPerLayer) / Double(max(1, holderCount)))
+            let mayBeRare = !near.isWidespread && near.isFirstHolder(of: holding.layers)
+            let holderCount = near.expectedHolderCount(
+                of: holding.layers, nodeCountEstimate: kademlia.nodeCountEstimate)
+            let chance = Double(NodeSettings.advertisersPerLayer) / Double(max(1, holderCount))
+            topicLoad.publicationCount += mayBeRare ? 1 : min(1, chance)
             guard
-                let (sequence, topics) = catalog.advertise(
-                    holding.model, expectedHolderCount: holderCount, random: &random)
+                let (sequence, topics, isOptional) = catalog.advertise(
+                    holding.model, expectedHolderCount: holderCount, mayBeRare: mayBeRare,
+                    random: &random)
             else { continue }
             let ad = Ad(
                 holding: holding, sequence: sequence, lifetimeSeconds: lifetime, record: record,
                 keys: keys)
-            kademlia.publish(ad, topics: topics, at: now, into: &outgoing)
+            kademlia.publish(ad, topics: topics, isOptional: isOptional, at: now, into: &outgoing)
         }
     }
 

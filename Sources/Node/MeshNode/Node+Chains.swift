@@ -46,6 +46,7 @@ extension Node {
             if let peer = planner.neglectedCandidate(beside: stages) {
                 gossip.askOwnState(of: peer, into: &outgoing)
             }
+            if isTransient { renewStates(for: stages, at: now) }
             router.stagesChosen(for: id)
             pipelines.client.open(
                 id, model: request.model, chain: stages,
@@ -59,6 +60,18 @@ extension Node {
             }
             router.setModel(twin, of: id)
             if let request = router[id] { chooseStages(of: id, request, at: now) }
+        }
+    }
+
+    /// Asks for node states if a client knows a stage only from a provider record. Those outlast
+    /// its states, and may lack the holders that could check the request.
+    private mutating func renewStates(for stages: [StageAssignment], at now: Instant) {
+        guard let stage = stages.first(where: { $0.node != id && gossip.known[$0.node] == nil })
+        else { return }
+        askStates(at: now)
+        // Only this reply is sure to be about as quick as the stage's acceptance.
+        if !sessions.establishedPeers.prefix(NodeSettings.stateAskCount).contains(stage.node) {
+            gossip.askStates(of: stage.node, at: now, into: &outgoing)
         }
     }
 
@@ -101,6 +114,10 @@ extension Node {
         let strangers = losses.filter(\.cause.isTimeout).map(\.node).filter { isStranger($0) }
         if hasOpened { apply(verifier.timedOut(strangers), at: now) }
         router.stagesLost(losses, sequences: sequences, in: id, hasOpened: hasOpened, at: now)
+        // Every result waits for both chains of a spot check.
+        if router[id]?.isThrashing(at: now) == true, !verifier.siblings(of: id).isEmpty {
+            report(.waiting(missing: losses.map(\.layers)), of: id)
+        }
         replaceLostStages(of: id, at: now)
     }
 

@@ -25,6 +25,13 @@ extension Node {
         return !isInFleet && chain.contains { isStranger($0.node) && !circle.contains($0.node) }
     }
 
+    /// The peers on the further chains that verify a request. They see it as its own stages do.
+    public func checkers(of request: RequestID) -> [NodeID] {
+        verifier.replicas(of: request).dropFirst().flatMap { pipelines.client.chain(of: $0) }.map(
+            \.node
+        ).filter { $0 != id }
+    }
+
     /// Removes and returns the models for which a client has disputed this node's results. The
     /// driver should compare their loaded weights with the hashes.
     public mutating func takeDisputedModels() -> [Digest] {

@@ -1,9 +1,10 @@
+internal import Gossip
 internal import Identity
 internal import Pieces
 internal import Placement
 internal import Policies
 public import Primitives
-internal import Wire
+public import Wire
 
 /// Makes a node of a curated swarm serve the models of its catalog, and know no others.
 extension Node {
@@ -13,14 +14,17 @@ extension Node {
     /// The next piece to get from a hub. It stays the same until `finish` is called for it, or the
     /// node no longer needs it.
     public var hubOrder: HubOrder? {
-        guard let curatedCatalog, !isTransient, presence == .idle else { return nil }
-        for (digest, index, piece) in catalog.awaitedPieces where hubPieces.contains(piece.root) {
+        guard let curatedCatalog, !hub.pieces.isEmpty, presence == .idle else { return nil }
+        for (digest, index, piece) in catalog.awaitedPieces where hub.pieces.contains(piece.root) {
             if let model = curatedCatalog[digest] {
                 return HubOrder(model: model, pieceIndex: index)
             }
         }
         return nil
     }
+
+    /// Whether a piece has been left to a hub.
+    public func awaitsHub(for piece: PieceEntry) -> Bool { hub.pieces.contains(piece.root) }
 
     /// Reports whether a piece from a hub is now in the store. If not, peers take over.
     public mutating func finish(
@@ -29,12 +33,14 @@ extension Node {
         let model = order.model.manifest.digest
         if isStored {
             hub.forget(model)
-            hubPieces.remove(order.piece.root)
+            hub.pieces.remove(order.piece.root)
             handle(.pieceComplete(root: order.piece.root), at: now)
         } else if let entry = catalog[model] {
             hub.failed(model, at: now)
+            // A client's node states have expired by now.
+            if isTransient { askStates(at: now) }
             for (digest, index, piece) in catalog.awaitedPieces
-            where digest == model && hubPieces.remove(piece.root) != nil {
+            where digest == model && hub.pieces.remove(piece.root) != nil {
                 apply(
                     [.fetchPiece(model: model, index: index, piece, entry.pieces[index])], at: now)
             }
@@ -44,13 +50,16 @@ extension Node {
 
     /// Leaves a piece to the hub if it is the hub's turn, and returns whether it did.
     mutating func leavesToHub(_ piece: PieceEntry, of model: Digest, at now: Instant) -> Bool {
-        guard !isTransient, curatedCatalog?[model] != nil, hub.isOpen(for: model, at: now),
+        // A hub's download can't be resumed, so a client uses it only for what it must wait for.
+        guard let listed = curatedCatalog?[model],
+            !isTransient || (settings.usesHubAsClient && piece == listed.manifest.pieces[0]),
+            hub.isOpen(for: model, at: now),
             pieceCore.missingChunkCount(of: piece.root) == nil
         else {
-            hubPieces.remove(piece.root)
+            hub.pieces.remove(piece.root)
             return false
         }
-        hubPieces.insert(piece.root)
+        hub.pieces.insert(piece.root)
         return true
     }
 
@@ -62,7 +71,7 @@ extension Node {
             apply([.abandonFetches(old.manifest.pieces, old.signed)], at: now)
             forget(deleted: old.manifest.digest, at: now)
             hub.forget(old.manifest.digest)
-            hubPieces.subtract(old.manifest.pieces.map(\.root))
+            hub.pieces.subtract(old.manifest.pieces.map(\.root))
             emit(.deleteModel(old.manifest.digest))
         }
         curatedCatalog = listed
@@ -78,14 +87,45 @@ extension Node {
     /// Gets the embedding and output head, which clients download, while few peers have them. They
     /// go before the layers, which would leave no room for them.
     mutating func tendCuratedEnds(at now: Instant) {
-        guard isCurated, presence == .idle else { return }
+        guard isCurated, presence == .idle, isAlone || !gossip.known.isEmpty else { return }
         for entry in catalog.servedEntries where entry.pieces[0] != .complete {
             let model = entry.manifest.manifest.digest
             let count = pieceSources(at: now).count(of: model, pieceIndex: 0)
-            guard count < NodeSettings.pieceSourceCount / 2, entry.requestedPieces.isEmpty,
-                count > 0 || hub.isOpen(for: model, at: now), catalog.hasRoom(for: [entry.piece(0)])
+            // A node with tight limits helps more with layers.
+            let isCheap =
+                entry.piece(0).byteCount <= min(
+                    catalog.downloadBudget, settings.diskByteLimit ?? .max) / 4
+            guard count < (isCheap ? NodeSettings.pieceSourceCount / 2 : 2),
+                entry.requestedPieces.isEmpty,
+                count > 0 || hub.isOpen(for: model, at: now),
+                entry.piece(0).byteCount <= catalog.downloadBudget,
+                catalog.hasRoom(for: [entry.piece(0)])
+                    || (count == 0 && makeRoom(forEndsOf: entry, at: now))
             else { continue }
             apply(catalog.requestPiece(0, of: model) + [.changed], at: now)
+        }
+    }
+
+    /// Gives up layers for an embedding that no neighbor has. Only one neighbor should, so this
+    /// rarely returns true.
+    private mutating func makeRoom(forEndsOf entry: ModelEntry, at now: Instant) -> Bool {
+        let odds = NodeSettings.endsSacrificeTickCount * (gossip.known.count + 1)
+        guard stageCount == 0, !isAlone, random.below(odds) == 0,
+            let events = catalog.evictLayers(forEndsOf: entry.manifest.manifest.digest)
+        else { return false }
+        apply(events, at: now)
+        chooseLayersAnew(of: entry.manifest.manifest, at: now)
+        return true
+    }
+
+    /// Makes the node choose only layers that today's traffic can pay for.
+    mutating func limitDownloads(to byteCount: UInt64, at now: Instant) {
+        let (wasOver, old) = (
+            catalog.isOverBudget, exchange(&catalog.downloadBudget, with: byteCount)
+        )
+        if byteCount > old { tendCuratedEnds(at: now) }
+        if byteCount > old || wasOver != catalog.isOverBudget {
+            (stateChanged, neighborsChanged) = (true, true)
         }
     }
 }

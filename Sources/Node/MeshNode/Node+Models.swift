@@ -176,10 +176,7 @@ extension Node {
         note(.layersLost(model: entry.name))
         giveBackOwnLayers(of: model, at: now)
         if entry.isServed, presence == .idle {
-            placement.unwant(model)
-            placement.want(settings.wanted(entry.manifest.manifest), at: now)
-            apply(catalog.diskReport(of: model), at: now)
-            updatePins()
+            chooseLayersAnew(of: entry.manifest.manifest, at: now)
         }
         stateChanged = true
         settle(at: now, into: &outbox)
@@ -201,6 +198,7 @@ extension Node {
         byteCount: Int?, at now: Instant, into outbox: inout Outbox
     ) {
         pieceCore.setBudget(byteCount: byteCount, at: now, into: &outgoing)
+        if isCurated { limitDownloads(to: byteCount.map(UInt64.init(clamping:)) ?? .max, at: now) }
         settle(at: now, into: &outbox)
     }
 

@@ -40,10 +40,20 @@ extension Node {
         placement.neighborsChanged(neighbors, at: now)
     }
 
+    /// Releases a model's layers, and lets placement start over.
+    mutating func chooseLayersAnew(of manifest: ModelManifest, at now: Instant) {
+        placement.unwant(manifest.digest)
+        placement.want(settings.wanted(manifest), at: now)
+        apply(catalog.diskReport(of: manifest.digest), at: now)
+        updatePins()
+    }
+
     /// Tells layer placement how much of the disk quota is available for each model.
     mutating func updateDiskRooms(at now: Instant) {
         guard settings.diskByteLimit != nil else { return }
-        for (model, room) in catalog.diskRooms(holderCount: pieceSources(at: now).count) {
+        for (model, var room) in catalog.diskRooms(holderCount: pieceSources(at: now).count) {
+            // A volunteer need not serve every model of a catalog.
+            room.reportsShortage = !isCurated
             placement.setDiskRoom(model, room)
         }
     }

@@ -180,6 +180,9 @@ extension Node {
     /// The number of stages running on this node, including those of its own requests.
     public var stageCount: Int { pipelines.server.stageCount }
 
+    /// The number of stages that this node has accepted since it started.
+    public var acceptedStageCount: Int { Int(pipelines.counters.stagesOpened) }
+
     // MARK: messages and events
 
     mutating func receivePipelineMessage(

@@ -45,8 +45,6 @@ public struct Node: ~Copyable, Core {
     /// Nil outside a curated swarm, and until its catalog has arrived.
     public internal(set) var curatedCatalog: CuratedCatalog?
     var hub = HubTurns()
-    /// The roots of the pieces that are left to a hub.
-    var hubPieces: Set<Digest> = []
     package internal(set) var topicLoad = TopicLoad()
     /// Nil unless this is a client that asks its fleet for status reports.
     var statusPoll: StatusPoll?

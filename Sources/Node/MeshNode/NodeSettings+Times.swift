@@ -29,6 +29,11 @@ extension NodeSettings {
     /// The delay before newly loaded layers are first advertised in the DHT, during which a new
     /// node learns its neighborhood.
     static let adGatherTime = Interval.seconds(3)
+    /// A spot check gives up on a chain that has lost this many stages without completing a step.
+    static let thrashingLossCount = 4
+    /// While no neighbor in a curated swarm has a model's embedding, one of them makes room for it
+    /// in about this many ticks of 2 s.
+    static let endsSacrificeTickCount = 30
     /// How many holders of a layer, across the swarm, publish provider records in each round.
     static let advertisersPerLayer = 16
     /// A model is widespread if neighbors in this many networks have it.

@@ -18,6 +18,8 @@ public struct NodeSettings: Sendable {
     public var swarm: SwarmKey
     /// Nil unless `swarm` is a curated one.
     public var curatedSwarm: CuratedSwarm?
+    /// Whether a client's driver carries out `HubOrder`s, as that of a volunteer always does.
+    public var usesHubAsClient = false
     /// Whether a peer takes part in gossip and chains. The simulator's light nodes don't.
     package var isCompletePeer: @Sendable (NodeRecord) -> Bool = { _ in true }
     /// The cryptography for signatures and key exchange. Only the simulator uses the fast, insecure

@@ -28,6 +28,7 @@ final class LightNodes {
         /// The light nodes with which it has a session.
         var peers: [NodeRecord] = []
         var nextWake = Instant.never
+        var search: (model: ModelManifest, lookup: LookupID)?
 
         init(_ record: NodeRecord, seed: UInt64) {
             self.record = record
@@ -48,6 +49,8 @@ final class LightNodes {
     /// About what a complete node has in a bucket after it has joined.
     private static let bucketEntryCount = 8
 
+    /// Is called with the running light holders that a search for a model has found.
+    var watchSearch: ((ModelManifest, [Ad]) -> Void)?
     private unowned let world: World
     private let ids: IDSpace
     private let sites: [Site]
@@ -100,25 +103,28 @@ final class LightNodes {
         settle(run)
     }
 
-    func findHolders(from place: Int) {
+    func findHolders(of model: ModelManifest, from place: Int) {
         guard let run = runs[place] else { return }
-        _ = run.dht.findAds(
-            topic: Topic.layers(of: world.model.digest, block: 0), wanted: Limits.holderAdCount,
-            urgent: true, at: world.now, into: &outgoing)
+        run.search = (
+            model,
+            run.dht.findAds(
+                topic: Topic.layers(of: model.digest, block: 0), wanted: Limits.holderAdCount,
+                urgent: true, at: world.now, into: &outgoing)
+        )
         settle(run)
     }
 
-    func publish(from place: Int) {
+    func publish(_ layers: LayerRange, of model: ModelManifest, isOptional: Bool, from place: Int) {
         guard let run = runs[place] else { return }
-        let model = world.model.manifest.manifest
         let holding = Holding(
-            model: model.digest, layers: LayerRange(0, 1), layerCount: model.layerCount,
+            model: model.digest, layers: layers, layerCount: model.layerCount,
             hasEnds: true, hasAllPieces: true)
         let ad = Ad(
             holding: holding, sequence: world.now.nanoseconds, lifetimeSeconds: 3_600,
             record: run.record, keys: keys(place))
         run.dht.publish(
-            ad, topics: Topic.layers(of: holding) + [Topic.name(model.name)], at: world.now,
+            ad, topics: Topic.layers(of: holding) + [Topic.name(model.name)],
+            isOptional: isOptional, at: world.now,
             into: &outgoing)
         settle(run)
     }
@@ -205,7 +211,16 @@ final class LightNodes {
             } else if let message = outgoing.next() {
                 guard let peer = run.dht.record(of: message.recipient) else { continue }
                 send(message.bytes, from: run, to: peer)
-            } else if run.dht.nextEvent() == nil {
+            } else if let event = run.dht.nextEvent() {
+                guard case .foundAds(let lookup, let ads) = event, let search = run.search,
+                    search.lookup == lookup
+                else { continue }
+                watchSearch?(
+                    search.model,
+                    ads.filter {
+                        Self.isLight($0.record) && self.run(at: $0.record.addresses[0]) != nil
+                    })
+            } else {
                 break
             }
         }

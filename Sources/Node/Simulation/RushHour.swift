@@ -20,6 +20,8 @@ public struct RushHourReport: Hashable, Sendable {
     public var responseTimes: [Interval] = []
     /// The time of each lookup of a random node, in ascending order.
     public var lookupTimes: [Interval] = []
+    /// The light nodes' searches for a less popular model, and those that found all its layers.
+    public var nicheSearches = LookupFigures()
     /// The DHT queries that each node has received, light or complete, in ascending order.
     public var queryCounts: [Int] = []
     /// The bytes that a node sends and receives per second, with headers.
@@ -45,12 +47,13 @@ public final class RushHour {
 
     private static let slice = Interval.milliseconds(50)
     private static let meanStay = Interval.hours(2)
-    private static let republishInterval = Interval.minutes(25)
+    static let republishInterval = Interval.minutes(25)
     private static let warmUpTime = Interval.seconds(30)
     private static let lookupCount = 200
 
     private let world: World
     private let light: LightNodes
+    private let niche: NicheModel
     private var moves = EventQueue<Move>()
     private var report = RushHourReport()
     /// How much of each complete node's topic load the light nodes have repeated.
@@ -71,6 +74,7 @@ public final class RushHour {
         world.plan.link.lossPerMillion = settings.lossPerMillion
         light = LightNodes(count: lightCount, in: world)
         world.lightNodes = light
+        niche = NicheModel(on: light, in: world)
         for node in world.nodes where lightCount > 0 {
             node.keptPeers = (0..<2).compactMap { _ in light.record(world.random.below(lightCount))
             }
@@ -81,7 +85,7 @@ public final class RushHour {
     private var nodeCount: Int { completeCount + light.count }
 
     public func run() -> RushHourReport {
-        world.run(for: World.internetJoinTime + .seconds(15))
+        niche.spread(during: World.internetJoinTime + .seconds(15))
         mirrored = world.nodes.map { $0.machine?.topicLoad ?? TopicLoad() }
         queryOffsets = Array(repeating: 0, count: nodeCount)
         live(for: Self.warmUpTime)
@@ -90,6 +94,7 @@ public final class RushHour {
         report.failedCount = startedCount - report.finishedCount
         report.responseTimes.sort()
         report.chainTimes.sort()
+        report.nicheSearches = niche.searches
         timeLookups()
         report.wrong = world.wrong
         return report
@@ -169,30 +174,26 @@ public final class RushHour {
             118 * world.model.layerCount * (times.lowerBound + times.upperBound) / 2)
     }
 
-    /// Does something a whole number of times whose mean is `count`.
-    private func times(_ count: Double, _ body: () -> Void) {
-        for _ in 0..<Int(count + Double(world.random.below(1_000_000)) / 1e6) { body() }
-    }
-
     private func live(for time: Interval) {
         let (end, seconds) = (world.now + time, Self.slice.seconds)
         while world.now < end, world.verdict == nil {
             world.run(for: Self.slice)
             nodeSeconds += Double(world.nodes.count(where: \.isAlive)) * seconds
             while let (_, move) = moves.next(before: world.now) { make(move) }
-            times(Double(completeCount) * seconds / requestTime.seconds / 2) {
+            world.times(Double(completeCount) * seconds / requestTime.seconds / 2) {
                 let index = world.random.below(completeCount)
                 if world.startPrompt(at: index, patience: .seconds(15)) { startedCount += 1 }
             }
-            times(Double(nodeCount) * seconds / Self.meanStay.seconds) {
+            world.times(Double(nodeCount) * seconds / Self.meanStay.seconds) {
                 leave(world.random.below(nodeCount))
             }
-            times(Double(completeCount) * seconds / Self.republishInterval.seconds) {
+            world.times(Double(completeCount) * seconds / Self.republishInterval.seconds) {
                 let index = world.random.below(completeCount)
                 world.nodes[index].machine?.node.republish(at: world.now)
                 world.scheduleWake(index)
             }
             mirrorTopicLoad()
+            niche.advance(by: Self.slice)
         }
     }
 
@@ -204,8 +205,8 @@ public final class RushHour {
         for index in world.nodes.indices {
             guard let load = world.nodes[index].machine?.topicLoad else { continue }
             let old = exchange(&mirrored[index], with: load)
-            times(Double(load.lookupCount - old.lookupCount) * factor) { plan(.findHolders) }
-            times((load.publicationCount - old.publicationCount) * factor) { plan(.publish) }
+            world.times(Double(load.lookupCount - old.lookupCount) * factor) { plan(.findHolders) }
+            world.times((load.publicationCount - old.publicationCount) * factor) { plan(.publish) }
         }
     }
 
@@ -240,8 +241,13 @@ public final class RushHour {
             } else {
                 light.start(index - completeCount)
             }
-        case .findHolders: light.findHolders(from: world.random.below(light.count))
-        case .publish: light.publish(from: world.random.below(light.count))
+        case .findHolders:
+            light.findHolders(
+                of: world.model.manifest.manifest, from: world.random.below(light.count))
+        case .publish:
+            light.publish(
+                LayerRange(0, 1), of: world.model.manifest.manifest, isOptional: false,
+                from: world.random.below(light.count))
         }
     }
 }

@@ -176,6 +176,11 @@ public final class World {
             port: UInt16(7_000 + life % 1_000))
     }
 
+    /// Does something a whole number of times whose mean is `count`.
+    func times(_ count: Double, _ body: () -> Void) {
+        for _ in 0..<Int(count + Double(random.below(1_000_000)) / 1e6) { body() }
+    }
+
     func schedule(_ event: Event, about interval: Interval) {
         queue.add(event, at: now + random.interval(interval / 2, interval + interval / 2))
     }

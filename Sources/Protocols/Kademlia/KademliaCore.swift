@@ -28,11 +28,13 @@ public struct KademliaCore: ~Copyable, MessageCore {
     var nextLookup: UInt64 = 1
     var cache = RecordCache()
     var sizeEstimator = SizeEstimator()
+    /// The topics of which a lookup has just stopped short.
+    var sampledTopics = ExpiringSet<NodeID>(limit: Limits.lookupCount)
     var sights: [LookupSample] = []
 
     // Stored provider records, and this node's pending publications.
     var store = AdStore()
-    var waitingAds = OrderedTable<NodeID, Ad>()
+    var waitingAds = OrderedTable<NodeID, (ad: Ad, isOptional: Bool)>()
     var publications = OrderedTable<LookupID, Publication>()
     var replicas = ReplicaCache()
 
@@ -82,11 +84,14 @@ public struct KademliaCore: ~Copyable, MessageCore {
     }
 
     /// Starts a DHT lookup of a topic's provider records, which ends with a `foundAds` event. It
-    /// ends early once it has records from `wanted` nodes.
+    /// ends early once it has records from `wanted` nodes. A popular topic may yield fewer, unless
+    /// the lookup is repeated.
     public mutating func findAds(
         topic: NodeID, wanted: Int, urgent: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) -> LookupID {
-        startLookup(topic, .ads(wanted: max(wanted, 1)), urgent: urgent, at: now, into: &outgoing)
+        startLookup(
+            topic, .ads(wanted: max(wanted, 1)), urgent: urgent,
+            mayStopShort: !sampledTopics.contains(topic, at: now), at: now, into: &outgoing)
     }
 
     /// The routing table's nodes closest to `target`, closest first.

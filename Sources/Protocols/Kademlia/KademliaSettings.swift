@@ -37,6 +37,8 @@ public struct KademliaSettings: Sendable {
     /// How long the DHT nodes found for a topic are reused, without a new lookup, when a provider
     /// record is republished.
     public var replicaMemory = Interval.hours(2)
+    /// For this long after a lookup has stopped short of a topic, another goes all the way.
+    let topicRetryTime = Interval.seconds(10)
     /// The minimum soft timeout of a DHT request. After its soft timeout, a request frees its
     /// concurrency slot in the lookup, but its reply still counts.
     public var softTimeoutMinimum = Interval.milliseconds(150)

@@ -17,6 +17,10 @@ struct Lookup: Sendable {
     private(set) var candidates = OrderedTable<Bytes32, Candidate>()
     /// The provider records that a DHT lookup has collected: the newest from each publishing node.
     var ads = OrderedTable<NodeID, Ad>()
+    /// Whether the lookup may stop on its way to a popular topic (see HotTopics.swift).
+    var mayStopShort = false
+    /// Whether it has done so, and only awaits the replies to its earlier requests.
+    var hasStoppedShort = false
     private(set) var requestCount = 0
 
     init(
@@ -62,7 +66,7 @@ struct Lookup: Sendable {
 
     /// Whether a DHT lookup asks for provider records (`FindAds`), the only query that reveals the
     /// whole target key to peers.
-    var asksForAds: Bool { if case .ads = purpose { true } else { false } }
+    var asksForAds: Bool { if case .ads = purpose { true } else { mayStopShort } }
 
     mutating func add(_ record: NodeRecord, hopCount: Int) {
         let distance = record.id.distance(to: target)
@@ -96,24 +100,24 @@ struct Lookup: Sendable {
 
     func candidate(_ id: NodeID) -> Candidate? { candidates[id.distance(to: target)] }
 
-    /// Returns the closest node that a DHT lookup has not queried yet, and marks it as asked; nil
+    /// Returns the next node that a DHT lookup should query, and marks it as asked; nil
     /// if there is none, or the concurrency or request limit has been reached.
     mutating func nextToAsk(concurrency: Int, closestCount: Int) -> NodeRecord? {
         let awaited = candidates.values.count { $0.progress == .asked }
-        guard awaited < concurrency, requestCount < Limits.lookupRequestCount else { return nil }
-        var seen = 0
+        guard !hasStoppedShort, awaited < concurrency, requestCount < Limits.lookupRequestCount
+        else { return nil }
+        var (seen, chosen) = (0, Int?.none)
         for index in candidates.keys.indices {
             let candidate = candidates.values[index]
             if candidate.progress == .failed || candidate.progress == .spared { continue }
             if seen >= closestCount, !isInRegion(candidates.keys[index]) { break }
-            if candidate.progress == .fresh {
-                candidates.update(at: index) { $0.progress = .asked }
-                requestCount += 1
-                return candidate.record
-            }
+            if candidate.progress == .fresh, chosen == nil || asksFarthestFirst { chosen = index }
             seen += 1
         }
-        return nil
+        guard let chosen else { return nil }
+        candidates.update(at: chosen) { $0.progress = .asked }
+        requestCount += 1
+        return candidates.values[chosen].record
     }
 
     /// The nodes that answered a DHT lookup, closest to its target first.
@@ -140,6 +144,7 @@ struct Lookup: Sendable {
     /// within the Sybil defense radius around the target, have answered or failed.
     func isSettled(closestCount: Int) -> Bool {
         if case .ads(let wanted) = purpose, ads.count >= wanted { return true }
+        if hasStoppedShort { return !candidates.values.contains { $0.progress == .asked } }
         switch purpose {
         // Nodes behind NAT are missing from some tables, even from their neighbors'.
         case .nodes where isUrgent: if isAnswerKnown(by: closestCount / 2) { return true }
@@ -201,7 +206,8 @@ struct Candidate: Sendable {
 /// Starting, advancing and finishing iterative DHT lookups.
 extension KademliaCore {
     mutating func startLookup(
-        _ target: NodeID, _ purpose: LookupPurpose, urgent: Bool, at now: Instant,
+        _ target: NodeID, _ purpose: LookupPurpose, urgent: Bool, mayStopShort: Bool = false,
+        at now: Instant,
         into outgoing: inout MessageQueue
     ) -> LookupID {
         if lookups.count >= Limits.lookupCount { endOldestLookup(at: now, into: &outgoing) }
@@ -210,14 +216,16 @@ extension KademliaCore {
         var lookup = Lookup(
             target: target, purpose: purpose, isUrgent: urgent,
             deadline: now + settings.lookupTimeout, regionRadius: regionRadius(for: purpose))
+        lookup.mayStopShort = mayStopShort
         let limit = settings.closestCount
         let recently = recentFailure(at: now)
         for entry in table.closest(to: target, count: limit)
         where !cache.hasFailed(entry.freshest, after: recently) {
             lookup.add(entry.freshest, hopCount: 1)
         }
-        // Cached nodes may be closer than any in the table.
-        for record in cache.closest(to: target, count: limit, unfailedSince: recently) {
+        // Cached nodes may be closer than any in the table, but would skip the way to a topic.
+        for record in cache.closest(to: target, count: limit, unfailedSince: recently)
+        where !mayStopShort {
             lookup.add(record, hopCount: 1)
         }
         if lookup.candidates.count < Limits.lookupSeedMinimum {
@@ -301,7 +309,7 @@ extension KademliaCore {
         }
         if lookup.isSettled(closestCount: settings.closestCount) {
             lookups.remove(id)
-            finish(id, lookup, isWhole: true, at: now, into: &outgoing)
+            finish(id, lookup, isWhole: !lookup.hasStoppedShort, at: now, into: &outgoing)
         } else {
             lookups[id] = lookup
         }
@@ -344,6 +352,7 @@ extension KademliaCore {
             for aged in message.ads where aged.ad.record.id != own.id {
                 collect(aged, into: &lookup)
             }
+            lookup.stopIfWellSupplied()
             lookups[id] = lookup
         }
         let records = verified(message.records, toldBy: peer)
@@ -397,7 +406,13 @@ extension KademliaCore {
         let closest = lookup.nearest(closestCount: settings.closestCount)
         switch lookup.purpose {
         case .nodes: emit(.foundNodes(id, closest))
-        case .ads: emit(.foundAds(id, lookup.ads.values))
+        case .ads:
+            if lookup.hasStoppedShort {
+                sampledTopics.insert(lookup.target, until: now + settings.topicRetryTime)
+            }
+            emit(.foundAds(id, lookup.ads.values))
+        case .publish(let ad) where lookup.hasStoppedShort:
+            sendAd(ad, topic: lookup.target, to: closest, publication: id, at: now, into: &outgoing)
         case .publish(let ad):
             put(ad, topic: lookup.target, to: closest, publication: id, at: now, into: &outgoing)
         case .ownNeighbours: finishSelfLookup(at: now)

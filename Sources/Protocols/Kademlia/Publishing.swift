@@ -51,8 +51,12 @@ extension KademliaCore {
     /// Stores this node's provider record at the 16 closest responsive nodes of each topic, and
     /// emits one `published` event per topic. A newer record replaces one that is still queued for
     /// the same topic.
+    ///
+    /// - Parameter isOptional: Whether the record may stay at the nodes on the way, if they know
+    ///   enough other holders.
     public mutating func publish(
-        _ ad: Ad, topics: [NodeID], at now: Instant, into outgoing: inout MessageQueue
+        _ ad: Ad, topics: [NodeID], isOptional: Bool = false, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         precondition(ad.record.id == own.id)
         for topic in topics {
@@ -61,7 +65,7 @@ extension KademliaCore {
                 emit(.published(topic: topic, holderCount: 0))
                 continue
             }
-            waitingAds[topic] = ad
+            waitingAds[topic] = (ad, isOptional)
             _ = store.put(
                 ad, topic: topic, expiry: expiry(of: ad, at: now), from: nil, at: now)
         }
@@ -71,7 +75,7 @@ extension KademliaCore {
     /// Starts publishing queued provider records in the DHT, up to the concurrency limit.
     mutating func publishWaiting(at now: Instant, into outgoing: inout MessageQueue) {
         while publications.count < Limits.publicationCount, let topic = waitingAds.keys.first,
-            let ad = waitingAds.remove(topic)
+            let (ad, isOptional) = waitingAds.remove(topic)
         {
             // `startLookup` assigns this ID next, and its lookup may finish immediately.
             let publication = LookupID(number: nextLookup)
@@ -83,7 +87,9 @@ extension KademliaCore {
                 sendAd(
                     ad, topic: topic, to: known, publication: publication, at: now, into: &outgoing)
             } else {
-                _ = startLookup(topic, .publish(ad), urgent: false, at: now, into: &outgoing)
+                _ = startLookup(
+                    topic, .publish(ad), urgent: false, mayStopShort: isOptional, at: now,
+                    into: &outgoing)
             }
         }
     }
@@ -110,7 +116,7 @@ extension KademliaCore {
         return keepers
     }
 
-    private mutating func sendAd(
+    mutating func sendAd(
         _ ad: Ad, topic: NodeID, to nodes: [NodeRecord], publication: LookupID, at now: Instant,
         into outgoing: inout MessageQueue
     ) {

@@ -197,7 +197,9 @@ extension PlacementCore {
     {
         let room = room(for: placement, without: released)
         let fitting = windows(of: placement, in: room)
-        guard fitting.isEmpty, placement.disk != nil, released == nil else { return fitting }
+        guard fitting.isEmpty, placement.disk?.reportsShortage == true, released == nil else {
+            return fitting
+        }
         // Not even one layer fits the quota. Trying anyway makes the driver report the full disk.
         var unlimited = placement
         unlimited.disk = nil

@@ -29,6 +29,8 @@ public struct DiskRoom: Hashable, Sendable {
     /// For each layer of a model, the bytes of available disk quota that holding it would take; 0
     /// if its space is already set aside.
     public var layerByteCounts: [UInt64]
+    /// Whether a model of which no layer fits is tried anyway, so that the owner is told.
+    public var reportsShortage = true
 
     public init(byteCount: UInt64, layerByteCounts: [UInt64]) {
         self.byteCount = byteCount

@@ -14,6 +14,8 @@ public struct CuratedCatalog: Hashable, Sendable {
         }
 
         public var manifest: ModelManifest { signed.manifest }
+        /// The repository without its commit.
+        public var origin: String { ModelName.origin(String(source.prefix { $0 != "@" })) ?? "" }
     }
 
     private static let sourceByteLimit = 1_024
@@ -51,6 +53,21 @@ public struct CuratedCatalog: Hashable, Sendable {
     public var names: [String] { models.map(\.manifest.name) }
 
     public subscript(digest: Digest) -> Model? { models.first { $0.manifest.digest == digest } }
+
+    /// The model that a word means: its name, its digest, or its repository with any tag.
+    public func model(meantBy word: String) -> Model? {
+        let parts = word.lowercased().split { $0 == ":" || $0 == "@" }.map(String.init)
+        func isTagged(_ model: Model) -> Bool {
+            let source = model.source.lowercased()
+            return parts.first.flatMap(ModelName.origin) == model.origin
+                && parts.dropFirst().allSatisfy { source.contains($0) }
+        }
+        return ModelName.find(word, among: models, by: \.manifest.name, origin: \.origin).first
+            ?? models.first(where: isTagged)
+            ?? models.first {
+                word.count >= 8 && "\($0.manifest.digest)".hasPrefix(word.lowercased())
+            }
+    }
 
     /// Whether a node of this version may serve. One that reports none counts as the oldest.
     public func admits(_ version: SoftwareVersion?) -> Bool {

@@ -1,3 +1,4 @@
+import Policies
 import Chats
 import Circle
 import Mailboxes
@@ -155,9 +156,11 @@ struct ModelCache {
     /// Starts a search for a model, spelling its name as the known peers do.
     private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
         let copies = node.inventories.flatMap(\.copies)
-        let pulled = ModelName.find(name, among: copies, by: \.name, origin: \.origin).first
+        let pulled =
+            ModelName.find(name, among: copies, by: \.name, origin: \.origin).first?.name
+            ?? node.curatedCatalog?.model(meantBy: name)?.manifest.name
         return ModelSearch(
-            ModelName.find(name, among: Set(node.knownModelNames)) ?? pulled?.name ?? name,
+            ModelName.find(name, among: Set(node.knownModelNames)) ?? pulled ?? name,
             isAlone: settings.session.isAlone,
             timeouts: settings.searchTimeouts, at: SystemClock.now())
     }
@@ -283,8 +286,8 @@ struct ModelCache {
             guard entry.waitDeadline <= SystemClock.now(), let (model, summary) = search.fetched
             else { continue }
             let error = RequestError.download(
-                "Still downloading \(search.subject) of \(model.name) from peers (\(summary)). Try "
-                    + "again shortly.")
+                "Still downloading \(search.subject) of \(model.name) from \(search.source) "
+                    + "(\(summary)). Try again shortly.")
             outcomes += takeWaiting(name).map { ($0, .failure(error)) }
         }
         return outcomes
@@ -295,8 +298,10 @@ struct ModelCache {
     private mutating func take(
         _ step: ModelSearch.Step, of search: ModelSearch, for name: String, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
-        entries[name]?.state = .searching(search)
+        var search = search
         loop.take(step, of: search)
+        search.noteSource(loop.node)
+        entries[name]?.state = .searching(search)
         switch step {
         case .open: open(name)
         case .fetch:
@@ -429,7 +434,7 @@ struct ModelCache {
                     && !view.models.contains { $0.digest == model.about.model.description }
             }
             view.models += others.map { ModelTraits(unloaded: $0.about) }
-            for (index, model) in view.models.enumerated() {
+            for (index, model) in view.models.enumerated() where model.origin.isEmpty {
                 let listed = view.fleet.models.first { "\($0.about.model)" == model.digest }
                 view.models[index].origin = listed?.origin ?? ""
             }
@@ -455,7 +460,8 @@ extension ModelSearch {
     var notice: String? {
         guard let model = fetched?.model else { return nil }
         let byteCount = awaitedPieces.reduce(0) { $0 + model.pieces[$1].byteCount }
-        return "fetching \(subject) of \(model.name), \(FailureText.size(byteCount)), from peers"
+        return "fetching \(subject) of \(model.name), \(FailureText.size(byteCount)), from "
+            + source
     }
 }
 
@@ -465,7 +471,9 @@ extension Node {
         HealthReport(self, states: workingStates).models.compactMap { line in
             guard line.isHeld, let manifest = manifest(line.digest)?.manifest else { return nil }
             let room = CacheRoom(of: line.digest, knownTo: self)
-            return ModelTraits(manifest, format: format) { _ in room }
+            var traits = ModelTraits(manifest, format: format) { _ in room }
+            traits.origin = curatedCatalog?[manifest.digest]?.origin ?? ""
+            return traits
         }
     }
 }

@@ -81,6 +81,8 @@ public struct ModelSearch: Sendable {
     public private(set) var deadline = Instant.never
     /// The indices of the model pieces whose download has not finished yet.
     private(set) var awaitedPieces: [Int] = []
+    /// Whether the download is a hub's, which has timeouts of its own.
+    private var isFromHub = false
     private let isAlone: Bool
     private let timeouts: Timeouts
     private var wantedAt: Instant
@@ -104,13 +106,20 @@ public struct ModelSearch: Sendable {
     /// The model being downloaded and its progress, if a download is active.
     public var fetched: (model: ModelManifest, summary: String)? {
         guard case .fetching(let model, let progress) = state else { return nil }
-        return (model, progress.summary)
+        return (model, isFromHub ? FailureText.size(model.pieces[0].byteCount) : progress.summary)
     }
 
     /// Names the parts of a model that are being downloaded, for messages to the user.
     var subject: String {
         if awaitedPieces == [fetched?.model.visionIndex ?? -1] { return "the vision encoder" }
         return awaitedPieces == [0] ? "the embedding and output head" : "the private layers"
+    }
+
+    var source: String { isFromHub ? "Hugging Face" : "peers" }
+
+    mutating func noteSource(_ node: borrowing Node) {
+        guard case .fetching(let model, _) = state else { return }
+        isFromHub = node.awaitsHub(for: model.pieces[0])
     }
 
     /// Restarts the timeouts of a search for a model, because a request is now waiting for that
@@ -180,6 +189,11 @@ public struct ModelSearch: Sendable {
             // A peer that knows the name may still appear.
             deadline = wantedAt + timeouts.peer
             return deadline <= now ? .fail(.noPeers) : .wait
+        case .fetching(let model, _) where isFromHub:
+            // If the hub fails, peers get their full time.
+            let progress = FetchProgress([model.pieces[0]], timeout: timeouts.part, at: now)
+            (state, deadline) = (.fetching(model, progress), now + .milliseconds(500))
+            return .wait
         case .fetching(let model, var progress):
             let line = progress.note(missingChunkCount: missingPartCount, at: now)
             state = .fetching(model, progress)
@@ -227,6 +241,7 @@ extension NodeLoop {
     /// Gives a model search the node's peer count and download progress, and returns its next
     /// action.
     func look(after search: inout ModelSearch) -> ModelSearch.Step {
+        search.noteSource(node)
         let parts = search.fetched.map { model, _ in
             search.awaitedPieces.map { model.pieces[$0] }
                 .reduce(0) { $0 + (node.missingChunkCount(ofPiece: $1) ?? $1.chunkCount) }

@@ -1,3 +1,4 @@
+import Glibc
 import Checkpoints
 import Downloads
 import Platform
@@ -10,6 +11,8 @@ import Wire
 /// tensors are downloaded, and the hash in the catalog vouches for the result.
 final class HubModel {
     let model: CuratedCatalog.Model
+    /// Several clients may share a directory.
+    private let lock: FileLock
     private let stream: ModelStream
     private let checkpoint: Checkpoint
     private let job: PieceImport
@@ -17,19 +20,25 @@ final class HubModel {
     /// Reads the model's headers, configuration and tokenizer.
     init(
         _ model: CuratedCatalog.Model, in directory: DataDirectory,
-        environment: (String) -> String?, isWanted: @escaping () -> Bool
+        environment: (String) -> String?, onResponse: () -> Void, isWanted: @escaping () -> Bool
     ) throws {
         // A curator must not be able to point volunteers at a server of its choice.
         guard case .repository(let address) = try ModelAddress(model.source, endpoint: nil),
             address.endpoint == nil
         else { throw DataError("The catalog names no Hugging Face repository.") }
+        guard
+            let lock = FileLock(try File(directory.file("hub.lock"), O_RDWR | O_CREAT, mode: 0o600))
+        else { throw DataError("Another command is downloading from the hub.") }
+        self.lock = lock
         let store = ModelStore(in: directory)
         for path in [directory.file("downloads"), store.path + "/imports"] { Files.removeAll(path) }
         let download = try ModelDownload(
             into: directory.file("downloads"), environment: environment, now: SystemClock.now,
             tell: { _ in isWanted() })
         download.projectorChoice = .none
-        for remote in try download.find(model.source) { _ = try download.open(remote) }
+        let remotes = try download.find(model.source)
+        onResponse()
+        for remote in remotes { _ = try download.open(remote) }
         guard let stream = try download.stream() else {
             throw DataError("This server or file system does not support partial downloads.")
         }

@@ -62,6 +62,11 @@ enum ServiceOptions {
         if let swarm = settings.curatedSwarm { _ = try settings.catalog(of: swarm) }
         let session = try session(settings, as: identity, isAlone: isAlone)
         var answering = AnswerSettings(session)
+        if settings.curatedSwarm != nil {
+            let hub = try HubFetcher(
+                into: settings.dataDirectory(), environment: CuratedNodeOptions.environment)
+            answering.session.tendHub = { _ = hub.advance(&$0) }
+        }
         answering.modelName = try settings.string("model").map {
             try settings.nameOfModel(pulledElsewhere: $0)
                 ?? session.store.nameOfModel($0, keys: session.storeKeys)

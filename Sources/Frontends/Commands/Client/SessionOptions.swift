@@ -126,6 +126,9 @@ extension BootstrapPeers {
             Fleet(swarm: swarm) == nil
             ? "" : " A fleet's nodes also ignore members that were revoked."
         switch silence() {
+        case .notRunning where CuratedSwarm(name: swarm) != nil && !first.isLoopback:
+            return "The curated swarm's node at \(places) is down. Try again later, or ask the "
+                + "curator."
         case .notRunning:
             return
                 "No response from \(places): no node is running there. Start one with "

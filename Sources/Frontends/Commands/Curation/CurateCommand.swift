@@ -164,8 +164,14 @@ enum CurateCommand: ModelManagingCommand {
     private static func model(at source: String, in directory: DataDirectory) throws
         -> CuratedCatalog.Model
     {
+        var arguments = [source, "--text-only", "--data", directory.path]
+        // The name inside a GGUF file is often that of a training run.
+        if source.lowercased().hasSuffix(".gguf") {
+            let repository = source.prefix { $0 != "@" }.split(separator: "/").last ?? ""
+            arguments += ["--name", ModelStore.usableName(String(repository))]
+        }
         let pull = try Settings(
-            GetCommand.specification, arguments: [source, "--text-only", "--data", directory.path],
+            GetCommand.specification, arguments: arguments,
             environment: { _ in nil }, readFile: { _ in nil })
         let manifest = try GetCommand.download(source, into: TargetDirectory(pull), pull).manifest
         try ModelStore(in: directory).remove(manifest.digest)

@@ -43,12 +43,7 @@ extension Settings {
     /// The name of the catalog's model that a word means: its name, digest or repository.
     func nameOfModel(_ word: String, in swarm: CuratedSwarm) throws -> String {
         let catalog = try catalog(of: swarm)
-        let found =
-            ModelName.find(word, among: catalog.models, by: \.manifest.name, origin: \.origin)
-            + catalog.models.filter {
-                word.count >= 8 && "\($0.manifest.digest)".hasPrefix(word.lowercased())
-            }
-        guard let model = found.first else {
+        guard let model = catalog.model(meantBy: word) else {
             let names = TerminalText.shown(catalog.names.joined(separator: ", "))
             throw CommandError("Model '\(word)' is not in the swarm's catalog, which has \(names).")
         }
@@ -97,8 +92,4 @@ extension Settings {
         }
         return (catalog, health)
     }
-}
-
-extension CuratedCatalog.Model {
-    fileprivate var origin: String { ModelName.origin(String(source.prefix { $0 != "@" })) ?? "" }
 }

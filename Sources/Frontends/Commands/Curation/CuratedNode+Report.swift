@@ -9,7 +9,7 @@ import Wire
 
 extension CuratedNode {
     /// What `bored status` says about the swarm.
-    static func report(on loop: borrowing NodeLoop, _ settings: Settings) throws
+    static func report(on loop: borrowing NodeLoop, usage: String, _ settings: Settings) throws
         -> RunningNode.Warning
     {
         guard let catalog = loop.node.curatedCatalog else {
@@ -31,12 +31,20 @@ extension CuratedNode {
         }
         var remedy =
             "It may use \(sizes[0]) of memory, \(sizes[1]) of disk and \(sizes[2]) of traffic a "
-            + "day."
+            + "day. " + usage
         if let port = try settings.address("listen")?.port, ![0, loop.address.port].contains(port) {
             remedy += " UDP port \(port) was taken, so it uses \(loop.address.port)."
         }
+        if loop.node.knownStates.isEmpty, loop.node.presence == .idle {
+            remedy += " If this computer was cloned, run bored leave and bored join for a new key."
+        }
         let others = counted(loop.node.knownStates.count, "other node")
         return .init(subject, "\(activity(of: loop, catalog)); \(others) in sight.", remedy)
+    }
+
+    static func usage(of loop: borrowing NodeLoop) -> String {
+        "It has used \(loop.todayByteCount >> 20) MiB today, and helped with "
+            + "\(counted(loop.node.acceptedStageCount, "request")) since it started."
     }
 
     private static func activity(of loop: borrowing NodeLoop, _ catalog: CuratedCatalog) -> String {
@@ -51,14 +59,17 @@ extension CuratedNode {
         let state = loop.node.ownState
         let isSpent =
             loop.pieceBudget < loop.node.hubOrder?.piece.byteCount ?? UInt64(Limits.chunkByteCount)
-        let download =
-            isSpent ? "Waiting for tomorrow's --curated-traffic to download" : "Downloading"
+        let lack =
+            isSpent
+            ? "Waiting for tomorrow's --curated-traffic to download layers"
+            : "Holding no layers. If that lasts, raise --curated-memory, --curated-disk or "
+                + "--curated-traffic"
         return switch loop.node.presence {
         case .idle:
-            text("Serving", state.holdings) ?? text(download, state.pending)
-                ?? "Holding no layers. If that lasts, raise --curated-memory or --curated-disk"
+            text("Serving", state.holdings) ?? text("Downloading", state.pending) ?? lack
         case .paused:
-            "Not serving while this computer is working for you or not idle (bored presence)"
+            "Not serving while this computer is paused, working for you or not idle (bored "
+                + "presence)"
         case .dataBudgetSpent: "Not serving until tomorrow: --curated-traffic is used up"
         default: "Not serving: \(loop.node.presence.clause)"
         }

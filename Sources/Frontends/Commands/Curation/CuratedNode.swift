@@ -37,9 +37,10 @@ enum CuratedNode {
             address: loop.address, processID: Int(getpid()), swarm: log.swarm, id: keys.id)
         var contacts = ContactSearch(try settings.contactNames())
         var mainline = try MainlineAccess(settings, in: directory)
-        let hub = try HubFetcher(into: directory, for: loop, environment: environmentValue)
+        let hub = try HubFetcher(into: directory, environment: CuratedNodeOptions.environment)
         loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) }
         var (nextReport, wasCutOff) = (Instant.origin, Bool?.none)
+        var usage = (text: "", until: Instant.origin)
         while !loop.isSignalled, getppid() == parent {
             if let failure = hub.advance(&loop) { log.write("hub", failure) }
             let nextLook = min(try contacts.advance(&loop, log), try mainline.advance(&loop))
@@ -57,9 +58,13 @@ enum CuratedNode {
             }
             guard nextReport <= SystemClock.now() else { continue }
             nextReport = SystemClock.now() + .milliseconds(500)
+            // Each change of the report is written to disk.
+            if usage.until <= nextReport {
+                usage = (Self.usage(of: loop), nextReport + .seconds(15))
+            }
             let before = running
             running.models = loop.node.curatedCatalog?.names ?? []
-            running.warnings = [try report(on: loop, settings)]
+            running.warnings = [try report(on: loop, usage: usage.text, settings)]
             if running != before { try directory.announce(running, holding: lock) }
         }
         try loop.leave()

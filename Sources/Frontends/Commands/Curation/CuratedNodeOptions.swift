@@ -23,15 +23,17 @@ enum CuratedNodeOptions {
         ]
 
     /// A curator must not get to use the owner's Hugging Face token or cache.
-    static var environment: [String] {
+    static var environment: [String: String] {
         let proxies = ["https_proxy", "http_proxy", "all_proxy", "no_proxy"]
         let others = [
             "HF_ENDPOINT", "HF_HUB_OFFLINE", "SSL_CERT_FILE", "SSL_CERT_DIR", "CURL_CA_BUNDLE",
             "REQUESTS_CA_BUNDLE", "LD_LIBRARY_PATH", "TZ", "JOURNAL_STREAM",
         ]
-        return (proxies + proxies.map { $0.uppercased() } + others).compactMap { name in
-            environmentValue(name).map { "\(name)=\($0)" }
+        var values = ["HF_HUB_DISABLE_IMPLICIT_TOKEN": "1"]
+        for name in proxies + proxies.map({ $0.uppercased() }) + others {
+            values[name] = environmentValue(name)
         }
+        return values
     }
 
     static func arguments(_ settings: Settings) throws -> [String] {

@@ -96,7 +96,7 @@ final class CuratedNodeSupervisor {
             let process = try ChildProcess(
                 path: ChildProcess.namedOwnPath,
                 arguments: ["node", "--data", directory.path] + arguments,
-                environment: CuratedNodeOptions.environment)
+                environment: CuratedNodeOptions.environment.map { "\($0)=\($1)" })
             child = (process, code, directory)
         } catch { fail("\(error)", at: now) }
     }

@@ -55,7 +55,12 @@ enum JoinCommand: Command {
         guard isChecked, others.isEmpty else { return 0 }
         throw CommandError(
             "No other computer of the fleet has responded yet. Check that one is on and in reach, "
-                + "and that the code has not been revoked. See bored status.", exitCode: 2)
+                + "and that the code has not been revoked. "
+                + (code.rendezvousSecret == nil
+                    ? ""
+                    : "From behind a symmetric NAT, one of them needs an open "
+                        + "port. ")
+                + "See bored status.", exitCode: 2)
     }
 
     /// The names of the fleet's other running computers, as soon as there is one.

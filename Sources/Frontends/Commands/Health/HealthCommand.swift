@@ -1,3 +1,4 @@
+import Policies
 import Circle
 import Generating
 import Identity
@@ -62,13 +63,32 @@ enum HealthCommand: Command {
                 if settings.flag("watch"), !isStill { Console.out("\n") }
             }
             guard settings.flag("watch") else {
+                let isServed =
+                    try settings.curatedSwarm == nil
+                    || isCatalogServed(report, &session, within: timeout)
                 try session.leave()
-                return report.isComplete ? 0 : 1
+                return report.isComplete && isServed ? 0 : 1
             }
             try session.wait(for: .seconds(2))
         } while !session.isInterrupted
         try session.leave()
         return 0
+    }
+
+    /// Whether some node offers each model of a curated swarm's catalog. Says so if not.
+    private static func isCatalogServed(
+        _ report: HealthReport, _ session: inout MeshSession, within time: Interval
+    ) throws -> Bool {
+        try session.wait(atMost: time) { $0.curatedCatalog != nil }
+        guard let catalog = session.loop.node.curatedCatalog else {
+            throw CommandError(
+                "No node of the swarm has sent its catalog yet. See bored status.", exitCode: 2)
+        }
+        let absent = catalog.models.map(\.manifest).filter { model in
+            !report.models.contains { $0.digest == model.digest }
+        }
+        for model in absent { Console.note("No node serves \(TerminalText.shown(model.name)).") }
+        return absent.isEmpty
     }
 
     /// The fleet member that each connected node joined as, by name or else by ID. Empty unless the

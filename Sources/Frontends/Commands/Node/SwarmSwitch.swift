@@ -11,20 +11,27 @@ import Synchronization
 final class SwarmSwitch: Sendable {
     private let directory: DataDirectory
     private let refusal: String?
+    /// Whether `--join` names a curated swarm, which leaves the fleet free to change.
+    private let isLentByOption: Bool
     private let state = Mutex<(isDue: Bool, doorbell: Doorbell?)>((false, nil))
 
     init(_ settings: Settings, in directory: DataDirectory) {
         self.directory = directory
+        isLentByOption = settings.string("lend") != nil
         let isService = directory.path == Installation.path
         // Only the installed service's group are the computer's owners.
-        let option = (["swarm", "join", "fleet"] + (isService ? [] : ["group"])).first(
-            where: settings.isSet)
+        let option =
+            (["swarm", "fleet"] + (isLentByOption ? [] : ["join"]) + (isService ? [] : ["group"]))
+            .first(
+                where: settings.isSet)
         refusal =
             isService && ServiceSwarm.isChosenByRoot
             ? "Only root can change this computer's fleet. Run the command with sudo."
-            : option.map {
-                "The local node was started with --\($0). Start it without that, and try again."
-            }
+            : option.map(Self.refusal)
+    }
+
+    private static func refusal(for option: String) -> String {
+        "The local node was started with --\(option). Start it without that, and try again."
     }
 
     var isDue: Bool { state.withLock { $0.isDue } }
@@ -39,6 +46,9 @@ final class SwarmSwitch: Sendable {
         )
         // A curated swarm is joined beside the other one, and left before it.
         guard (invitation ?? curated.invitation)?.curatedSwarm == nil else {
+            guard !isLentByOption || invitation == curated.invitation else {
+                throw CommandError(Self.refusal(for: "join"))
+            }
             return try curated.keep(invitation)
         }
         try directory.changeSwarm(to: invitation)

@@ -45,6 +45,8 @@ enum SimulateRushCommand {
             "time to form a chain: \(spread(report.chainTimes))",
             "time to complete: \(spread(report.responseTimes))",
             "time of a lookup: \(spread(report.lookupTimes))",
+            "searches for a less popular model: \(report.nicheSearches.foundCount) of "
+                + "\(report.nicheSearches.count) found all layers at the first try",
             "DHT queries per node: median \(report.queryCounts.percentile(50) ?? 0), most "
                 + "\(report.queryCounts.last ?? 0)",
             "per node: \(decimal(report.bytesPerSecond, 0)) B/s sent and received, "
@@ -68,6 +70,8 @@ enum SimulateRushCommand {
             line.add(name + "SecondsMedian", times.percentile(50)?.seconds ?? 0)
             line.add(name + "Seconds95", times.percentile(95)?.seconds ?? 0)
         }
+        line.add("nicheSearches", report.nicheSearches.count)
+        line.add("nicheSearchesFound", report.nicheSearches.foundCount)
         line.add("queriesMedian", report.queryCounts.percentile(50) ?? 0)
         line.add("queriesMost", report.queryCounts.last ?? 0)
         line.add("bytesPerNodeSecond", report.bytesPerSecond)

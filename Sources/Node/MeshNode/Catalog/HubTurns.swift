@@ -16,6 +16,8 @@ struct HubTurns: Sendable {
     /// How long peers take over after a failure of the hub. It doubles with each further one.
     private static let rests = Interval.minutes(1)...Interval.hours(1)
 
+    /// The pieces that were left to the hub.
+    var pieces: Set<Digest> = []
     private var failures = OrderedTable<Digest, (until: Instant, rest: Interval)>()
 
     func isOpen(for model: Digest, at now: Instant) -> Bool {

@@ -16,6 +16,8 @@ package struct ModelCatalog: Sendable {
     var searches = ManifestSearches()
     /// The bytes of pieces that the node stores for an import, which belong to no model yet.
     var depositedByteCount: UInt64 = 0
+    /// The bytes that may still be downloaded today, if layer placement has to respect that.
+    var downloadBudget = UInt64.max
     private var models = OrderedTable<Digest, ModelEntry>()
     /// The bytes that each discarded model has left on disk.
     private var discarded = OrderedTable<Digest, UInt64>()
@@ -62,6 +64,9 @@ package struct ModelCatalog: Sendable {
         }
         return awaited
     }
+
+    /// Whether the next download has to wait for more budget.
+    var isOverBudget: Bool { awaitedPieces.first?.piece.byteCount ?? 0 > downloadBudget }
 
     /// Whether a piece without a manifest fits in the disk quota. One that is at least partly on
     /// disk as part of a model is counted already.
@@ -429,8 +434,14 @@ extension ModelCatalog {
     /// if there is no disk quota.
     package func diskRooms(holderCount: HolderCount) -> [(model: Digest, room: DiskRoom)] {
         guard let limit = diskByteLimit, let first = models.keys.first else { return [] }
-        let evictable = evictablePieces(
-            except: LayerRange(0, 0), of: first, holderCount: holderCount)
+        let awaited = awaitedPieces.reduce(0) { $0 + $1.piece.byteCount }
+        let affordable = downloadBudget - min(downloadBudget, awaited)
+        // Eviction gains nothing if the budget can't even fill the free space.
+        let evictable =
+            affordable < limit - min(limit, downloadedByteCount)
+            ? []
+            : evictablePieces(
+                except: LayerRange(0, 0), of: first, holderCount: holderCount)
         let fixed = downloadedByteCount - evictable.reduce(0) { $0 + $1.piece.byteCount }
         return zip(models.keys, models.values).filter(\.1.isServed).map { model, entry in
             let counts = (1...entry.manifest.manifest.layerCount).map { index in
@@ -439,8 +450,27 @@ extension ModelCatalog {
                     && !evictable.contains { $0.model == model && $0.index == index }
                 return isFixed ? 0 : entry.piece(index).byteCount
             }
-            return (model, DiskRoom(byteCount: limit - min(limit, fixed), layerByteCounts: counts))
+            let room = min(limit - min(limit, fixed), affordable)
+            return (model, DiskRoom(byteCount: room, layerByteCounts: counts))
         }
+    }
+
+    /// Deletes a model's last layers, whoever else has them, until its embedding and output head
+    /// fit in the disk quota. Returns nil if they wouldn't. The caller must release the layers.
+    mutating func evictLayers(forEndsOf model: Digest) -> [CatalogEvent]? {
+        guard let limit = diskByteLimit, let entry = models[model], entry.work == .none else {
+            return nil
+        }
+        var (victims, byteCount) = ([Victim](), downloadedByteCount + entry.piece(0).byteCount)
+        for index in entry.pieces.indices.reversed() where byteCount > limit {
+            let piece = entry.piece(index)
+            guard entry.pieces[index] == .complete, places(of: piece.root).count == 1 else {
+                continue
+            }
+            victims.append(Victim(model: model, index: index, piece: piece, holderCount: 0))
+            byteCount -= piece.byteCount
+        }
+        return byteCount <= limit ? evict(victims) : nil
     }
 
     /// The pieces to evict so that the missing pieces of `layers` fit in the disk quota, or nil if
@@ -516,27 +546,30 @@ extension ModelCatalog {
     ///
     /// A change in what the node holds is always published. Otherwise, if the swarm has more
     /// holders than one DHT key can list, a different random subset of them publishes each time.
+    /// Only their records must reach the keys.
+    ///
+    /// - Parameter mayBeRare: Whether the node publishes in any case, because its neighborhood may
+    ///   have all the holders.
     package mutating func advertise(
-        _ model: Digest, expectedHolderCount: Int, random: inout SeededRandom
-    ) -> (sequence: UInt64, topics: [NodeID])? {
+        _ model: Digest, expectedHolderCount: Int, mayBeRare: Bool = false,
+        random: inout SeededRandom
+    ) -> (sequence: UInt64, topics: [NodeID], isOptional: Bool)? {
         guard let entry = models[model] else { return nil }
         let holding = entry.holding
         let hasChanged = entry.advertised.map { $0 != holding } ?? false
-        guard
-            hasChanged
-                || random.below(max(expectedHolderCount, 1)) < NodeSettings.advertisersPerLayer
-        else { return nil }
+        let isDrawn = random.below(max(expectedHolderCount, 1)) < NodeSettings.advertisersPerLayer
+        guard isDrawn || hasChanged || mayBeRare else { return nil }
         adSequence += 1
         var topics = Topic.layers(of: holding)
         // A search by digest looks under the first block.
         let first = Topic.layers(of: model, block: 0)
-        if holding.hasAllPieces, expectedHolderCount <= 1, !topics.contains(first) {
+        if holding.hasAllPieces, mayBeRare || expectedHolderCount <= 1, !topics.contains(first) {
             topics.append(first)
         }
         // Publishing under the previous topics too overwrites the stale records there.
         let stale = entry.adTopics.filter { !topics.contains($0) }
         models.update(model) { ($0.adTopics, $0.advertised) = (topics, holding) }
-        return (adSequence, topics + stale + [Topic.name(entry.name)])
+        return (adSequence, topics + stale + [Topic.name(entry.name)], !isDrawn)
     }
 
     /// Writes the models' layers, demand, memory use and speed into the state that a node gossips.

@@ -106,6 +106,11 @@ package struct RoutedRequest: Sendable {
     /// Whether the request has lost so many stages since its last completed step that it must fail.
     var hasLostTooMany: Bool { lossCount > Limits.repairCount }
 
+    /// Whether the request keeps losing its replacement stages, and has outlasted its timeout.
+    func isThrashing(at now: Instant) -> Bool {
+        lossCount >= NodeSettings.thrashingLossCount && patienceEnd <= now
+    }
+
     /// Returns a copy of a request with a new timeout for finding stages, which starts now.
     func waiting(_ patience: Interval, at now: Instant) -> RoutedRequest {
         var request = self
