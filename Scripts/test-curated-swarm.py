@@ -149,12 +149,14 @@ def check_sources(swarm: Swarm) -> None:
         done = lab.run(machine, *QUESTION[:-1], "--join", "curated", "--wait", "60", "--data", lab.data(machine))
         return done.stderr if done.returncode == 0 else ""
 
-    check("a user gets the embedding from the hub, and keeps no download", "from Hugging Face" in ask("v2")
+    notices = ask("v2")
+    check("a user gets the embedding from the hub, and keeps no download",
+          "from Hugging Face" in notices and "peers will be asked" not in notices
           and not list(Path(lab.data("v2")).glob("curated-clients/*/downloads/**/*.safetensors*")))
     lab.shell("hub", "nft 'add table ip wall; add chain ip wall in { type filter hook input priority 0; };"
               " add rule ip wall in tcp dport 81 drop'")
     lab.environment["HF_ENDPOINT"] = f"http://{lab.public_ipv4('hub')}:81"
-    check("or from peers, if a firewall drops the hub's packets", ask("curator"))
+    check("or from peers, if a firewall drops the hub's packets", "peers will be asked" in ask("curator"))
     lab.environment["HF_ENDPOINT"] = hub
 
 

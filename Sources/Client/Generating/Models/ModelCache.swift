@@ -1,10 +1,10 @@
-import Policies
 import Chats
 import Circle
 import Mailboxes
 import MeshNode
 import MeshSession
 import Platform
+import Policies
 import Primitives
 import Runtime
 import Store

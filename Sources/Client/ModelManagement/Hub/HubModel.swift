@@ -1,6 +1,6 @@
-import Glibc
 import Checkpoints
 import Downloads
+import Glibc
 import Platform
 import Policies
 import Primitives

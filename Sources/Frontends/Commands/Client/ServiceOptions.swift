@@ -65,7 +65,9 @@ enum ServiceOptions {
         if settings.curatedSwarm != nil {
             let hub = try HubFetcher(
                 into: settings.dataDirectory(), environment: CuratedNodeOptions.environment)
-            answering.session.tendHub = { _ = hub.advance(&$0) }
+            answering.session.tendHub = { [warn = session.loop.warn] loop in
+                if let failure = hub.advance(&loop) { warn(failure) }
+            }
         }
         answering.modelName = try settings.string("model").map {
             try settings.nameOfModel(pulledElsewhere: $0)

@@ -1,4 +1,3 @@
-import Policies
 import Circle
 import Generating
 import Identity
@@ -6,6 +5,7 @@ import JSON
 import MeshNode
 import MeshSession
 import Platform
+import Policies
 import Primitives
 import Runtime
 import Store

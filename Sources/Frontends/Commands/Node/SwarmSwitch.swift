@@ -20,14 +20,12 @@ final class SwarmSwitch: Sendable {
         isLentByOption = settings.string("lend") != nil
         let isService = directory.path == Installation.path
         // Only the installed service's group are the computer's owners.
-        let option =
-            (["swarm", "fleet"] + (isLentByOption ? [] : ["join"]) + (isService ? [] : ["group"]))
-            .first(
-                where: settings.isSet)
+        let options =
+            ["swarm", "fleet"] + (isLentByOption ? [] : ["join"]) + (isService ? [] : ["group"])
         refusal =
             isService && ServiceSwarm.isChosenByRoot
             ? "Only root can change this computer's fleet. Run the command with sudo."
-            : option.map(Self.refusal)
+            : options.first(where: settings.isSet).map(Self.refusal)
     }
 
     private static func refusal(for option: String) -> String {
