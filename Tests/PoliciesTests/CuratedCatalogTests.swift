@@ -43,7 +43,8 @@ struct CuratedCatalogTests {
         for word in ["owner/repo-gguf", "hf.co/Owner/Repo-GGUF:Q4_K_M", catalog.models[0].source] {
             #expect(catalog.model(meantBy: word) == catalog.models[0])
         }
-        for word in ["", "owner/other", "Owner/Repo-GGUF:Q8_0"] {
+        catalog.models[0].source = "Owner/Repo-GGUF@0123abc:repo-BF16.gguf"
+        for word in ["", "Owner/Repo-GGUF:F16", "owner/other", "Owner/Repo-GGUF:Q8_0"] {
             #expect(catalog.model(meantBy: word) == nil)
         }
     }

@@ -60,7 +60,10 @@ public struct CuratedCatalog: Hashable, Sendable {
         func isTagged(_ model: Model) -> Bool {
             let source = model.source.lowercased()
             return parts.first.flatMap(ModelName.origin) == model.origin
-                && parts.dropFirst().allSatisfy { source.contains($0) }
+                && parts.dropFirst().allSatisfy { tag in
+                    // F16 must not match BF16.
+                    "@:.-_/".contains { source.contains("\($0)\(tag)") }
+                }
         }
         return ModelName.find(word, among: models, by: \.manifest.name, origin: \.origin).first
             ?? models.first(where: isTagged)
