@@ -173,7 +173,7 @@ extension AnswerLoop {
             let checkers = session.loop.node.checkers(of: step.request).filter {
                 $0 != request.localNode
             }
-            if !checkers.isEmpty { session.announce(checkers, asReadersOf: "prompt's check") }
+            session.announce(checkers, asReadersOf: "prompt's check")
         default: break
         }
     }

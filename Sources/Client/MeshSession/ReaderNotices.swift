@@ -18,6 +18,8 @@ struct ReaderNotices {
         known = directory?.announcedNodes() ?? []
     }
 
+    func needsNotice(_ node: NodeID) -> Bool { directory != nil && !known.contains(node) }
+
     /// Names those of a chain's other computers that have not computed for this user before.
     ///
     /// - Parameters:
@@ -27,7 +29,7 @@ struct ReaderNotices {
         _ nodes: [NodeID], as subject: String, _ labels: NodeNames,
         savingOn disk: WorkerThread
     ) {
-        let new = nodes.filter { !known.contains($0) }
+        let new = nodes.filter(needsNotice)
         guard let directory, !new.isEmpty else { return }
         known = (known + new).suffix(Limits.announcedNodeCount)
         let names = new.map(labels.label).joined(separator: ", ")

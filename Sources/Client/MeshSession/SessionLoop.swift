@@ -67,8 +67,10 @@ public struct SessionLoop: ~Copyable {
     /// - Parameter subject: What the nodes get to see, such as `prompt`.
     public mutating func announce(_ nodes: [NodeID], asReadersOf subject: String) {
         let trusted = settings.loop.node.trust.trusted
-        readers.announce(
-            nodes.filter { !trusted.contains($0) }, as: subject, loop.node.names, savingOn: reader)
+        let new = nodes.filter { !trusted.contains($0) && readers.needsNotice($0) }
+        // This runs for every token, and the names take a pass over all node states.
+        guard !new.isEmpty else { return }
+        readers.announce(new, as: subject, loop.node.names, savingOn: reader)
     }
 
     /// Cancels all tasks, leaves the mesh and, unless the process is about to exit, stops the
