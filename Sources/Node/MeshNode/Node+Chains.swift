@@ -63,11 +63,13 @@ extension Node {
         }
     }
 
-    /// Asks for node states if a client knows a stage only from a provider record. Those outlast
-    /// its states, and may lack the holders that could check the request.
+    /// Asks for node states if a client knows an untrusted stage only from a provider record. Those
+    /// outlast its states, and may lack the holders that could check the request.
     private mutating func renewStates(for stages: [StageAssignment], at now: Instant) {
-        guard let stage = stages.first(where: { $0.node != id && gossip.known[$0.node] == nil })
-        else { return }
+        let stage = stages.first {
+            $0.node != id && gossip.known[$0.node] == nil && isStranger($0.node)
+        }
+        guard let stage else { return }
         askStates(at: now)
         // Only this reply is sure to be about as quick as the stage's acceptance.
         if !sessions.establishedPeers.prefix(NodeSettings.stateAskCount).contains(stage.node) {

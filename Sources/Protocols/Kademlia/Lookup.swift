@@ -224,9 +224,10 @@ extension KademliaCore {
             lookup.add(entry.freshest, hopCount: 1)
         }
         // Cached nodes may be closer than any in the table, but would skip the way to a topic.
-        for record in cache.closest(to: target, count: limit, unfailedSince: recently)
-        where !mayStopShort {
-            lookup.add(record, hopCount: 1)
+        if !mayStopShort || lookup.candidates.count < limit {
+            for record in cache.closest(to: target, count: limit, unfailedSince: recently) {
+                lookup.add(record, hopCount: 1)
+            }
         }
         if lookup.candidates.count < Limits.lookupSeedMinimum {
             // With so few candidates, also try nodes that failed recently.
