@@ -61,6 +61,7 @@ public enum GossipEvent: Hashable, Sendable {
     case stateChanged(NodeID)
     case stateGone(NodeID)
     case neighborUp(NodeID)
+    /// A link was lost, as opposed to replaced by a better one.
     case neighborDown(NodeID)
     case statesAnswered(from: NodeID, count: Int)
 }

@@ -498,7 +498,7 @@ extension GossipCore {
         guard view.isLink(peer) else { return }
         detector.unwatch(peer)
         states.linkEnded(with: peer)
-        context.emit(.neighborDown(peer))
+        if !isAgreed { context.emit(.neighborDown(peer)) }
         view.removeLink(to: peer, isAgreed: isAgreed, at: now, &context)
         if !isAgreed { stir(at: now) }
     }
