@@ -83,6 +83,7 @@ struct AnthropicWriter: AnswerWriter {
         let last = Self.event("message_delta") { line in
             var delta = JSONLine()
             addStopReason(to: &delta)
+            line.markIfUnverified([end])
             line.add("delta", delta)
             line.add("usage", usage)
         }
@@ -179,6 +180,7 @@ struct AnthropicWriter: AnswerWriter {
         line.add("model", model)
         line.add("content", content)
         addStopReason(to: &line)
+        line.markIfUnverified([end])
         line.add("usage", usage)
         return line
     }

@@ -190,6 +190,7 @@ struct OllamaWriter: AnswerWriter {
         let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000)
         let answer = max(1, Int(end.decodeMicroseconds) * 1_000)
         line.add("done_reason", end.reason == .length ? "length" : "stop")
+        line.markIfUnverified([end])
         line.add("total_duration", prompt + answer)
         line.add("load_duration", 0)
         line.add("prompt_eval_count", promptTokenCount)

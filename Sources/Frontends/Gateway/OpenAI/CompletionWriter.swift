@@ -79,9 +79,9 @@ struct CompletionWriter: AnswerWriter {
 
     mutating func finish() -> String {
         guard !isStream else { return body.end }
-        return body.whole(
-            answers.indices.map { choice($0, reason: reason(of: $0)) }
-        ).text
+        var line = body.whole(answers.indices.map { choice($0, reason: reason(of: $0)) })
+        line.markIfUnverified(answers.map(\.end))
+        return line.text
     }
 
     /// The prompt's text, or nil if the prompt was sent as token IDs.
@@ -104,7 +104,9 @@ struct CompletionWriter: AnswerWriter {
             answers[answer].text = ""
             answers[answer].likelihoods.removeAll()
         }
-        return body.chunk(choice(answer, reason: reason))
+        return body.chunk(choice(answer, reason: reason)) {
+            $0.markIfUnverified([answers[answer].end])
+        }
     }
 
     private func choice(_ answer: Int, reason: String?) -> JSONLine {

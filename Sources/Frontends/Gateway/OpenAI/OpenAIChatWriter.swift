@@ -149,10 +149,10 @@ struct OpenAIChatWriter: AnswerWriter {
         let wasRepaired = answers[answer].wasRepaired
         let computers = answers[answer].end?.computers ?? []
         let drafts = answers[answer].end?.drafts
-        let isUnverified = answers[answer].end?.isUnverified == true
+        let end = answers[answer].end
         return chunk(answer, JSONLine(), reason: reason(of: answers[answer])) { line in
             if wasRepaired { line.add("mended", true) }
-            if isUnverified { line.add("unverified", true) }
+            line.markIfUnverified([end])
             if !computers.isEmpty { line.add("computed_by", computers) }
             if let drafts { line.add("speculation", drafts.object) }
         }
@@ -198,9 +198,7 @@ struct OpenAIChatWriter: AnswerWriter {
         var line = body.whole(choices)
         if let seed { line.add("seed", raw: "\(seed)") }
         if answers.contains(where: \.wasRepaired) { line.add("mended", true) }
-        if answers.contains(where: { $0.end?.isUnverified == true }) {
-            line.add("unverified", true)
-        }
+        line.markIfUnverified(answers.map(\.end))
         return line.text
     }
 
