@@ -35,8 +35,10 @@ extension CuratedNode {
         if let port = try settings.address("listen")?.port, ![0, loop.address.port].contains(port) {
             remedy += " UDP port \(port) was taken, so it uses \(loop.address.port)."
         }
-        if loop.node.knownStates.isEmpty, loop.node.presence == .idle {
-            remedy += " If this computer was cloned, run bored leave and bored join for a new key."
+        if loop.node.record.isHidden {
+            remedy +=
+                " It is behind NAT or a firewall: opening UDP port \(loop.address.port) "
+                + "would help others reach it."
         }
         let others = counted(loop.node.knownStates.count, "other node")
         return .init(subject, "\(activity(of: loop, catalog)); \(others) in sight.", remedy)

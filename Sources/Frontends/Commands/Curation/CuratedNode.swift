@@ -22,8 +22,10 @@ enum CuratedNode {
         _ = nice(10)
         let directory = try settings.dataDirectory()
         let lock = try directory.lock()
-        let (keys, store) = (try directory.keys(), ModelStore(in: directory))
+        let (keys, isCopy) = try directory.unsharedKeys()
+        let store = ModelStore(in: directory)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
+        if isCopy { log.write("key", "this data directory is a copy, so it has a new key") }
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         try directory.noteSequence(first)
         var given = try NodeCommand.loopSettings(

@@ -159,7 +159,7 @@ extension HealthReport {
             let sentence =
                 "Behind NAT or a firewall: \(hiddenCount) of these nodes. Peers connect to them "
                 + "through a relay first. Run bored presence on such a node for the cause and "
-                + "a fix."
+                + "a fix, or bored status in a curated swarm."
             lines += [""] + TextLines.wrap(sentence, width: width, indent: 0)
         }
         for model in models {
