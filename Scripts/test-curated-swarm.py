@@ -10,6 +10,8 @@ Otherwise three serve the 135M model. Needs what network-setups.py needs; the ex
 
 import json
 import os
+import re
+import shutil
 import signal
 import sys
 import time
@@ -160,11 +162,56 @@ def check_sources(swarm: Swarm) -> None:
     lab.environment["HF_ENDPOINT"] = hub
 
 
+def check_visitor(swarm: Swarm) -> None:
+    """A user with no node in the swarm finds it by a DNS name, and has a poor link to the hub."""
+    lab = swarm.lab
+    hosts = lab.hosts_files["home2"] = lab.hosts_files["curator"] = lab.directory / "hosts"
+    hosts.write_text(f"{lab.public_ipv4('curator')} swarm.test\n")
+    code = command(lab, "curator", "curate", "--address", "Swarm.test.:7778")
+    wait_for("the curator's node to restart", lambda: lab.log("curator").count("curated   listening") > 1)
+    swarm.await_coverage()
+    words = [str(lab.bored), *QUESTION[:-1], "--join", code, "--wait", "60", "--data", lab.data("visitor")]
+
+    def progress() -> list[float]:
+        return [float(size) for size in re.findall(r"([\d.]+) MiB of", lab.log("visitor"))]
+
+    lab.shell("hub", "tc qdisc replace dev eth0 root tbf rate 20mbit burst 100k latency 100ms")
+    process = lab.spawn("home2", "visitor", words)
+    wait_for("the download's progress", lambda: max(progress(), default=0) > 20, 120)
+    process.send_signal(signal.SIGINT)
+    process.wait()
+    lab.shell("hub", "tc qdisc change dev eth0 root tbf rate 10mbit burst 100k latency 100ms")
+    process = lab.spawn("home2", "visitor", words)
+    wait_for("the next download's progress", progress, 120)
+    # Up to 2 s of data were not saved. A new download would have at most 6 MiB by now.
+    check("an interrupted download resumes", progress()[0] > 9)
+    lab.shell("hub", "nft 'add rule ip wall in ip protocol tcp drop'")
+    check("peers take over from a hub that stalls",
+          process.wait(150) == 0 and "The hub does not respond" in lab.log("visitor")
+          and not list(Path(lab.data("visitor")).glob("**/*.safetensors")))
+    lab.shell("hub", "nft delete table ip wall; tc qdisc del dev eth0 root")
+
+
+def check_clone(swarm: Swarm) -> None:
+    lab = swarm.lab
+    shutil.copy(Path(lab.data("home"), "curated"), lab.data("hub"))
+    swarm.folder("hub").mkdir()
+    for name in ("key", "key-origin", "joined"):
+        shutil.copy(swarm.folder("home") / name, swarm.folder("hub"))
+    swarm.start("hub", "--curated-memory", "1M")
+    wait_for("the copy to start", (swarm.folder("hub") / "node.json").exists)
+    ids = {swarm.node(machine)["id"] for machine in ("home", "hub")}
+    wait_for("both to be seen", lambda: ids <= {node["id"] for node in swarm.health()["nodes"]}, 120)
+    check("a copy of a node joins beside the original", len(ids) == 2 and "is a copy" in lab.log("hub"))
+    command(lab, "hub", "leave")
+
+
 def check_api(swarm: Swarm, repository: str, name: str) -> None:
     lab = swarm.lab
     words = ["serve", "--join", "curated", "--listen", "127.0.0.1:7780", "--data", lab.data("v2")]
     lab.spawn("v2", "api", [str(lab.bored), *words])
-    fetch = f"curl -sf http://127.0.0.1:7780/v1/models/{repository} || true"
+    commit = json.loads((hub_mirror.CACHE / repository / "listing").read_text())["sha"][:7]
+    fetch = f"curl -sf http://127.0.0.1:7780/v1/models/{repository}@{commit} || true"
     wait_for("the API to know the model by its repository", lambda: name in lab.shell("v2", fetch))
 
 
@@ -225,6 +272,8 @@ def run(lab: Lab, is_full: bool) -> None:
     check_sources(swarm)
     check_api(swarm, repository, name)
     check_household(swarm, name)
+    check_visitor(swarm)
+    check_clone(swarm)
     if is_full:
         check_liars(swarm, expected)
         check_new_catalog(swarm)

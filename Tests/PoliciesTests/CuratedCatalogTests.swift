@@ -37,6 +37,13 @@ struct CuratedCatalogTests {
         #expect(try Array(code.text.utf8) == vector("inviteCode"))
     }
 
+    @Test(arguments: ["inviteCodeWithHosts", "inviteCodeWithIgnoredHosts"])
+    func `a code has up to two DNS names`(name: String) throws {
+        let code = try Invitation(in: String(decoding: vector(name), as: UTF8.self))
+        #expect(code.peers == ["swarm.example.org:7778", "xn--bcher-kva.example:443"])
+        #expect(try Array(code.text.utf8) == vector("inviteCodeWithHosts"))
+    }
+
     @Test func `a model is found by its repository, as bored pull takes it`() throws {
         var catalog = try CuratedCatalog(in: SignedPolicy(decoding: vector("policy")))
         catalog.models[0].source = "Owner/Repo-GGUF@0123abc:repo-Q4_K_M.gguf"

@@ -13,11 +13,14 @@ CURATOR = Ed25519PrivateKey.from_private_bytes(bytes([1]) * 32)
 KEY = CURATOR.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
 WIRE = json.loads(Path(__file__).with_name("wire.json").read_text())
 MODEL = bytes.fromhex(WIRE["signedManifest"]) + blob(b"owner/repository@0123abc")
+HOSTS = b"swarm.example.org:7778", b"xn--bcher-kva.example:443"
+NO_HOSTS = b"localhost:1", b"a.org", b"a.org:0", b"a..org:1", b"127.1:1", b"A.org:1", b"\x1b.org:1"
 BODY = u64(7) + b"\x00" + blob(bytes([0, 2, 1]) + varint(1) + MODEL)
 
 
-def code(fields):
-    data = b"\x01" + blob(b"\x03" + blob(KEY) + fields + b"\x0b" + blob(b""))
+def code(fields, *hosts):
+    names = b"".join(b"\x0c" + blob(host) for host in hosts)
+    data = b"\x01" + blob(b"\x03" + blob(KEY) + fields + b"\x0b" + blob(b"") + names)
     return b"bored" + base64.b32encode(data + blake(data, "bored token")[:4]).rstrip(b"=").lower()
 
 
@@ -25,6 +28,8 @@ VECTORS = {
     "swarm": b"curated:" + KEY.hex().encode(),
     "inviteCode": code(b""),
     "inviteCodeWithCircleSecret": code(b"\x06" + blob(bytes(16))),
+    "inviteCodeWithHosts": code(b"", *HOSTS),
+    "inviteCodeWithIgnoredHosts": code(b"", *NO_HOSTS, *HOSTS, b"third.example.org:7778"),
     "policy": BODY + CURATOR.sign(blake(b"bored policy" + BODY, "bored signature")),
 }
 text = json.dumps({name: value.hex() for name, value in VECTORS.items()}, indent=1)

@@ -579,13 +579,14 @@ extension AnswerSettings {
     /// the named model and its tokenizer is in the store.
     fileprivate func described(_ model: ModelTraits, if name: String) -> ModelTraits {
         let store = session.store
-        guard !ModelName.find(name, among: [model], by: \.name, origin: \.origin).isEmpty,
+        guard [model].model(meantBy: name) != nil,
             let stored = store.models(matching: model.digest).first(where: { $0.isComplete[0] }),
             let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: store)
         else { return model }
         let template = chatTemplates.source(for: stored.manifest, in: store) ?? tokens.chatTemplate
         var traits = ModelTraits(stored.manifest, chatTemplate: template)
         (traits.origin, traits.usableContextLength) = (model.origin, model.usableContextLength)
+        traits.aliases = model.aliases
         traits.advisedSampling = SamplingOverrides(
             store.advisedSampling(of: stored.manifest.digest))
         return traits

@@ -23,6 +23,12 @@ extension Node {
         return nil
     }
 
+    /// The fraction of `hubOrder` that has been downloaded, as the driver reports it.
+    public var hubProgress: Double {
+        get { hub.progress }
+        set { hub.progress = newValue }
+    }
+
     /// Whether a piece has been left to a hub.
     public func awaitsHub(for piece: PieceEntry) -> Bool { hub.pieces.contains(piece.root) }
 
@@ -31,6 +37,7 @@ extension Node {
         _ order: HubOrder, isStored: Bool, at now: Instant, into outbox: inout Outbox
     ) {
         let model = order.model.manifest.digest
+        hub.progress = 0
         if isStored {
             hub.forget(model)
             hub.pieces.remove(order.piece.root)
@@ -50,7 +57,7 @@ extension Node {
 
     /// Leaves a piece to the hub if it is the hub's turn, and returns whether it did.
     mutating func leavesToHub(_ piece: PieceEntry, of model: Digest, at now: Instant) -> Bool {
-        // A hub's download can't be resumed, so a client uses it only for what it must wait for.
+        // Orders run one at a time, so a client uses the hub only for what it must wait for.
         guard let listed = curatedCatalog?[model],
             !isTransient || (settings.usesHubAsClient && piece == listed.manifest.pieces[0]),
             hub.isOpen(for: model, at: now),

@@ -115,7 +115,8 @@ extension Node {
     /// The number of chunks of a model piece left to download, or nil if the piece is not being
     /// downloaded.
     public func missingChunkCount(ofPiece piece: PieceEntry) -> Int? {
-        pieceCore.missingChunkCount(of: piece.root)
+        guard hubOrder?.piece == piece else { return pieceCore.missingChunkCount(of: piece.root) }
+        return Int((Double(piece.chunkCount) * (1 - hub.progress)).rounded(.up))
     }
 
     /// Whether a model piece has yet to be downloaded, either for layers that the node chose to

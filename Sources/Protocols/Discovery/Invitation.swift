@@ -30,15 +30,20 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///         9  nothing; the fleet is one household's
 ///        10  the fleet's rendezvous secret
 ///        11  nothing; the key in field 3 is a curator's, and anyone may join
+///        12  a curated swarm's node as `host:port`, in ASCII
 ///         unknown kinds are skipped
 ///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
     public static let publicSwarm = "public"
+    /// The most host names in a code. Two of any length fit beside 16 addresses.
+    public static let hostLimit = 2
 
     public var swarm: String
     /// The addresses in an invite code at which to dial the inviting node, the most likely to work
     /// first.
     public var addresses: [PeerAddress]
+    /// A curated swarm's nodes that have a DNS name, as `host:port`.
+    public var hosts: [String] = []
     /// The membership certificate that an invite code gives its recipient, if the swarm is a
     /// private fleet.
     public var certificate: Certificate?
@@ -73,6 +78,25 @@ public struct Invitation: Hashable, Sendable {
         self.addresses = addresses
     }
 
+    /// The code's host names and addresses, as `--peer` takes them.
+    public var peers: [String] { hosts + addresses.map(\.description) }
+
+    /// Whether a text is a fully qualified DNS name in lowercase, followed by a port.
+    public static func isHost(_ text: String) -> Bool {
+        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+        guard parts.count == 2, parts[0].utf8.count <= 253, let port = UInt16(parts[1]), port > 0,
+            parts[1] == String(port)
+        else { return false }
+        let labels = parts[0].split(separator: ".", omittingEmptySubsequences: false)
+        return labels.count > 1 && labels.last?.first?.isLetter == true
+            && labels.allSatisfy { label in
+                (1...63).contains(label.count)
+                    && label.allSatisfy {
+                        $0.isASCII && ($0.isLowercase || $0.isNumber || $0 == "-")
+                    }
+            }
+    }
+
     private static let prefix = Array("bored".utf8)
     private static let version: UInt8 = 1
     private static let checksumByteCount = 4
@@ -90,6 +114,7 @@ public struct Invitation: Hashable, Sendable {
         case home = 9
         case rendezvous = 10
         case curated = 11
+        case host = 12
     }
 
     // MARK: writing
@@ -107,6 +132,10 @@ public struct Invitation: Hashable, Sendable {
         for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
             fields.writeBlob(bytes)
+        }
+        for host in hosts {
+            fields.write(Field.host.rawValue)
+            fields.writeString(host)
         }
         if swarm != Self.publicSwarm, fleet == nil {
             fields.write(Field.swarm.rawValue)
@@ -184,7 +213,7 @@ public struct Invitation: Hashable, Sendable {
     private init(fields: ByteReader) throws(WireError) {
         var reader = fields
         self.init(swarm: Self.publicSwarm, addresses: [])
-        var isCurated = false
+        var (isCurated, names) = (false, [String]())
         while !reader.isAtEnd {
             let kind = try reader.readUInt8()
             let bytes = try reader.readBlob(limit: Limits.invitationByteCount)
@@ -220,6 +249,7 @@ public struct Invitation: Hashable, Sendable {
             case .home: isHome = true
             case .rendezvous: rendezvousSecret = try RendezvousSecret(decoding: bytes)
             case .curated: isCurated = true
+            case .host: names.append(String(decoding: bytes, as: UTF8.self))
             case nil: continue
             }
         }
@@ -227,8 +257,10 @@ public struct Invitation: Hashable, Sendable {
             guard let key = Fleet(swarm: swarm)?.key else { throw .invalid }
             swarm = CuratedSwarm(curator: key).name
         }
+        guard curatedSwarm != nil else { return }
         // A stranger's code must not make anyone a member of a circle.
-        if curatedSwarm != nil { self = Invitation(swarm: swarm, addresses: addresses) }
+        self = Invitation(swarm: swarm, addresses: addresses)
+        hosts = Array(names.filter(Self.isHost).prefix(Self.hostLimit))
     }
 }
 

@@ -16,6 +16,21 @@ public struct CuratedCatalog: Hashable, Sendable {
         public var manifest: ModelManifest { signed.manifest }
         /// The repository without its commit.
         public var origin: String { ModelName.origin(String(source.prefix { $0 != "@" })) ?? "" }
+
+        /// The repository with its commit, its file or a tag from the file's name, in lowercase.
+        public var aliases: [String] {
+            let pin = source.lowercased().drop { $0 != "@" }
+            let (commit, file) = (pin.prefix { $0 != ":" }, pin.drop { $0 != ":" }.dropFirst())
+            let words = file.split { ".-_/".contains($0) }
+            // A tag has up to four words, as in UD-Q4_K_XL.
+            let tags = words.indices.flatMap { first in
+                words[first...].prefix(4).map { ":" + file[words[first].startIndex..<$0.endIndex] }
+            }
+            let endings = file.isEmpty ? [""] : ["", ":\(file)"] + tags.map { String($0) }
+            return ["", commit, commit.prefix(8)].flatMap { [origin] revision in
+                endings.map { "\(origin)\(revision)\($0)" }
+            }
+        }
     }
 
     private static let sourceByteLimit = 1_024
@@ -56,17 +71,10 @@ public struct CuratedCatalog: Hashable, Sendable {
 
     /// The model that a word means: its name, its digest, or its repository with any tag.
     public func model(meantBy word: String) -> Model? {
-        let parts = word.lowercased().split { $0 == ":" || $0 == "@" }.map(String.init)
-        func isTagged(_ model: Model) -> Bool {
-            let source = model.source.lowercased()
-            return parts.first.flatMap(ModelName.origin) == model.origin
-                && parts.dropFirst().allSatisfy { tag in
-                    // F16 must not match BF16.
-                    "@:.-_/".contains { source.contains("\($0)\(tag)") }
-                }
-        }
-        return ModelName.find(word, among: models, by: \.manifest.name, origin: \.origin).first
-            ?? models.first(where: isTagged)
+        ModelName.find(word, among: models, by: \.manifest.name, origin: \.origin).first
+            ?? models.first {
+                $0.aliases.contains(ModelName.origin(word) ?? "") || $0.source == word
+            }
             ?? models.first {
                 word.count >= 8 && "\($0.manifest.digest)".hasPrefix(word.lowercased())
             }

@@ -300,7 +300,7 @@ struct ModelCache {
     ) -> [(ClientRequestID, Outcome)] {
         var search = search
         loop.take(step, of: search)
-        search.noteSource(loop.node)
+        search.noteSource(loop.node, at: SystemClock.now())
         entries[name]?.state = .searching(search)
         switch step {
         case .open: open(name)
@@ -473,6 +473,7 @@ extension Node {
             let room = CacheRoom(of: line.digest, knownTo: self)
             var traits = ModelTraits(manifest, format: format) { _ in room }
             traits.origin = curatedCatalog?[manifest.digest]?.origin ?? ""
+            traits.aliases = curatedCatalog?[manifest.digest]?.aliases ?? []
             return traits
         }
     }

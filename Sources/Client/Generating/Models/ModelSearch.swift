@@ -106,7 +106,7 @@ public struct ModelSearch: Sendable {
     /// The model being downloaded and its progress, if a download is active.
     public var fetched: (model: ModelManifest, summary: String)? {
         guard case .fetching(let model, let progress) = state else { return nil }
-        return (model, isFromHub ? FailureText.size(model.pieces[0].byteCount) : progress.summary)
+        return (model, progress.summary)
     }
 
     /// Names the parts of a model that are being downloaded, for messages to the user.
@@ -117,9 +117,13 @@ public struct ModelSearch: Sendable {
 
     var source: String { isFromHub ? "Hugging Face" : "peers" }
 
-    mutating func noteSource(_ node: borrowing Node) {
+    mutating func noteSource(_ node: borrowing Node, at now: Instant) {
         guard case .fetching(let model, _) = state else { return }
-        isFromHub = node.awaitsHub(for: model.pieces[0])
+        let wasFromHub = exchange(&isFromHub, with: node.awaitsHub(for: model.pieces[0]))
+        guard wasFromHub, !isFromHub else { return }
+        // Peers start from the first byte, and get their full time.
+        let pieces = awaitedPieces.map { model.pieces[$0] }
+        state = .fetching(model, FetchProgress(pieces, timeout: timeouts.part, at: now))
     }
 
     /// Restarts the timeouts of a search for a model, because a request is now waiting for that
@@ -189,15 +193,10 @@ public struct ModelSearch: Sendable {
             // A peer that knows the name may still appear.
             deadline = wantedAt + timeouts.peer
             return deadline <= now ? .fail(.noPeers) : .wait
-        case .fetching(let model, _) where isFromHub:
-            // If the hub fails, peers get their full time.
-            let progress = FetchProgress([model.pieces[0]], timeout: timeouts.part, at: now)
-            (state, deadline) = (.fetching(model, progress), now + .milliseconds(500))
-            return .wait
         case .fetching(let model, var progress):
             let line = progress.note(missingChunkCount: missingPartCount, at: now)
             state = .fetching(model, progress)
-            deadline = progress.deadline
+            deadline = isFromHub ? now + .milliseconds(500) : progress.deadline
             if let line { return .report(line) }
             guard deadline <= now else { return .wait }
             return .fail(.stalled(model: model.name, summary: progress.summary))
@@ -241,7 +240,7 @@ extension NodeLoop {
     /// Gives a model search the node's peer count and download progress, and returns its next
     /// action.
     func look(after search: inout ModelSearch) -> ModelSearch.Step {
-        search.noteSource(node)
+        search.noteSource(node, at: SystemClock.now())
         let parts = search.fetched.map { model, _ in
             search.awaitedPieces.map { model.pieces[$0] }
                 .reduce(0) { $0 + (node.missingChunkCount(ofPiece: $1) ?? $1.chunkCount) }

@@ -1,3 +1,4 @@
+import Downloads
 import Identity
 import Mailboxes
 import MeshNode
@@ -15,13 +16,19 @@ public final class HubFetcher: Sendable {
         var wanted: HubOrder?
         var result: (order: HubOrder, failure: String?)?
         var unchargedByteCount = 0
-        /// When the wanted order fails, unless the hub has responded.
+        var isClient = false
+        /// The fraction of the wanted piece that has arrived.
+        var progress = 0.0
+        /// When a client's order times out.
         var deadline = Instant.never
+        var hasTimedOut = false
         var doorbell: Doorbell?
     }
 
     /// How long a user waits for the hub's first response. A firewall may never send one.
-    private static let clientPatience = Interval.seconds(8)
+    private static let responseTimeout = Interval.seconds(8)
+    /// How long a user waits for more data. The download's own retries take minutes.
+    private static let stallTimeout = Interval.seconds(15)
 
     private let state = Mutex(State())
     private let changes = Wakeup()
@@ -36,13 +43,18 @@ public final class HubFetcher: Sendable {
 
     /// Exchanges results and orders with the node. Returns a sentence about a failure, if any.
     public func advance(_ loop: inout NodeLoop) -> String? {
-        let (result, byteCount) = state.withLock { state in
-            if let order = state.wanted, state.result == nil, state.deadline <= SystemClock.now() {
-                state.result = (order, "The hub does not respond.")
+        let (result, byteCount, progress) = state.withLock { state in
+            if let order = state.wanted, state.isClient, state.result == nil,
+                state.deadline <= SystemClock.now()
+            {
+                (state.result, state.hasTimedOut) = ((order, "The hub does not respond."), true)
             }
-            return (state.result, exchange(&state.unchargedByteCount, with: 0))
+            return (state.result, exchange(&state.unchargedByteCount, with: 0), state.progress)
         }
         loop.charge(trafficByteCount: byteCount)
+        if progress != loop.node.hubProgress {
+            loop.with { node, _, _ in node.hubProgress = progress }
+        }
         if let (order, failure) = result {
             loop.with { $0.finish(order, isStored: failure == nil, at: $1, into: &$2) }
         }
@@ -52,8 +64,8 @@ public final class HubFetcher: Sendable {
             if result != nil { (state.result, state.wanted) = (nil, nil) }
             guard next != state.wanted || result != nil else { return }
             state.wanted = next.flatMap { $0.piece.byteCount <= budget ? $0 : nil }
-            state.deadline = isClient ? SystemClock.now() + Self.clientPatience : .never
-            state.doorbell = doorbell
+            state.deadline = SystemClock.now() + Self.responseTimeout
+            (state.doorbell, state.isClient, state.progress) = (doorbell, isClient, 0)
             changes.signal()
         }
         guard let (order, failure) = result, let failure else { return nil }
@@ -61,6 +73,25 @@ public final class HubFetcher: Sendable {
     }
 
     private var dueOrder: HubOrder? { state.withLock { $0.result == nil ? $0.wanted : nil } }
+
+    private func open(_ model: CuratedCatalog.Model, isWanted: @escaping () -> Bool) throws
+        -> HubModel
+    {
+        var (byteCount, lastEvent, stallTime) = (0, SystemClock.now(), Interval.zero)
+        return try HubModel(
+            model, in: directory, environment: { environment[$0] },
+            onResponse: { state.withLock { $0.deadline = .never } },
+            tell: { [self] event in
+                guard case .progress(let progress) = event else { return isWanted() }
+                // A long gap between events is this computer's own work or sleep, not a stall.
+                let now = SystemClock.now()
+                let gap = min(now.since(exchange(&lastEvent, with: now)), .seconds(1))
+                stallTime = byteCount == progress.byteCount ? stallTime + gap : .zero
+                byteCount = progress.byteCount
+                if stallTime >= Self.stallTimeout { state.withLock { $0.deadline = now } }
+                return isWanted()
+            })
+    }
 
     private func work() {
         var (opened, current) = (HubModel?.none, HubOrder?.none)
@@ -72,20 +103,24 @@ public final class HubFetcher: Sendable {
             guard let order = current else { continue }
             var failure: String?
             do {
-                opened =
-                    try opened
-                    ?? HubModel(
-                        order.model, in: directory, environment: { environment[$0] },
-                        onResponse: { state.withLock { $0.deadline = .never } },
-                        isWanted: { [self] in dueOrder == current })
+                opened = try opened ?? open(order.model) { [self] in dueOrder == current }
                 try opened?.store(pieceIndex: order.pieceIndex) { count in
                     state.withLock { $0.unchargedByteCount += count }
+                } progress: { fraction in
+                    state.withLock { if $0.wanted == order { $0.progress = fraction } }
                 }
                 // A client needs nothing else, and may exit before the files would be removed.
                 if order.pieceIndex == 0 { opened = nil }
             } catch {
+                let isDue = dueOrder == order
+                // After a failure peers supply the piece, so there will be nothing to resume.
+                let mayResume = state.withLock {
+                    !exchange(&$0.hasTimedOut, with: false) && $0.isClient && !isDue
+                }
+                opened?.keepsFiles = mayResume
                 (opened, failure) = (nil, "\(error)")
-                guard dueOrder == order else { continue }
+                if !mayResume { HubModel.removeDownloads(in: directory) }
+                guard isDue else { continue }
             }
             state.withLock { state in
                 state.result = (order, failure)

@@ -11,6 +11,8 @@ import Wire
 /// tensors are downloaded, and the hash in the catalog vouches for the result.
 final class HubModel {
     let model: CuratedCatalog.Model
+    /// Whether the downloaded bytes stay on disk, for a later run to resume from.
+    var keepsFiles = false
     /// Several clients may share a directory.
     private let lock: FileLock
     private let stream: ModelStream
@@ -18,23 +20,29 @@ final class HubModel {
     private let job: PieceImport
 
     /// Reads the model's headers, configuration and tokenizer.
+    ///
+    /// - Parameter tell: Receives the download's events, and returns false to stop it.
     init(
         _ model: CuratedCatalog.Model, in directory: DataDirectory,
-        environment: (String) -> String?, onResponse: () -> Void, isWanted: @escaping () -> Bool
+        environment: (String) -> String?, onResponse: () -> Void,
+        tell: @escaping (DownloadEvent) -> Bool
     ) throws {
         // A curator must not be able to point volunteers at a server of its choice.
         guard case .repository(let address) = try ModelAddress(model.source, endpoint: nil),
             address.endpoint == nil
         else { throw DataError("The catalog names no Hugging Face repository.") }
-        guard
-            let lock = FileLock(try File(directory.file("hub.lock"), O_RDWR | O_CREAT, mode: 0o600))
-        else { throw DataError("Another command is downloading from the hub.") }
+        guard let lock = try Self.lock(directory) else {
+            throw DataError("Another command is downloading from the hub.")
+        }
         self.lock = lock
         let store = ModelStore(in: directory)
-        for path in [directory.file("downloads"), store.path + "/imports"] { Files.removeAll(path) }
+        Files.removeAll(store.path + "/imports")
+        let (downloads, own) = (directory.file("downloads"), model.manifest.digest.description)
+        for name in Files.list(downloads) where name != own {
+            Files.removeAll("\(downloads)/\(name)")
+        }
         let download = try ModelDownload(
-            into: directory.file("downloads"), environment: environment, now: SystemClock.now,
-            tell: { _ in isWanted() })
+            into: "\(downloads)/\(own)", environment: environment, now: SystemClock.now, tell: tell)
         download.projectorChoice = .none
         let remotes = try download.find(model.source)
         onResponse()
@@ -52,20 +60,33 @@ final class HubModel {
 
     deinit {
         job.discard()
-        stream.remove()
+        if !keepsFiles { stream.remove() }
+    }
+
+    /// Deletes what interrupted downloads have left, unless another command is downloading.
+    static func removeDownloads(in directory: DataDirectory) {
+        guard let lock = try? lock(directory) else { return }
+        Files.removeAll(directory.file("downloads"))
+        _ = consume lock
+    }
+
+    private static func lock(_ directory: DataDirectory) throws -> FileLock? {
+        FileLock(try File(directory.file("hub.lock"), O_RDWR | O_CREAT, mode: 0o600))
     }
 
     /// Puts a piece into the store.
     ///
-    /// - Parameter charge: Is told how many bytes are about to be downloaded.
-    func store(pieceIndex index: Int, charge: (Int) -> Void) throws {
+    /// - Parameters:
+    ///   - charge: Receives the number of bytes that are about to be downloaded.
+    ///   - progress: Receives the fraction of them that has arrived.
+    func store(pieceIndex index: Int, charge: (Int) -> Void, progress: (Double) -> Void) throws {
         let piece = model.manifest.pieces[index]
         let mismatch = DataError("The repository's files don't match the catalog.")
         guard let tensors = job.tensors(ofPiece: index, byteCount: piece.byteCount) else {
             throw mismatch
         }
         charge(tensors.reduce(0) { $0 + $1.byteRange.count })
-        try stream.fetchUnverified(tensors, of: checkpoint)
+        try stream.fetchUnverified(tensors, of: checkpoint, progress: progress)
         guard try job.store(index, ifEqualTo: piece) else { throw mismatch }
     }
 }

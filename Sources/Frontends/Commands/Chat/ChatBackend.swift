@@ -29,8 +29,7 @@ extension AnswerService: ChatBackend {
         let models = answers.next() ?? []
         let names = Set(models.map(\.name) + [EmbeddedModel.name])
         if let name = ModelName.find(typed, among: names) { return name }
-        let pulled = ModelName.find(typed, among: models, by: \.name, origin: \.origin)
-        if let model = pulled.first { return model.name }
+        if let model = models.model(meantBy: typed) { return model.name }
         // A digest prefix also identifies a model.
         let digits = ModelName.folded(typed)
         guard digits.count >= 8, models.contains(where: { $0.digest.hasPrefix(digits) }) else {

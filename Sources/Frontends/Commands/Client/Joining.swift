@@ -112,7 +112,7 @@ enum Joining {
         values["swarm"] = [invitation.swarm]
         // Other commands go through the local node.
         if command.name == "node", values["peer"] == nil {
-            values["peer"] = invitation.addresses.map(\.description)
+            values["peer"] = invitation.peers
         }
     }
 

@@ -126,9 +126,11 @@ extension BootstrapPeers {
             Fleet(swarm: swarm) == nil
             ? "" : " A fleet's nodes also ignore members that were revoked."
         switch silence() {
-        case .notRunning where CuratedSwarm(name: swarm) != nil && !first.isLoopback:
-            return "The curated swarm's node at \(places) is down. Try again later, or ask the "
-                + "curator."
+        case let cause
+        where cause != .noRoute && CuratedSwarm(name: swarm) != nil && !first.isLoopback:
+            return
+                "The curated swarm's node at \(places) does not respond. Check that this network "
+                + "allows UDP, try again later, or ask the curator for a new code."
         case .notRunning:
             return
                 "No response from \(places): no node is running there. Start one with "

@@ -1,3 +1,4 @@
+import Networking
 import Discovery
 import Downloads
 import FleetAdministration
@@ -22,7 +23,8 @@ enum CurateCommand: ModelManagingCommand {
                 "min-version", .value("X.Y.Z"),
                 "oldest release that may serve (default: at first, this one)"),
             .init(
-                "address", .list("ADDR:PORT"), "address of a node of the swarm, to put in the code",
+                "address", .list("HOST:PORT"),
+                "DNS name or IP address of a node, to put in the code",
                 variable: "addresses"),
             CuratedMembership.consentOption, .data, .config, .json,
         ],
@@ -36,9 +38,7 @@ enum CurateCommand: ModelManagingCommand {
 
     static func manage(_ settings: Settings) throws -> Int32 {
         let computer = try LocalComputer(settings)
-        let (version, addresses) = (
-            try minimumVersion(settings), try addresses(settings)
-        )
+        let (version, given) = (try minimumVersion(settings), try peers(settings))
         guard computer.isRunning else { throw CommandError.noLocalNode }
         let directory = try DataDirectory(try settings.dataDirectory().file("curator"))
         let lock = try directory.lock(otherwise: "Another bored curate is running. Wait for it.")
@@ -61,12 +61,13 @@ enum CurateCommand: ModelManagingCommand {
         var catalog = try old.map(CuratedCatalog.init) ?? CuratedCatalog()
         catalog.minimumVersion = version ?? (old == nil ? .current() : catalog.minimumVersion)
         if !settings.operands.isEmpty {
-            catalog.models = try models(settings, after: catalog, in: directory)
+            catalog.models = try CatalogImport.models(settings, after: catalog, in: directory)
         }
         let policy = try sign(catalog, after: old, keys)
         try directory.keep(policy)
-        let saved = computer.curated.invitation?.addresses ?? []
-        let code = Invitation(swarm: swarm.name, addresses: addresses.isEmpty ? saved : addresses)
+        let peers = given.isEmpty ? computer.curated.invitation?.peers ?? [] : given
+        var code = Invitation(swarm: swarm.name, addresses: peers.compactMap { PeerAddress($0) })
+        code.hosts = peers.filter(Invitation.isHost)
         if computer.curated.invitation == nil { try computer.lend(to: code) }
         show(code, catalog, settings)
         if old == nil {
@@ -79,21 +80,29 @@ enum CurateCommand: ModelManagingCommand {
         return 0
     }
 
-    private static func addresses(_ settings: Settings) throws -> [PeerAddress] {
-        let texts = settings.list("address")
-        guard texts.count <= 16 else { throw UsageError("--address takes at most 16 addresses.") }
-        return try texts.map { text in
-            guard let address = PeerAddress(text), !address.isUnspecified, !address.isLoopback
-            else {
+    /// The values of `--address`: IP addresses and DNS names, each with a port.
+    private static func peers(_ settings: Settings) throws -> [String] {
+        let texts = settings.list("address").map {
+            $0.trimmingSpaces.lowercased().replacing(".:", with: ":")
+        }
+        guard texts.count <= 16, texts.count(where: Invitation.isHost) <= Invitation.hostLimit
+        else {
+            throw UsageError(
+                "--address takes at most 16 addresses, and \(Invitation.hostLimit) may be names.")
+        }
+        for text in texts {
+            let isRemote = PeerAddress(text).map { !$0.isUnspecified && !$0.isLoopback }
+            guard isRemote ?? Invitation.isHost(text) else {
                 throw UsageError(
-                    "--address takes an IP address and port that others can reach, such as "
-                        + "203.0.113.7:7778, not '\(text)'.")
+                    "--address takes a host and port that others can reach, such as "
+                        + "swarm.example.org:7778 or 203.0.113.7:7778, not '\(text)'.")
             }
-            if address.port == 7777 {
+            do { _ = try PeerName(text).addresses() } catch { Console.note("Warning: \(error).") }
+            if text.hasSuffix(":7777") {
                 Console.note("Warning: a computer serves a curated swarm on port 7778 by default.")
             }
-            return address
         }
+        return texts
     }
 
     private static func minimumVersion(_ settings: Settings) throws -> SoftwareVersion? {
@@ -122,64 +131,6 @@ enum CurateCommand: ModelManagingCommand {
             throw CommandError("The catalog is larger than 64 KiB. Name fewer models.")
         }
         return policy
-    }
-
-    // MARK: models
-
-    private static func models(
-        _ settings: Settings, after old: CuratedCatalog, in directory: DataDirectory
-    )
-        throws -> [CuratedCatalog.Model]
-    {
-        // Volunteers have no token, so a gated repository must fail here too.
-        let download = try ModelDownload(
-            into: directory.file("downloads"),
-            environment: { $0 == "HF_HUB_DISABLE_IMPLICIT_TOKEN" ? "1" : environmentValue($0) },
-            now: SystemClock.now, tell: { _ in true })
-        download.projectorChoice = .none
-        if let path = settings.operands.first(where: ModelFiles.isThere) {
-            throw UsageError("\(path) is on this computer. Name a public Hugging Face repository.")
-        }
-        var models: [CuratedCatalog.Model] = []
-        for source in try settings.operands.map(download.pinned)
-        where !models.contains(where: { $0.source == source }) {
-            if let known = old.models.first(where: { $0.source == source }) {
-                models.append(known)
-            } else {
-                for remote in try download.find(source) { _ = try download.open(remote) }
-                models.append(try model(at: source, in: directory))
-            }
-            guard Set(models.map(\.manifest.name)).count == models.count else {
-                throw CommandError(
-                    "\(source) has the same name as another of these models. Choose one.")
-            }
-        }
-        for model in old.models where !models.contains(where: { $0.manifest == model.manifest }) {
-            Console.note("(\(model.source) leaves the catalog.)")
-        }
-        return models
-    }
-
-    /// Imports a model for its hashes, and deletes the weights again.
-    private static func model(at source: String, in directory: DataDirectory) throws
-        -> CuratedCatalog.Model
-    {
-        var arguments = [source, "--text-only", "--data", directory.path]
-        // The name inside a GGUF file is often that of a training run.
-        if source.lowercased().hasSuffix(".gguf") {
-            let repository = source.prefix { $0 != "@" }.split(separator: "/").last ?? ""
-            arguments += ["--name", ModelStore.usableName(String(repository))]
-        }
-        let pull = try Settings(
-            GetCommand.specification, arguments: arguments,
-            environment: { _ in nil }, readFile: { _ in nil })
-        let manifest = try GetCommand.download(source, into: TargetDirectory(pull), pull).manifest
-        try ModelStore(in: directory).remove(manifest.digest)
-        guard manifest.generatesText else {
-            throw CommandError(
-                "\(manifest.name) generates no text, so a curated swarm can't serve it.")
-        }
-        return .init(SignedManifest(manifest, keys: try directory.keys()), source: source)
     }
 
     // MARK: results

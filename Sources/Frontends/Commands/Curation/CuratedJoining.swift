@@ -32,8 +32,8 @@ enum CuratedJoining {
         }
         let own = local.first { $0.node?.swarm == code.swarm }
         let addresses =
-            (own?.substitutes ?? own?.node.map { [$0.reachableAddress] } ?? []) + code.addresses
-        values["peer", default: []] += addresses.map(\.description)
+            own?.substitutes ?? own?.node.map { [$0.reachableAddress] } ?? []
+        values["peer", default: []] += addresses.map(\.description) + code.peers
         guard values["peer"] != [] else {
             let isJoined = local.contains { $0.invitation?.swarm == code.swarm }
             throw UsageError(

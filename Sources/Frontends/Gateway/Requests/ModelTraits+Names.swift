@@ -1,13 +1,11 @@
 import Chats
-import Primitives
 
 extension ModelTraits {
     /// Finds the model that a client's name refers to.
     static func named(
         _ name: String, in models: [ModelTraits]
     ) throws(GatewayError) -> ModelTraits {
-        let found = ModelName.find(name, among: models, by: \.name, origin: \.origin)
-        if let model = found.first { return model }
+        if let model = models.model(meantBy: name) { return model }
         throw GatewayError(.unknownModel(name: name, available: models.map(\.name)))
     }
 }

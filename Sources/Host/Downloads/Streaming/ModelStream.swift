@@ -55,20 +55,24 @@ public final class ModelStream {
 
     /// Downloads only some tensors, in place of a schedule, and frees all others. No checksum
     /// covers them, so the caller must verify what it makes of them.
-    public func fetchUnverified(_ tensors: [TensorEntry], of checkpoint: Checkpoint)
-        throws(DownloadError)
-    {
+    ///
+    /// - Parameter progress: Receives the fraction of their bytes that is on disk.
+    public func fetchUnverified(
+        _ tensors: [TensorEntry], of checkpoint: Checkpoint, progress: (Double) -> Void
+    ) throws(DownloadError) {
         let wanted = bytes(of: tensors, in: checkpoint).union(pinned)
         try files.save(keeping: wanted, freeing: files.record.present)
-        try fetch(wanted)
+        try fetch(wanted) {
+            progress(Double(files.record.present.byteCount) / Double(max(1, wanted.byteCount)))
+        }
     }
 
-    private func fetch(_ bytes: RangeSet<Int>) throws(DownloadError) {
+    private func fetch(_ bytes: RangeSet<Int>, onTurn: () -> Void = {}) throws(DownloadError) {
         let missing = bytes.subtracting(files.record.present)
         try download.requireRoom(for: missing.byteCount, in: folder)
         let requests = missing.split(every: Limits.downloadPartByteCount)
         let all = RangeSet(files.entries.map(\.range))
-        try run(fetcher(for: requests), until: requests.count, keeping: all)
+        try run(fetcher(for: requests), until: requests.count, keeping: all, onTurn: onTurn)
     }
 
     /// Plans the rest of a streaming download, and frees what an earlier run no longer needs.
@@ -144,12 +148,16 @@ public final class ModelStream {
 
     /// Downloads and hashes until the first `count` range requests are complete, saving the
     /// progress regularly and on failure.
-    private func run(_ fetcher: RangeFetcher, until count: Int, keeping needed: RangeSet<Int>)
+    private func run(
+        _ fetcher: RangeFetcher, until count: Int, keeping needed: RangeSet<Int>,
+        onTurn: () -> Void = {}
+    )
         throws(DownloadError)
     {
         var saveTime = download.now()
         do throws(DownloadError) {
             while true {
+                onTurn()
                 let isBehind = try files.hashMore()
                 let byteCount = files.record.present.union(files.hashed).byteCount
                 guard download.tellProgress(.fetching, byteCount) else { throw .stopped }

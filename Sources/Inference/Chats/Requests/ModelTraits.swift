@@ -7,6 +7,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var name: String
     /// The repository that the model came from, which also works as its name; empty if unknown.
     public var origin = ""
+    /// Further spellings of `origin`, with a commit or a quantization.
+    public var aliases: [String] = []
     /// The hash of the model's manifest, in hexadecimal. It identifies the model whatever it is
     /// named.
     public var digest: String
@@ -76,5 +78,13 @@ extension ModelTraits {
         isReranker = shape?.isReranker ?? false
         isDraftHead = shape?.isDraftHead ?? false
         acceptsImages = manifest.visionIndex != nil
+    }
+}
+
+extension [ModelTraits] {
+    /// The model that a word means: its name, or the repository that it came from.
+    public func model(meantBy word: String) -> ModelTraits? {
+        ModelName.find(word, among: self, by: \.name, origin: \.origin).first
+            ?? ModelName.origin(word).flatMap { alias in first { $0.aliases.contains(alias) } }
     }
 }

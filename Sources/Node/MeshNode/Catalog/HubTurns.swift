@@ -18,6 +18,7 @@ struct HubTurns: Sendable {
 
     /// The pieces that were left to the hub.
     var pieces: Set<Digest> = []
+    var progress = 0.0
     private var failures = OrderedTable<Digest, (until: Instant, rest: Interval)>()
 
     func isOpen(for model: Digest, at now: Instant) -> Bool {
