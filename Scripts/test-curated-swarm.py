@@ -167,10 +167,13 @@ def check_visitor(swarm: Swarm) -> None:
     lab = swarm.lab
     hosts = lab.hosts_files["home2"] = lab.hosts_files["curator"] = lab.directory / "hosts"
     hosts.write_text(f"{lab.public_ipv4('curator')} swarm.test\n")
-    code = command(lab, "curator", "curate", "--address", "Swarm.test.:7778")
+    code = command(lab, "curator", "curate", "--address", "Swarm.test.")
     wait_for("the curator's node to restart", lambda: lab.log("curator").count("curated   listening") > 1)
     swarm.await_coverage()
     words = [str(lab.bored), *QUESTION[:-1], "--join", code, "--wait", "60", "--data", lab.data("visitor")]
+
+    def partial_files() -> list[Path]:
+        return list(Path(lab.data("visitor")).glob("**/*.safetensors"))
 
     def progress() -> list[float]:
         return [float(size) for size in re.findall(r"([\d.]+) MiB of", lab.log("visitor"))]
@@ -186,10 +189,15 @@ def check_visitor(swarm: Swarm) -> None:
     # Up to 2 s of data were not saved. A new download would have at most 6 MiB by now.
     check("an interrupted download resumes", progress()[0] > 9)
     lab.shell("hub", "nft 'add rule ip wall in ip protocol tcp drop'")
-    check("peers take over from a hub that stalls",
-          process.wait(150) == 0 and "The hub does not respond" in lab.log("visitor")
-          and not list(Path(lab.data("visitor")).glob("**/*.safetensors")))
+    lab.nft("home2", "table ip wall { chain in { type filter hook input priority 0; udp length > 900 drop; }; }")
+    wait_for("the hub to time out", lambda: "The hub is down" in lab.log("visitor"), 120)
+    time.sleep(1)
+    check("the hub's data stays while peers send none", partial_files())
+    lab.nft("home2", "delete table ip wall")
+    check("peers take over from a hub that stalls", process.wait(150) == 0 and not partial_files())
     lab.shell("hub", "nft delete table ip wall; tc qdisc del dev eth0 root")
+    hosts.write_text("")
+    check("a user who comes back needs no DNS", lab.run("home2", *words[1:]).returncode == 0)
 
 
 def check_clone(swarm: Swarm) -> None:
@@ -208,11 +216,14 @@ def check_clone(swarm: Swarm) -> None:
 
 def check_api(swarm: Swarm, repository: str, name: str) -> None:
     lab = swarm.lab
-    words = ["serve", "--join", "curated", "--listen", "127.0.0.1:7780", "--data", lab.data("v2")]
+    words = ["serve", "--join", "curated", "--listen", "127.0.0.1:7780", "--wait", "60", "--data", lab.data("v2")]
     lab.spawn("v2", "api", [str(lab.bored), *words])
     commit = json.loads((hub_mirror.CACHE / repository / "listing").read_text())["sha"][:7]
     fetch = f"curl -sf http://127.0.0.1:7780/v1/models/{repository}@{commit} || true"
     wait_for("the API to know the model by its repository", lambda: name in lab.shell("v2", fetch))
+    body = json.dumps({"model": f"{name}@{commit}", "prompt": "Hi", "max_tokens": 1})
+    post = f"curl -s --json '{body}' http://127.0.0.1:7780/v1/completions"
+    check("the API takes the repository without its owner", "choices" in lab.shell("v2", post))
 
 
 def check_liars(swarm: Swarm, expected: str) -> None:
@@ -257,8 +268,8 @@ def check_restart_and_leave(swarm: Swarm) -> None:
     seen = lab.health("home", "--join", "curated")
     check("the owner still reaches the swarm", swarm.node("curator")["id"] in str(seen))
     command(lab, "home", "leave")
-    wait_for("its files to go", lambda: not swarm.folder("home").exists())
-    check("leaving frees the disk, and keeps the fleet", "Your fleet" in command(lab, "home", "status"))
+    check("leaving frees the disk, and keeps the fleet",
+          not swarm.folder("home").exists() and "Your fleet" in command(lab, "home", "status"))
 
 
 def run(lab: Lab, is_full: bool) -> None:

@@ -47,7 +47,10 @@ struct CuratedCatalogTests {
     @Test func `a model is found by its repository, as bored pull takes it`() throws {
         var catalog = try CuratedCatalog(in: SignedPolicy(decoding: vector("policy")))
         catalog.models[0].source = "Owner/Repo-GGUF@0123abc:repo-Q4_K_M.gguf"
-        for word in ["owner/repo-gguf", "hf.co/Owner/Repo-GGUF:Q4_K_M", catalog.models[0].source] {
+        for word in [
+            "owner/repo-gguf", "Repo-GGUF:latest", "repo-gguf:Q4_K_M",
+            "hf.co/Owner/Repo-GGUF:Q4_K_M", catalog.models[0].source,
+        ] {
             #expect(catalog.model(meantBy: word) == catalog.models[0])
         }
         catalog.models[0].source = "Owner/Repo-GGUF@0123abc:repo-BF16.gguf"

@@ -33,6 +33,13 @@ struct CopiedDirectoryTests {
         #expect(try clone != first && id(["d4"]) == clone)
     }
 
+    @Test func `an empty key file is replaced`() throws {
+        let first = try id([])
+        Files.removeAll(scratch.path + "/data/key-origin")
+        scratch.write([], to: "data/key")
+        #expect(try id([]) != first)
+    }
+
     @Test func `copied files get a new key, and the original keeps its own`() throws {
         let first = try id([])
         let copy = try DataDirectory(scratch.path + "/copy")

@@ -1,7 +1,7 @@
 public import Primitives
 public import Discovery
 import Glibc
-import Identity
+public import Identity
 public import Platform
 
 /// The files with which a data directory lends its computer to a curated swarm.
@@ -25,8 +25,11 @@ public struct CuratedSwarmFiles: Sendable {
     }
 
     /// Other nodes for commands to contact while the second node has no traffic left.
-    public var substitutes: [PeerAddress]? {
-        (try? FileBytes.read(nodePath + "/substitutes")).map { bytes in
+    public var substitutes: [PeerAddress]? { Self.substitutes(in: nodePath) }
+
+    /// The nodes that a second node or a client has saved in its data directory.
+    public static func substitutes(in folder: String) -> [PeerAddress]? {
+        (try? FileBytes.read(folder + "/substitutes")).map { bytes in
             bytes.split(separator: 0x0A).compactMap {
                 PeerAddress(String(decoding: $0, as: UTF8.self))
             }
@@ -70,8 +73,14 @@ extension DataDirectory {
         if invitation == nil, runningNode() == nil { files.removeNode() }
     }
 
-    /// Saves a second node's `CuratedSwarmFiles.substitutes`.
-    public func keep(substitutes: [PeerAddress]) throws(SystemError) {
+    /// Saves the nodes that commands contact in case their usual ones are out of reach.
+    public func keep(substitutes records: [NodeRecord]) throws(SystemError) {
+        // A public node counts as NATed until a stranger has reached it, as after a restart.
+        let likeliest = records.filter { !$0.isHidden } + records.filter(\.isHidden)
+        let substitutes = likeliest.compactMap { record in
+            // A stranger's private address would be somebody else on this computer's network.
+            record.addresses.first { !$0.isPrivate && !$0.isLoopback }
+        }.prefix(8)
         guard !substitutes.isEmpty else { return try Files.remove(file("substitutes")) }
         try Files.write(substitutes.flatMap { "\($0)\n".utf8 }, to: file("substitutes"))
     }

@@ -18,7 +18,10 @@ extension DataDirectory {
         // Adapters come and go, so one in common is enough.
         let isElsewhere = !known.isEmpty && !present.isEmpty && known.isDisjoint(with: present)
         let isCopy = !saved.isEmpty && (saved[0] != keyInode || isElsewhere)
-        do { if isCopy { try Files.remove(file("key")) } } catch { throw DataError(error) }
+        // A power failure can leave an empty file.
+        do {
+            if isCopy || Files.byteCount(file("key")) == 0 { try Files.remove(file("key")) }
+        } catch { throw DataError(error) }
         let keys = try keys()
         let origin = [keyInode] + (present.isEmpty && !isCopy ? known : present).sorted()
         guard origin != saved else { return (keys, isCopy) }

@@ -79,7 +79,7 @@ extension ModelStore {
         }
         throw DataError(
             "The piece \(entry.root) is damaged on disk (chunk \(badChunk)). To repair it, import "
-                + "the model again or start a node that serves it.")
+                + "the model again, or try again while a node serves it.")
     }
 
     /// Forces a model's pieces to be verified again when they are next read.

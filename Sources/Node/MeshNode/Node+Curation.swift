@@ -32,6 +32,10 @@ extension Node {
     /// Whether a piece has been left to a hub.
     public func awaitsHub(for piece: PieceEntry) -> Bool { hub.pieces.contains(piece.root) }
 
+    public func isStored(_ order: HubOrder) -> Bool {
+        catalog[order.model.manifest.digest]?.pieces[order.pieceIndex] == .complete
+    }
+
     /// Reports whether a piece from a hub is now in the store. If not, peers take over.
     public mutating func finish(
         _ order: HubOrder, isStored: Bool, at now: Instant, into outbox: inout Outbox

@@ -17,7 +17,8 @@ public struct CuratedCatalog: Hashable, Sendable {
         /// The repository without its commit.
         public var origin: String { ModelName.origin(String(source.prefix { $0 != "@" })) ?? "" }
 
-        /// The repository with its commit, its file or a tag from the file's name, in lowercase.
+        /// The repository, with or without its owner, its commit, and its file or a tag from the
+        /// file's name. A model's successor thereby takes over its name.
         public var aliases: [String] {
             let pin = source.lowercased().drop { $0 != "@" }
             let (commit, file) = (pin.prefix { $0 != ":" }, pin.drop { $0 != ":" }.dropFirst())
@@ -27,8 +28,10 @@ public struct CuratedCatalog: Hashable, Sendable {
                 words[first...].prefix(4).map { ":" + file[words[first].startIndex..<$0.endIndex] }
             }
             let endings = file.isEmpty ? [""] : ["", ":\(file)"] + tags.map { String($0) }
-            return ["", commit, commit.prefix(8)].flatMap { [origin] revision in
-                endings.map { "\(origin)\(revision)\($0)" }
+            return [origin[...], origin.drop { $0 != "/" }.dropFirst()].flatMap { repository in
+                ["", commit, commit.prefix(8)].flatMap { revision in
+                    endings.map { "\(repository)\(revision)\($0)" }
+                }
             }
         }
     }
@@ -73,7 +76,7 @@ public struct CuratedCatalog: Hashable, Sendable {
     public func model(meantBy word: String) -> Model? {
         ModelName.find(word, among: models, by: \.manifest.name, origin: \.origin).first
             ?? models.first {
-                $0.aliases.contains(ModelName.origin(word) ?? "") || $0.source == word
+                ModelName.find(ModelName.origin(word) ?? word, among: $0.aliases) != nil
             }
             ?? models.first {
                 word.count >= 8 && "\($0.manifest.digest)".hasPrefix(word.lowercased())

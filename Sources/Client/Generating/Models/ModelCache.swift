@@ -323,9 +323,11 @@ struct ModelCache {
     }
 
     private func open(_ name: String) {
-        // Only peers may know which model a repository's name stands for.
+        // Only peers or a curator's catalog may know which model a repository's name stands for.
+        let isAlias =
+            ModelName.origin(name) != nil || settings.session.loop.node.curatedSwarm != nil
         let stored =
-            if case .searching(let search) = entries[name]?.state, ModelName.origin(name) != nil {
+            if case .searching(let search) = entries[name]?.state, isAlias {
                 search.name
             } else { name }
         reader.require { [messages, opener] in
@@ -369,6 +371,14 @@ struct ModelCache {
     ) -> RequestError {
         if search.fetched != nil, let problem = settings.session.store.writeProblem {
             return .download("Can't download \(search.subject) of \(name). \(problem)")
+        }
+        let path = settings.session.store.path
+        if case .noSource = failure, let free = Files.diskRoom(at: path)?.free,
+            free < search.byteCount
+        {
+            return .download(
+                "Can't download \(search.subject) of \(name): the model store's disk is full. "
+                    + "Free up \(FailureText.size(search.byteCount - free)), and try again.")
         }
         // The fleet remembers the models of computers that are off.
         let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
@@ -459,7 +469,6 @@ extension ModelSearch {
     /// active.
     var notice: String? {
         guard let model = fetched?.model else { return nil }
-        let byteCount = awaitedPieces.reduce(0) { $0 + model.pieces[$1].byteCount }
         return "fetching \(subject) of \(model.name), \(FailureText.size(byteCount)), from "
             + source
     }

@@ -115,6 +115,11 @@ public struct ModelSearch: Sendable {
         return awaitedPieces == [0] ? "the embedding and output head" : "the private layers"
     }
 
+    /// The size of the pieces that are being downloaded.
+    var byteCount: UInt64 {
+        awaitedPieces.reduce(0) { $0 + (fetched?.model.pieces[$1].byteCount ?? 0) }
+    }
+
     var source: String { isFromHub ? "Hugging Face" : "peers" }
 
     mutating func noteSource(_ node: borrowing Node, at now: Instant) {

@@ -21,13 +21,16 @@ public final class HubFetcher: Sendable {
         var progress = 0.0
         /// When a client's order times out.
         var deadline = Instant.never
-        var hasTimedOut = false
+        /// A failed order, whose partial download is worth keeping until peers have supplied it.
+        var failed: HubOrder?
         var doorbell: Doorbell?
     }
 
     /// How long a user waits for the hub's first response. A firewall may never send one.
     private static let responseTimeout = Interval.seconds(8)
-    /// How long a user waits for more data. The download's own retries take minutes.
+    /// How long the model's headers and tokenizer may then take. They report no progress.
+    private static let headerTimeout = Interval.seconds(30)
+    /// How long a user waits for the next mebibyte. The download's own retries take minutes.
     private static let stallTimeout = Interval.seconds(15)
 
     private let state = Mutex(State())
@@ -47,7 +50,7 @@ public final class HubFetcher: Sendable {
             if let order = state.wanted, state.isClient, state.result == nil,
                 state.deadline <= SystemClock.now()
             {
-                (state.result, state.hasTimedOut) = ((order, "The hub does not respond."), true)
+                state.result = (order, "The hub is down, busy or slow.")
             }
             return (state.result, exchange(&state.unchargedByteCount, with: 0), state.progress)
         }
@@ -57,6 +60,12 @@ public final class HubFetcher: Sendable {
         }
         if let (order, failure) = result {
             loop.with { $0.finish(order, isStored: failure == nil, at: $1, into: &$2) }
+            state.withLock { $0.failed = failure == nil ? nil : order }
+        }
+        if let failed = state.withLock({ $0.failed }), loop.node.isStored(failed),
+            HubModel.removeDownloads(in: directory)
+        {
+            state.withLock { $0.failed = nil }
         }
         let (next, budget) = (loop.node.hubOrder, loop.pieceBudget)
         let (doorbell, isClient) = (loop.doorbell, loop.node.record.isTransient)
@@ -80,16 +89,17 @@ public final class HubFetcher: Sendable {
         var (byteCount, lastEvent, stallTime) = (0, SystemClock.now(), Interval.zero)
         return try HubModel(
             model, in: directory, environment: { environment[$0] },
-            onResponse: { state.withLock { $0.deadline = .never } },
+            onResponse: { state.withLock { $0.deadline = SystemClock.now() + Self.headerTimeout } },
             tell: { [self] event in
-                guard case .progress(let progress) = event else { return isWanted() }
+                guard isWanted() else { return false }
+                guard case .progress(let progress) = event else { return true }
                 // A long gap between events is this computer's own work or sleep, not a stall.
                 let now = SystemClock.now()
                 let gap = min(now.since(exchange(&lastEvent, with: now)), .seconds(1))
-                stallTime = byteCount == progress.byteCount ? stallTime + gap : .zero
+                stallTime = byteCount >> 20 == progress.byteCount >> 20 ? stallTime + gap : .zero
                 byteCount = progress.byteCount
-                if stallTime >= Self.stallTimeout { state.withLock { $0.deadline = now } }
-                return isWanted()
+                state.withLock { $0.deadline = stallTime < Self.stallTimeout ? .never : now }
+                return true
             })
     }
 
@@ -112,15 +122,12 @@ public final class HubFetcher: Sendable {
                 // A client needs nothing else, and may exit before the files would be removed.
                 if order.pieceIndex == 0 { opened = nil }
             } catch {
-                let isDue = dueOrder == order
-                // After a failure peers supply the piece, so there will be nothing to resume.
-                let mayResume = state.withLock {
-                    !exchange(&$0.hasTimedOut, with: false) && $0.isClient && !isDue
-                }
-                opened?.keepsFiles = mayResume
+                // The network may be down for peers too. Their copy needs room of its own.
+                opened?.keepsFiles =
+                    state.withLock { $0.isClient } && (error as? DownloadError)?.recovery == .resume
+                    && Files.diskRoom(at: directory.path)?.free ?? 0 > order.piece.byteCount
                 (opened, failure) = (nil, "\(error)")
-                if !mayResume { HubModel.removeDownloads(in: directory) }
-                guard isDue else { continue }
+                guard dueOrder == order else { continue }
             }
             state.withLock { state in
                 state.result = (order, failure)

@@ -63,11 +63,12 @@ final class HubModel {
         if !keepsFiles { stream.remove() }
     }
 
-    /// Deletes what interrupted downloads have left, unless another command is downloading.
-    static func removeDownloads(in directory: DataDirectory) {
-        guard let lock = try? lock(directory) else { return }
+    /// Deletes what interrupted downloads have left. Returns false while one is running.
+    static func removeDownloads(in directory: DataDirectory) -> Bool {
+        guard let lock = try? lock(directory) else { return false }
         Files.removeAll(directory.file("downloads"))
         _ = consume lock
+        return true
     }
 
     private static func lock(_ directory: DataDirectory) throws -> FileLock? {

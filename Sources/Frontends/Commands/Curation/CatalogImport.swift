@@ -56,7 +56,8 @@ enum CatalogImport {
         let repository = Files.name(of: String(source.prefix { $0 != "@" }))
         let commit = source.drop { $0 != "@" }.dropFirst().prefix(7)
         let file = Files.name(of: String(source.drop { $0 != ":" }.dropFirst()))
-        let names = ([repository] + (file.hasSuffix(".gguf") ? [file] : [])).map(
+        let isNewFile = file.hasSuffix(".gguf") && !others.contains { $0.source.hasSuffix(file) }
+        let names = ([repository] + (isNewFile ? [file] : [])).map(
             ModelStore.usableName)
         let taken = others.map(\.manifest.name)
         return names.first { ModelName.find($0, among: taken) == nil }

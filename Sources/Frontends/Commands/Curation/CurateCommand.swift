@@ -23,7 +23,7 @@ enum CurateCommand: ModelManagingCommand {
                 "min-version", .value("X.Y.Z"),
                 "oldest release that may serve (default: at first, this one)"),
             .init(
-                "address", .list("HOST:PORT"),
+                "address", .list("HOST[:PORT]"),
                 "DNS name or IP address of a node, to put in the code",
                 variable: "addresses"),
             CuratedMembership.consentOption, .data, .config, .json,
@@ -82,8 +82,10 @@ enum CurateCommand: ModelManagingCommand {
 
     /// The values of `--address`: IP addresses and DNS names, each with a port.
     private static func peers(_ settings: Settings) throws -> [String] {
-        let texts = settings.list("address").map {
-            $0.trimmingSpaces.lowercased().replacing(".:", with: ":")
+        let texts = settings.list("address").flatMap { $0.split(separator: ",") }.map { typed in
+            let text = String(typed).trimmingSpaces.lowercased()
+            let hasPort = text.contains(":") && !text.hasSuffix("]")
+            return (hasPort ? text : text + ":7778").replacing(".:", with: ":")
         }
         guard texts.count <= 16, texts.count(where: Invitation.isHost) <= Invitation.hostLimit
         else {
@@ -94,8 +96,9 @@ enum CurateCommand: ModelManagingCommand {
             let isRemote = PeerAddress(text).map { !$0.isUnspecified && !$0.isLoopback }
             guard isRemote ?? Invitation.isHost(text) else {
                 throw UsageError(
-                    "--address takes a host and port that others can reach, such as "
-                        + "swarm.example.org:7778 or 203.0.113.7:7778, not '\(text)'.")
+                    "--address takes a host that others can reach, such as swarm.example.org or "
+                        + "203.0.113.7:7778, not '\(text)'. A name has only ASCII letters, digits, "
+                        + "hyphens and dots.")
             }
             do { _ = try PeerName(text).addresses() } catch { Console.note("Warning: \(error).") }
             if text.hasSuffix(":7777") {
@@ -165,6 +168,8 @@ enum CurateCommand: ModelManagingCommand {
         }
         guard settings.wantsJSON else {
             for row in rows { Console.note("\(row[0]) from \(row[2])") }
+            let peers = code.peers.isEmpty ? "none" : code.peers.joined(separator: ", ")
+            Console.note("Addresses in the code: \(peers)")
             Console.note(
                 "Anyone with version \(catalog.minimumVersion) or later can run bored join with "
                     + "this code:"
@@ -174,6 +179,7 @@ enum CurateCommand: ModelManagingCommand {
         var line = JSONLine()
         line.add("invitation", code.text)
         line.add("swarm", code.swarm)
+        line.add("addresses", code.peers)
         line.add("minVersion", catalog.minimumVersion.release)
         line.add(
             "models",

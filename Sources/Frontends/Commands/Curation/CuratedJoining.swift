@@ -1,3 +1,6 @@
+import Platform
+import Networking
+import Mailboxes
 import Discovery
 import Identity
 import MeshSession
@@ -31,9 +34,14 @@ enum CuratedJoining {
             throw UsageError("--join names a curated swarm, so omit --swarm and --fleet.")
         }
         let own = local.first { $0.node?.swarm == code.swarm }
-        let addresses =
-            own?.substitutes ?? own?.node.map { [$0.reachableAddress] } ?? []
-        values["peer", default: []] += addresses.map(\.description) + code.peers
+        let folder = directory.isEmpty ? "" : "\(directory)/curated-clients/\(swarm.curator)"
+        let earlier = folder.isEmpty ? nil : CuratedSwarmFiles.substitutes(in: folder)
+        let known = own?.substitutes ?? own?.node.map { [$0.reachableAddress] } ?? earlier ?? []
+        let addresses = known + code.addresses.filter { !known.contains($0) }
+        // A server resolves the names again later. No other command should wait for a broken DNS.
+        let needsNames = addresses.isEmpty || command.name == "serve"
+        let hosts = needsNames ? code.hosts : code.hosts.filter(resolvesQuickly)
+        values["peer", default: []] += addresses.map(\.description) + hosts
         guard values["peer"] != [] else {
             let isJoined = local.contains { $0.invitation?.swarm == code.swarm }
             throw UsageError(
@@ -42,8 +50,22 @@ enum CuratedJoining {
         }
         values["curated-node"] = own.map { [$0.nodePath] }
         (values["join"], values["swarm"]) = ([code.text], [code.swarm])
-        values["data"] = [directory.isEmpty ? "" : "\(directory)/curated-clients/\(swarm.curator)"]
+        values["data"] = [folder]
         return true
+    }
+
+    private static func resolvesQuickly(_ host: String) -> Bool {
+        let (result, done) = (Mailbox<Bool>(capacity: 1), Wakeup())
+        try? PlainThread(name: "bored-names") {
+            result.post((try? PeerName(host).addresses()) != nil)
+            done.signal()
+        }.detach()
+        var isFound: Bool?
+        done.wait(until: SystemClock.now() + .seconds(2)) {
+            isFound = isFound ?? result.next()
+            return isFound != nil
+        }
+        return isFound == true
     }
 }
 

@@ -75,6 +75,15 @@ enum CuratedMembership {
 }
 
 extension LocalComputer {
+    /// Returns once the running node has deleted the second node's key and layers.
+    func leaveCuratedSwarm() throws {
+        try lend(to: nil)
+        let end = SystemClock.now() + .seconds(30)
+        while isRunning, Files.isDirectory(curated.nodePath), SystemClock.now() < end {
+            usleep(100_000)
+        }
+    }
+
     /// The second node once it meets a condition. Nil if it doesn't in time, or no node runs.
     func awaitCuratedNode(
         of code: Invitation, atMost time: Interval, where isMet: (RunningNode) -> Bool

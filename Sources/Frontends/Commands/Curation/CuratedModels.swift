@@ -37,7 +37,14 @@ extension Settings {
     /// The newest catalog. Without a local node that follows it, this asks the swarm.
     func catalog(of swarm: CuratedSwarm) throws -> CuratedCatalog {
         if string("curated-node") != nil, let saved = try savedCatalog(of: swarm) { return saved }
-        return try visitCuratedSwarm().catalog
+        do { return try visitCuratedSwarm().catalog } catch let error as CommandError {
+            // A server may start before the network is up, and keeps looking for peers.
+            guard command.name == "serve", let saved = try savedCatalog(of: swarm) else {
+                throw error
+            }
+            Console.note("(\(error))")
+            return saved
+        }
     }
 
     /// The name of the catalog's model that a word means: its name, digest or repository.
@@ -81,10 +88,14 @@ extension Settings {
         var session = try joinMesh(
             through: peers.addresses, isObserver: true, watchesSignals: false)
         guard let health = try session.health(within: time) else {
+            // Without these, the next command waits for a slow DNS server.
+            try? dataDirectory().keep(substitutes: [])
             throw CommandError(noResponseFrom: peers)
         }
         try session.wait(atMost: time) { $0.curatedCatalog != nil }
         let catalog = session.loop.node.curatedCatalog
+        let records = session.loop.node.knownStates.map(\.record)
+        if !records.isEmpty { try? dataDirectory().keep(substitutes: records) }
         try session.leave()
         session.finish()
         guard let catalog else {

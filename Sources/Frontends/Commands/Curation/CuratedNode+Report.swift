@@ -1,3 +1,4 @@
+import Networking
 import Identity
 import MeshNode
 import Policies
@@ -9,9 +10,16 @@ import Wire
 
 extension CuratedNode {
     /// What `bored status` says about the swarm.
-    static func report(on loop: borrowing NodeLoop, usage: String, _ settings: Settings) throws
+    static func report(
+        on loop: borrowing NodeLoop, usage: String, lookup: ResolveError?, _ settings: Settings
+    ) throws
         -> RunningNode.Warning
     {
+        if let lookup, loop.node.curatedCatalog == nil {
+            return .init(
+                subject, "Cannot find the node in its code: \(lookup).",
+                "Check this computer's network, or ask the curator.")
+        }
         guard let catalog = loop.node.curatedCatalog else {
             return .init(
                 subject, "None of its nodes has sent the catalog yet.",
@@ -35,10 +43,12 @@ extension CuratedNode {
         if let port = try settings.address("listen")?.port, ![0, loop.address.port].contains(port) {
             remedy += " UDP port \(port) was taken, so it uses \(loop.address.port)."
         }
-        if loop.node.record.isHidden {
+        if loop.node.knownStates.isEmpty, loop.node.presence == .idle {
+            remedy += " If this computer was cloned, run bored leave and bored join for a new key."
+        } else if loop.node.record.isHidden {
             remedy +=
-                " It is behind NAT or a firewall: opening UDP port \(loop.address.port) "
-                + "would help others reach it."
+                " No stranger has reached it directly yet. Behind NAT or a firewall, opening UDP "
+                + "port \(loop.address.port) would help."
         }
         let others = counted(loop.node.knownStates.count, "other node")
         return .init(subject, "\(activity(of: loop, catalog)); \(others) in sight.", remedy)

@@ -1,3 +1,4 @@
+import Networking
 import Discovery
 import Glibc
 import Identity
@@ -49,8 +50,7 @@ enum CuratedNode {
             // Without traffic the node loses its peers, although they are still there.
             let isCutOff = loop.node.presence == .dataBudgetSpent
             if exchange(&wasCutOff, with: isCutOff) != isCutOff {
-                let open = isCutOff ? directory.keptPeers().filter { !$0.isHidden } : []
-                try? directory.keep(substitutes: open.prefix(8).compactMap(\.addresses.first))
+                try? directory.keep(substitutes: isCutOff ? directory.keptPeers() : [])
             }
             for event in try loop.turn(until: nextLook) {
                 if case .note(let note) = event { log.write(note, names: NodeNames()) }
@@ -66,7 +66,9 @@ enum CuratedNode {
             }
             let before = running
             running.models = loop.node.curatedCatalog?.names ?? []
-            running.warnings = [try report(on: loop, usage: usage.text, settings)]
+            running.warnings = [
+                try report(on: loop, usage: usage.text, lookup: contacts.error, settings)
+            ]
             if running != before { try directory.announce(running, holding: lock) }
         }
         try loop.leave()

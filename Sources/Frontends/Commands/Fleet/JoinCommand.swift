@@ -87,7 +87,7 @@ enum LeaveCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let computer = try LocalComputer(settings)
         guard computer.curated.invitation == nil else {
-            try computer.lend(to: nil)
+            try computer.leaveCuratedSwarm()
             let sentence =
                 "This computer has left the curated swarm. To leave a fleet too, run this again."
             Console.line(settings.wantsJSON ? #"{"left":true}"# : sentence)

@@ -1,3 +1,4 @@
+import Discovery
 import Chats
 import Identity
 import JSON
@@ -267,7 +268,12 @@ extension Settings {
             }
         }
         if let failure = failures.first, addresses.isEmpty {
-            throw CommandError(failure.sentence, exitCode: exitCode)
+            let fromCode =
+                "Cannot find the node in the swarm's code: \(failure). Check this "
+                + "computer's network, or ask the curator."
+            throw CommandError(
+                invitation()?.hosts.isEmpty == false ? fromCode : failure.sentence,
+                exitCode: exitCode)
         }
         for failure in failures { Console.note("(\(failure))") }
         return addresses

@@ -28,6 +28,9 @@ struct ContactSearch: ~Copyable {
         return resolver.nextDeadline
     }
 
+    /// Why a name did not resolve in the latest round.
+    var error: ResolveError? { latest?.error }
+
     mutating func hurry() { resolver.hurry() }
 
     private mutating func take(_ found: NameResolver.Answer, _ loop: inout NodeLoop, _ log: NodeLog)

@@ -85,6 +85,6 @@ extension [ModelTraits] {
     /// The model that a word means: its name, or the repository that it came from.
     public func model(meantBy word: String) -> ModelTraits? {
         ModelName.find(word, among: self, by: \.name, origin: \.origin).first
-            ?? ModelName.origin(word).flatMap { alias in first { $0.aliases.contains(alias) } }
+            ?? first { ModelName.find(ModelName.origin(word) ?? word, among: $0.aliases) != nil }
     }
 }
