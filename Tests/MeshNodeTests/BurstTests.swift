@@ -1,10 +1,10 @@
-import Wire
 import Gossip
 import Identity
 import MeshNode
 import Primitives
 import TestNetwork
 import Testing
+import Wire
 
 struct BurstTests {
     /// A peer that becomes a link and breaks it again leaves a line for the log each time.

@@ -1,14 +1,9 @@
-import Discovery
 import Downloads
-import FleetAdministration
 import Identity
-import JSON
-import MeshSession
 import ModelManagement
 import Platform
 import Policies
 import Primitives
-import Runtime
 import Store
 import Wire
 

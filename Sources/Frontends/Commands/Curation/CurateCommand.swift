@@ -1,11 +1,10 @@
-import Networking
 import Discovery
-import Downloads
 import FleetAdministration
 import Identity
 import JSON
 import MeshSession
 import ModelManagement
+import Networking
 import Platform
 import Policies
 import Primitives

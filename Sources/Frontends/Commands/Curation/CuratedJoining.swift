@@ -1,9 +1,9 @@
-import Platform
-import Networking
-import Mailboxes
 import Discovery
 import Identity
+import Mailboxes
 import MeshSession
+import Networking
+import Platform
 import Primitives
 import Store
 

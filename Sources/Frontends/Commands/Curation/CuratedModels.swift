@@ -1,4 +1,3 @@
-import Transformers
 import Identity
 import JSON
 import MeshNode
@@ -7,6 +6,7 @@ import Policies
 import Primitives
 import Runtime
 import Store
+import Transformers
 import Wire
 
 /// Lets a command see a curated swarm's catalog.

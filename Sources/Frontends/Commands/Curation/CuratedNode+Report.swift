@@ -1,6 +1,6 @@
-import Networking
 import Identity
 import MeshNode
+import Networking
 import Policies
 import Presence
 import Primitives

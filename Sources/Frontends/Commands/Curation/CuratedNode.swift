@@ -1,10 +1,10 @@
-import Networking
 import Discovery
 import Glibc
 import Identity
 import MeshNode
 import MeshSession
 import ModelManagement
+import Networking
 import Platform
 import Policies
 import Primitives

@@ -1,5 +1,5 @@
-import Discovery
 import Chats
+import Discovery
 import Identity
 import JSON
 import MeshNode
