@@ -30,7 +30,7 @@ help:
 	@echo "              test-release docs containers kubernetes clean"
 
 deps:
-	@Scripts/deps.sh
+	@Scripts/setup/deps.sh
 
 build: deps
 	$(SWIFT) build $(MODE)
@@ -40,7 +40,7 @@ build-tests: deps
 
 # Ends by listing the skipped tests. With CI=true, a skip fails unless the test needs hardware.
 test test-reference: build-tests
-	Scripts/run-tests.sh $(BIN) $(SELECTION)
+	Scripts/checks/run-tests.sh $(BIN) $(SELECTION)
 
 # The tests that compare results with other implementations' for the models in BORED_REFERENCE.
 test-reference: SELECTION = --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
@@ -49,7 +49,7 @@ test-reference: SELECTION = --filter '^(Checkpoints|Tokenizers|Transformers)Test
 
 # Small models, and the results that transformers and llama.cpp compute for them.
 reference-models:
-	@Scripts/reference-models.sh
+	@Scripts/reference/reference-models.sh
 
 # Each module has its own build directory, so switching between them rebuilds nothing.
 check: deps
@@ -164,12 +164,12 @@ release:
 
 # Tries the files of `make release` in fresh systems, and the arm64 program under QEMU. Needs root.
 test-release: reference-models
-	Scripts/test-release.py .build/dist
-	Scripts/test-arm64.py .build/dist
+	Scripts/integration/test-release.py .build/dist
+	Scripts/integration/test-arm64.py .build/dist
 
 # The sandbox for WebAssembly jobs. Programs that were built in this checkout find it in .build/jobs.
 jobs:
-	@Scripts/jobs.sh
+	@Scripts/setup/jobs.sh
 
 # For a program that `make install` has installed. Run `make jobs` first, without sudo.
 install-jobs:
@@ -184,10 +184,10 @@ package-jobs: jobs
 	Packaging/deb-jobs.sh $(PACKAGES)
 
 test-package: program
-	Scripts/test-package.sh "$$(Packaging/deb.sh $(BORED) $(PACKAGES))"
+	Scripts/integration/test-package.sh "$$(Packaging/deb.sh $(BORED) $(PACKAGES))"
 
 test-household: build
-	Scripts/test-household.py $(BIN)/bored
+	Scripts/integration/test-household.py $(BIN)/bored
 
 bench: build
 	$(BIN)/bored-bench
@@ -208,18 +208,18 @@ docs: build-tests
 	$(BIN)/bored-tidy --binary $(BIN)/bored
 
 containers:
-	Scripts/test-containers.sh
+	Scripts/integration/test-containers.sh
 
 # Tests the Helm chart against a Kubernetes API server. Needs root.
 kubernetes: program
-	Scripts/test-kubernetes.py $(BORED)
+	Scripts/integration/test-kubernetes.py $(BORED)
 
 # The Python linters, and the API clients that tests use.
 python:
-	@Scripts/python.sh
+	@Scripts/setup/python.sh
 
 ci: lint python build-tests reference-models jobs
-	Scripts/check-python.sh
+	Scripts/checks/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test
@@ -228,17 +228,17 @@ ci: lint python build-tests reference-models jobs
 # The last checks of `make ci` run side by side. The first two mostly wait, and the one that measures
 # time gets the CPU first.
 ci-links:
-	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
+	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
 ci-household:
-	nice -n 5 Scripts/check-conformance.sh $(BIN)/bored
-	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
+	nice -n 5 Scripts/conformance/check-conformance.sh $(BIN)/bored
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-household.py $(BIN)/bored
 ci-curated:
-	Scripts/fail-on-skip.sh Scripts/test-curated-swarm.py $(BIN)/bored
+	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
 ci-arm64:
-	nice -n 15 Scripts/fail-on-skip.sh Scripts/check-arm64.sh
+	nice -n 15 Scripts/checks/fail-on-skip.sh Scripts/checks/check-arm64.sh
 ci-install:
-	nice Scripts/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
-	nice -n 5 Scripts/fail-on-skip.sh Scripts/test-services.py $(BIN)/bored
+	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored
 ci-reference:
 	BORED_REFERENCE=$(FIXED_REFERENCE) nice $(MAKE) -o build-tests test-reference
 

@@ -4,7 +4,7 @@
 # Starts the package NAME, with an optional release number. The caller fills $root and $documents.
 start_package() {
     name=$1
-    command -v dpkg-shlibdeps > /dev/null || Scripts/need.sh dpkg-dev
+    command -v dpkg-shlibdeps > /dev/null || Scripts/setup/need.sh dpkg-dev
     read -r version changed < <(Packaging/version.sh "${2:-}")
     # The result must not depend on who builds it, or when.
     export SOURCE_DATE_EPOCH=$changed LC_ALL=C

@@ -18,7 +18,7 @@ For this computer alone, use make package or make install."
     [[ $PWD != *[[:space:]]* ]] || fail "Build a release in a directory without spaces in its path."
     for architecture in "${architectures[@]}"; do select_architecture "$architecture"; done
     [ "${architectures[0]}" = amd64 ] || fail "ARCHITECTURES must start with amd64."
-    Scripts/need.sh cmake minisign dpkg-dev bzip2 xz-utils python3-pip debian-archive-keyring
+    Scripts/setup/need.sh cmake minisign dpkg-dev bzip2 xz-utils python3-pip debian-archive-keyring
     if [ -z "${SIGNING_KEY:-}" ] && [ ! -e "$key" ]; then
         minisign -G -W -f -s "$key" -p .build/signing.pub > /dev/null
     fi
@@ -33,7 +33,7 @@ package() {
     "$scripts/archive.sh" "$place/bored-static" "$architecture-static" "musllinux_1_1_$cpu" "$folder"
     DEPENDS="libc6 (>= 2.28)" Packaging/deb.sh "$place/bored" "$folder" > /dev/null
     CROSS_CC="$toolchain/bin/clang --target=$triple --sysroot=$place/sysroot/debian -fuse-ld=lld" \
-        Scripts/jobs.sh "$cpu" > /dev/null
+        Scripts/setup/jobs.sh "$cpu" > /dev/null
     DEPENDS="libc6 (>= 2.34), libgcc-s1, libseccomp2" Packaging/deb-jobs.sh "$folder" > /dev/null
     cp "$place/sysroot/inputs" "$folder/inputs-$architecture.txt"
 }

@@ -11,7 +11,7 @@ final class Machines {
     private static let nft = "/usr/sbin/nft"
     private static let count = Atomic(0)
     private let names: [String]
-    /// The Scripts/router-lab.py lab that contains the namespaces.
+    /// The Scripts/lab/router-lab.py lab that contains the namespaces.
     private let laboratory: String?
     /// Each machine's name in the lab. `outside` has its public addresses.
     private let called: [String]
@@ -28,7 +28,7 @@ final class Machines {
         return (try? machine.run(0, [nft, "add table ip test"])) != nil
     }()
 
-    /// Whether the machines can run behind the routers of `Scripts/router-lab.py`.
+    /// Whether the machines can run behind the routers of `Scripts/lab/router-lab.py`.
     static let canHaveRouters = (try? Machines(places: ["a=cone"], program: "")) != nil
 
     /// Whether those routers also support port mapping.
@@ -48,7 +48,7 @@ final class Machines {
     }
 
     /// Creates hosts and homes on an isolated internet, from `anna=cone`, `meet=open` or the name
-    /// of a world. See `Scripts/router-lab.py --help` for the choices.
+    /// of a world. See `Scripts/lab/router-lab.py --help` for the choices.
     init(places: [String], program: String) throws {
         self.program = program
         place = try TemporaryDirectory(prefix: "bored-machines")
@@ -79,7 +79,7 @@ final class Machines {
 
     private static let laboratoryProgram =
         "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        + "/Scripts/router-lab.py"
+        + "/Scripts/lab/router-lab.py"
 
     /// The index of the machine with this name in the lab.
     subscript(name: String) -> Int {
@@ -280,10 +280,10 @@ extension Trait where Self == ConditionTrait {
     /// Skips a test if network namespaces cannot do NAT.
     static var addressTranslation: Self { asRoot(if: Machines.canTranslate, "iproute2 nftables") }
 
-    /// Skips a test if `Scripts/router-lab.py` cannot create routers.
+    /// Skips a test if `Scripts/lab/router-lab.py` cannot create routers.
     static var routers: Self { asRoot(if: Machines.canHaveRouters, "iproute2 nftables python3") }
 
-    /// Skips a test if the routers of `Scripts/router-lab.py` cannot map ports.
+    /// Skips a test if the routers of `Scripts/lab/router-lab.py` cannot map ports.
     static var portMapping: Self {
         asRoot(if: Machines.canOpenPorts, "iproute2 nftables python3 miniupnpd-nftables")
     }

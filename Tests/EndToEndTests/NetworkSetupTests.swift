@@ -2,13 +2,13 @@ import Platform
 import TestProcesses
 import Testing
 
-/// Runs the setups in `Scripts/network-setups.py` that exercise sockets, routing tables or router
+/// Runs the setups in `Scripts/integration/network-setups.py` that exercise sockets, routing tables or router
 /// protocols, which tests in virtual time cannot cover.
 @Suite(.routers)
 struct NetworkSetupTests {
     private static let script =
         "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        + "/Scripts/network-setups.py"
+        + "/Scripts/integration/network-setups.py"
 
     @Test(arguments: [
         "slow-natpmp", "router-announces-restart", "pcp-after-crash", "nat64", "mtu-1100",

@@ -1,4 +1,4 @@
-"""Tests the verdicts of Scripts/list-skips.py and Scripts/fail-on-skip.sh."""
+"""Tests the verdicts of Scripts/checks/list-skips.py and Scripts/checks/fail-on-skip.sh."""
 
 import json
 import os

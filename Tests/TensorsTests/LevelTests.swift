@@ -17,19 +17,19 @@ struct LevelTests {
     @Test(
         .enabled(
             if: KernelLevel.neon.isSupported,
-            "needs hardware: an ARM CPU (Scripts/check-arm64.sh emulates one)"))
+            "needs hardware: an ARM CPU (Scripts/checks/check-arm64.sh emulates one)"))
     func `the NEON kernels give the scalar bits`() { compare(.neon) }
 
     @Test(
         .enabled(
             if: KernelLevel.dotprod.isSupported,
-            "needs hardware: ARM with dotprod (Scripts/check-arm64.sh emulates one)"))
+            "needs hardware: ARM with dotprod (Scripts/checks/check-arm64.sh emulates one)"))
     func `the dotprod kernels give the scalar bits`() { compare(.dotprod) }
 
     @Test(
         .enabled(
             if: KernelLevel.i8mm.isSupported,
-            "needs hardware: ARM with i8mm (Scripts/check-arm64.sh emulates one)"))
+            "needs hardware: ARM with i8mm (Scripts/checks/check-arm64.sh emulates one)"))
     func `the i8mm kernels give the scalar bits`() { compare(.i8mm) }
 
     private func compare(_ level: KernelLevel) {

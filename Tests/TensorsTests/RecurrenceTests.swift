@@ -2,7 +2,7 @@ import Foundation
 import Tensors
 import Testing
 
-/// The test vectors that `Scripts/exact_1.py` computed for recurrent layers.
+/// The test vectors that `Scripts/conformance/exact_1.py` computed for recurrent layers.
 private struct StateVectors: Decodable {
     struct Convolution: Decodable {
         var taps, width, rows: Int

@@ -4,7 +4,7 @@ public import JSON
 public import Testing
 
 /// The small models that `make reference-models` creates, and the results that other
-/// implementations computed for them. `Scripts/reference_set.py` describes the layout.
+/// implementations computed for them. `Scripts/reference/reference_set.py` describes the layout.
 public enum ReferenceModels {
     private static let generated =
         #filePath.replacing("Tests/TestModels/ReferenceModels.swift", with: "")
@@ -13,7 +13,7 @@ public enum ReferenceModels {
     /// The directory of the reference models: `BORED_REFERENCE`, or else the generated one.
     public static let folder = ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? generated
 
-    /// The directories of the models that `Scripts/reference_models.py` creates, one for each
+    /// The directories of the models that `Scripts/reference/reference_models.py` creates, one for each
     /// architecture. They are in `BORED_MADE_MODELS`, or else among the generated models.
     public static let architectures: [String] = {
         let path =

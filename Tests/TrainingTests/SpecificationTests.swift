@@ -7,7 +7,7 @@ import Testing
 import Training
 import Transformers
 
-/// Compares with `Scripts/exact_training.py`, which follows docs/specs/training.md.
+/// Compares with `Scripts/conformance/exact_training.py`, which follows docs/specs/training.md.
 @Suite struct SpecificationTests {
     private struct Vectors: Decodable {
         /// An example's token IDs, and the position from which all of them are targets.

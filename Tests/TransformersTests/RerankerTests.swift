@@ -7,7 +7,7 @@ import Testing
 import Tokenizers
 import Transformers
 
-/// Compares tiny rerankers with transformers (Scripts/reference_rerankers.py).
+/// Compares tiny rerankers with transformers (Scripts/reference/reference_rerankers.py).
 @Suite(.reference) struct `a reranker` {
     private static let models = [
         "bert", "roberta", "roberta/model.gguf", "xlm-roberta", "mpnet", "qwen3-reranker",

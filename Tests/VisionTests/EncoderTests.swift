@@ -7,7 +7,7 @@ import Testing
 import Transformers
 import Vision
 
-/// Compares tiny vision encoders with transformers (Scripts/reference_vision.py).
+/// Compares tiny vision encoders with transformers (Scripts/reference/reference_vision.py).
 @Suite(.reference) struct `a vision encoder` {
     /// One model for each distinct kind of encoder, and the hash of its output for a picture.
     private static let hashes: [(String, UInt32)] = [

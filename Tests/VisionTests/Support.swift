@@ -7,7 +7,7 @@ import TestModels
 import Testing
 import Vision
 
-/// A tiny model from `Scripts/reference_vision.py`, in one of the two file formats.
+/// A tiny model from `Scripts/reference/reference_vision.py`, in one of the two file formats.
 struct VisionModel: CustomTestStringConvertible {
     static let names = [
         "smolvlm", "smolvlm2", "qwen3vl", "qwen3vlmoe", "qwen35", "qwen35moe", "mistral3", "gemma3",

@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Runs `bored bench` and llama.cpp in turn on random models in the shapes of today's families.
+
+usage: Scripts/compare/compare-families.py LLAMA_BENCH [--bored PATH] [--folder DIR] [--threads 2]
+       [--rounds 1] [--models "Qwen3.5 0.8B,gpt-oss-20b"]
+
+LLAMA_BENCH is the llama-bench of a llama.cpp that was compiled for this computer. The models of
+family_models.py are written to the folder once, 45 GB in all. Each program takes the best of a few
+runs, and the best of all rounds. Prints a row of docs/internals/benchmarks.md for each model: our
+tokens per second divided by llama.cpp's, then both.
+"""
+import argparse
+import json
+import subprocess
+import sys
+import time
+
+from family_models import FAMILIES, model_file
+
+PROMPTS = (32, 128, 512)
+
+
+def run(command: list[str]) -> list[str]:
+    done = subprocess.run(command, check=False, capture_output=True, text=True)
+    if done.returncode:
+        raise RuntimeError(f"{command[0]} failed: {done.stderr.strip()[-2000:]}")
+    # The system takes some seconds to clear the memory of a process that has ended.
+    time.sleep(3)
+    return done.stdout.splitlines()
+
+
+def ours(options: argparse.Namespace, path: str) -> dict[str, float]:
+    lines = run([options.bored, "bench", path, "--threads", str(options.threads), "--tokens",
+                 str(options.tokens), "--json"])
+    return {line["test"]: line["tokensPerSecond"] for line in map(json.loads, lines)}
+
+
+def theirs(options: argparse.Namespace, path: str) -> dict[str, float]:
+    lines = run([options.llama_bench, "--model", path, "--threads", str(options.threads), "-r", "2",
+                 "-p", ",".join(map(str, PROMPTS)), "-n", str(options.tokens), "-o", "jsonl"])
+    return {"decode" if line["n_gen"] else f"prefill {line['n_prompt']}": max(line["samples_ts"])
+            for line in map(json.loads, lines)}
+
+
+def compare(options: argparse.Namespace, name: str, path: str) -> None:
+    best: list[dict[str, float]] = [{}, {}]
+    for _ in range(options.rounds):
+        for speeds, measure in zip(best, (ours, theirs), strict=True):
+            for test, speed in measure(options, path).items():
+                speeds[test] = max(speeds.get(test, 0), speed)
+    own, other = best
+    tests = [f"prefill {count}" for count in PROMPTS]
+    prompts = ", ".join(f"{own[test] / other[test]:.2f}" for test in tests)
+    speeds_of = [", ".join(f"{one[test]:.0f}" for test in tests) + f"; {one['decode']:.1f}"
+                 for one in best]
+    family = FAMILIES[name]
+    print(f"| {name}, {family.written} of {family.layers} layers | {prompts} | "
+          f"{own['decode'] / other['decode']:.2f} | {speeds_of[0]} | {speeds_of[1]} |", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("llama_bench")
+    parser.add_argument("--bored", default=".build/release/bored")
+    parser.add_argument("--folder", default="/tmp/bored-compare")
+    parser.add_argument("--threads", type=int, default=2)
+    parser.add_argument("--tokens", type=int, default=32)
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--models", default=",".join(FAMILIES))
+    options = parser.parse_args()
+    print("| model | prompts of 32, 128, 512 | one token | `bored bench`, tokens/s | llama.cpp |")
+    print("| --- | --- | ---: | --- | --- |")
+    for name in options.models.split(","):
+        try:
+            compare(options, name, model_file(options.folder, name))
+        except RuntimeError as error:
+            print(f"{name}: {error}", file=sys.stderr)
+
+
+if __name__ == "__main__":
+    main()
