@@ -11,7 +11,11 @@ enum FleetRevokeCommand: Command {
         options: Admission.ways,
         notes: [
             "MEMBER is a name or an ID from bored fleet list, or a node's ID from bored health. "
-                + "Revoking a node also revokes its invite code, and all other nodes that use it.",
+                + "If a node joined with a code from bored fleet invite, revoking it also revokes "
+                + "that code and all other nodes that use it.",
+            "A code from bored invite or bored fleet token stays valid until you revoke it by its "
+                + "own name, such as invite-1. That also shuts out the computers that joined with "
+                + "it, unless bored fleet renew has replaced their certificates.",
             "exit codes: 0 the fleet was notified, 1 it was not (retry when a node is reachable).",
         ])
 
