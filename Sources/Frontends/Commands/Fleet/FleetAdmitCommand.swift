@@ -51,7 +51,7 @@ enum Admission {
         .init("region", .value("NAME"), "the member's region, up to 8 characters"),
         .init(
             "until", .value("DAY"),
-            "date the membership expires, such as 2027-01-31 (default: in a year)"),
+            "date the membership expires, such as 2027-01-31 (default: in a year, or 100 at home)"),
     ]
     static let ways: [OptionSpecification] = [
         .init("peer", .list("ADDR:PORT"), "a node in the fleet (default: the local node)"),

@@ -12,7 +12,9 @@ enum FleetDelegateCommand: Command {
         "fleet delegate", "appoint an administrator, so that the fleet key can stay offline",
         operands: "NAME", operandCount: 1...1,
         options: [
-            .init("until", .value("DAY"), "the end of the term (default: in three years)"), .data,
+            .init(
+                "until", .value("DAY"),
+                "the end of the term (default: in three years, or 100 at home)"), .data,
             .config, .json,
         ],
         notes: [
@@ -32,7 +34,9 @@ enum FleetTokenCommand: Command {
         operands: "NAME", operandCount: 1...1,
         options: [
             .init("region", .value("NAME"), "the machines' region, up to 8 characters"),
-            .init("until", .value("DAY"), "date the token expires (default: in a year)"),
+            .init(
+                "until", .value("DAY"),
+                "date the token expires (default: in a year, or 100 at home)"),
         ] + Admission.ways,
         notes: [
             "Have each machine pass the token to bored fleet join when it first boots. Anyone "

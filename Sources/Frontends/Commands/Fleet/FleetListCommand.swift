@@ -11,7 +11,9 @@ import Store
 enum FleetListCommand: Command {
     static let specification = CommandSpecification(
         "fleet list", "show the fleet's key and members", options: Admission.ways,
-        notes: ["If a node is reachable, the list also shows which nodes use each invite code."])
+        notes: [
+            "If a node is reachable, the list shows who uses each code from bored fleet invite."
+        ])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (roster, owners) = try FleetKeyDirectory(settings).use { directory in

@@ -13,7 +13,8 @@ enum FleetRenewCommand: Command {
         options: [
             .init("within", .value("DAYS"), "renew those that expire this soon", standard: "60"),
             .init("all", .flag, "renew all, as before revoking an administrator"),
-            .init("until", .value("DAY"), "the new expiry date (default: in a year)"),
+            .init(
+                "until", .value("DAY"), "the new expiry date (default: in a year, or 100 at home)"),
         ] + Admission.ways,
         notes: [
             "Machines that enrolled with a token are always renewed, and added to the member list. "
