@@ -2,7 +2,7 @@ public import Primitives
 
 /// A node's secret keys, and the public keys and ID derived from them. They are generated once,
 /// when the node first starts.
-public struct NodeKeys: Sendable {
+public final class NodeKeys: Sendable {
     public let suite: CryptoSuite
     /// The seed of the Ed25519 key, which signs data for third parties to verify.
     public let signingSeed: Bytes32
@@ -33,7 +33,7 @@ public struct NodeKeys: Sendable {
 
     /// Creates signing-only keys for a fleet, or for a member that is not a node. Neither performs
     /// handshakes, so no proof of work is needed.
-    public init(onlySigningWith seed: Bytes32, suite: CryptoSuite = .sodium) {
+    public convenience init(onlySigningWith seed: Bytes32, suite: CryptoSuite = .sodium) {
         self.init(signingSeed: seed, agreementSecret: .zero, puzzleNonce: 0, suite: suite)
     }
 

@@ -10,7 +10,7 @@ public enum GenerationEvent: Sendable {
     /// A status line for the waiting user, such as the progress of a download.
     case notice(String)
     /// The requested model is ready for prompts. This is the last event of `AnswerService.open`.
-    case modelOpened(OpenedModel)
+    indirect case modelOpened(OpenedModel)
     /// The vision encoder is working on a prompt's images.
     case encoding(ImageProgress)
     /// A request is waiting for a node that can run the listed layers. `reason` is a status line

@@ -11,7 +11,7 @@ import Trust
 public struct ClientSettings: Sendable {
     /// The keys with which a client's node signs its requests.
     public var keys: NodeKeys
-    public var loop: NodeLoopSettings
+    @Indirect public var loop: NodeLoopSettings
     public var store: ModelStore
     /// The keys that sign the built-in model's manifest when it is added to the store.
     public var storeKeys: NodeKeys

@@ -10,7 +10,7 @@ public import Wire
 
 /// The parts of a model that a client needs: its embedding and output head, tokenizer and chat
 /// template.
-public struct TextModel: Sendable {
+public final class TextModel: Sendable {
     public let manifest: ModelManifest
     public let ends: EmbeddingAndHead
     /// The model's multi-token prediction (MTP) layer for speculative decoding; nil if it has none

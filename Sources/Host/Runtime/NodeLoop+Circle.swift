@@ -11,7 +11,8 @@ extension NodeLoop {
     public mutating func restoreCircle(_ models: SharedModels) {
         let (store, now) = (store, SystemClock.now())
         let saved = directory.flatMap { DataDirectory.inventories(in: $0.path) }
-        node.restore(models, stored: { store?.model($0)?.signed }, at: now, into: &outbox)
+        boxedNode.value.restore(
+            models, stored: { store?.model($0)?.signed }, at: now, into: &outbox)
         node.restore(
             saved.flatMap { $0.circle == models.circle ? $0 : nil }
                 ?? InventoryTable(circle: models.circle), at: now)

@@ -17,7 +17,7 @@ extension NodeLoop {
             do {
                 let port = try leader.lead(
                     pieces: Dictionary(pieces) { first, _ in first }, links: links)
-                node.groupOpened(port: port, at: SystemClock.now(), into: &outbox)
+                boxedNode.value.groupOpened(port: port, at: SystemClock.now(), into: &outbox)
             } catch {
                 warn("cannot share matmuls with other computers: \(error)")
             }

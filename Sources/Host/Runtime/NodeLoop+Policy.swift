@@ -17,7 +17,7 @@ extension NodeLoop {
     mutating func restorePolicy() {
         guard let fleet, let directory else { return }
         for policy in DataDirectory.policies(of: fleet, in: directory.path).all {
-            node.publish(policy, at: SystemClock.now(), into: &outbox)
+            boxedNode.value.publish(policy, at: SystemClock.now(), into: &outbox)
         }
     }
 

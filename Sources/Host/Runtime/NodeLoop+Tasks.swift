@@ -27,10 +27,10 @@ extension NodeLoop {
                 {
                     refusal = .busy
                 }
-                node.answerInquiry(
+                boxedNode.value.answerInquiry(
                     inquiry, of: client, refusal: refusal, at: now, into: &outbox)
             case .ended(let token, let ending):
-                node.taskEnded(token, ending, at: now, into: &outbox)
+                boxedNode.value.taskEnded(token, ending, at: now, into: &outbox)
             }
         }
         tasks.releaseMemory(at: now)

@@ -13,103 +13,15 @@ public import Platform
 import Policies
 import Presence
 public import Primitives
-public import Sensors
+import Sensors
 import Sessions
 public import Store
 import Tasks
-public import Tensors
+import Tensors
 import Transformers
 import Trust
 public import Wire
-public import Workloads
-
-/// A node's settings, plus the machine resources that its event loop may use.
-public struct NodeLoopSettings: Sendable {
-    public var node: NodeSettings
-    /// The UDP address on which the node listens. Port 0 picks a free port.
-    public var listen: PeerAddress
-    public var threadCount: Int
-    public var kernels: Kernels
-    /// The memory limit for the KV caches of all requests combined.
-    public var cacheByteLimit: Int
-    /// How long a finished request's pages stay in the prefix cache for the client's next request.
-    public var cacheKeepTime = Limits.cacheKeepTimeDefault
-    /// The most tokens, prompt and response together, in a request whose layers run on this node.
-    public var positionCountMaximum = Limits.longCachePositionCount
-    /// The idle detection settings, which decide when the node works for others. Nil for a client,
-    /// which never does.
-    public var presence: PresenceSettings?
-    /// The node's data directory, which stores a pause by the owner, the day's traffic count and
-    /// peer reputations.
-    public var directory: DataDirectory?
-    /// Reports a warning to the user, whichever request caused it.
-    public var warn: @Sendable (String) -> Void = { _ in }
-    /// Opens the ledger for a node with these settings, or returns nil to keep none.
-    public var openLedger: @Sendable (NodeLoopSettings) -> (any LedgerWriting)? = { _ in nil }
-    /// Reports that the ledger can't be written, or can be again. If nil, these are warnings.
-    public var logLedger: (@Sendable (String) -> Void)?
-    /// The price of a kilowatt-hour, which the node saves in its ledger for `bored earnings`.
-    public var price: Double?
-    /// Whether the node runs layers only on CPU cores that no other program needs.
-    public var isBackground: Bool
-    /// Whether to request a port mapping from the local router.
-    public var asksRouter = false
-    /// Whose sandboxed programs the node runs.
-    public var jobs = JobPermission.nobody
-
-    public init(node: NodeSettings, listen: PeerAddress) {
-        self.node = node
-        self.listen = listen
-        threadCount = 1
-        kernels = Kernels(level: .detected)
-        cacheByteLimit = Limits.cacheByteCountDefault
-        presence = nil
-        directory = nil
-        isBackground = false
-    }
-
-    /// Creates what computes on a node's threads: its stages, and its parts in tensor-parallel
-    /// groups.
-    fileprivate func computing(on pool: ThreadPool, answers: Mailbox<NodeLoop.LoopAnswer>)
-        -> (StageEngine, GroupLeader, GroupHelper)
-    {
-        let leader = GroupLeader(beside: listen, mode: node.tensorParallelism, kernels: kernels) {
-            answers.post(.exchanges($0))
-        }
-        var shared = kernels
-        shared.group = leader
-        let engine = StageEngine(
-            kernels: shared, pool: pool, cacheByteLimit: cacheByteLimit, keepTime: cacheKeepTime,
-            positionCountMaximum: positionCountMaximum)
-        let helper = GroupHelper(
-            beside: listen, kernels: kernels, pool: pool, isBackground: isBackground)
-        return (engine, leader, helper)
-    }
-
-    /// A node's settings together with those that only its driver can supply.
-    fileprivate func completedNode(hasStore: Bool) -> NodeSettings {
-        var settings = node
-        // A curated swarm's node runs layers, and no jobs, training or other tasks.
-        let isVolunteer = node.curatedSwarm != nil && presence != nil
-        settings.taskSlotCount = hasStore && !isVolunteer ? threadCount : 0
-        settings.ownerRules = ownerRules
-        settings.cacheByteCount = cacheByteLimit
-        settings.hasGPU = kernels.device != nil
-        settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
-        settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
-        settings.residentByteCounts = { manifest, percent in
-            let sizes = manifest.layerPieces.map(\.byteCount)
-            guard let shape = try? ModelShape(decoding: manifest.shape),
-                shape.layerCount == sizes.count
-            else { return nil }
-            return sizes.enumerated().map { layer, size in
-                UInt64(
-                    shape.residentByteCount(ofLayer: layer, byteCount: Int(size), percent: percent))
-            }
-        }
-        return settings
-    }
-}
+import Workloads
 
 /// Runs a `Node`, which performs no I/O itself, on a real socket. The thread that owns the loop
 /// serves the socket, a second thread runs layers, and a third does disk I/O.
@@ -117,7 +29,13 @@ public struct NodeLoopSettings: Sendable {
 /// The caller invokes `turn` repeatedly and receives the node's events, such as request results and
 /// log entries. The loop performs all I/O effects itself.
 public struct NodeLoop: ~Copyable {
-    public internal(set) var node: Node
+    public internal(set) var node: Node {
+        _read { yield boxedNode.value }
+        _modify { yield &boxedNode.value }
+    }
+    /// A call that takes another property as `inout` must go through this one, because `node`
+    /// accesses all of `self`.
+    var boxedNode: UniqueBox<Node>
     public let address: PeerAddress
     var socket: DatagramSocket
     private var events: EventLoop
@@ -230,11 +148,12 @@ public struct NodeLoop: ~Copyable {
         directory = settings.directory
         warn = settings.warn
         fleet = settings.node.policySigner
-        node = Node(
+        let node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
             settings: settings.completedNode(hasStore: store != nil),
             entropy: Bytes32(SystemEntropy.bytes(32)),
             seed: SystemEntropy.seed(), at: SystemClock.now())
+        boxedNode = UniqueBox(node)
         self.socket = socket
         self.events = events
         self.interfaces = interfaces
@@ -261,7 +180,8 @@ public struct NodeLoop: ~Copyable {
     }
 
     private mutating func tellCalendar() {
-        node.setCalendar(seconds: UInt64(clamping: time(nil)), at: SystemClock.now(), into: &outbox)
+        boxedNode.value.setCalendar(
+            seconds: UInt64(clamping: time(nil)), at: SystemClock.now(), into: &outbox)
     }
 
     /// Lets any thread wake the node's event loop while it sleeps.
@@ -283,7 +203,7 @@ public struct NodeLoop: ~Copyable {
     public mutating func with<Result>(
         _ body: (inout Node, Instant, inout Outbox) -> Result
     ) -> Result {
-        let result = body(&node, SystemClock.now(), &outbox)
+        let result = body(&boxedNode.value, SystemClock.now(), &outbox)
         socket.send(&outbox)
         return result
     }
@@ -310,7 +230,7 @@ public struct NodeLoop: ~Copyable {
             now = SystemClock.now()
         }
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
-        if node.nextDeadline <= now { node.fire(at: now, into: &outbox) }
+        if node.nextDeadline <= now { boxedNode.value.fire(at: now, into: &outbox) }
         perform()
         // Send acknowledgments last, so that newly arrived steps start first. If there are events,
         // the caller handles them before anything is sent.
@@ -338,7 +258,7 @@ public struct NodeLoop: ~Copyable {
         if hasNews { interfaces?.wake(at: now) }
         guard let addresses = interfaces?.look(at: now) else { return }
         socket.networkChanged()
-        node.networkChanged(to: addresses, at: now, into: &outbox)
+        boxedNode.value.networkChanged(to: addresses, at: now, into: &outbox)
     }
 
     /// Tells the node how many bytes it may still spend on fetching pieces today: the rest of the
@@ -356,7 +276,8 @@ public struct NodeLoop: ~Copyable {
             return
         }
         toldPieceBudget = left
-        node.setPieceBudget(byteCount: limit == .max ? nil : left, at: now, into: &outbox)
+        boxedNode.value.setPieceBudget(
+            byteCount: limit == .max ? nil : left, at: now, into: &outbox)
         socket.send(&outbox)
     }
 
@@ -365,11 +286,7 @@ public struct NodeLoop: ~Copyable {
     private mutating func receive() throws(SystemError) {
         var batchCount = 0
         while batchCount < RuntimeSettings.datagramBatchesPerTurn || socket.isHolding {
-            let now = SystemClock.now()
-            let isMore = try socket.receiveWhile { bytes, address in
-                node.receive(bytes, from: address, at: now, into: &outbox)
-                return !node.isCrowded
-            }
+            let isMore = try boxedNode.value.receiveBatch(from: &socket, into: &outbox)
             makeRoom()
             guard isMore else { return }
             batchCount += 1
@@ -582,7 +499,7 @@ extension NodeLoop {
         if isTaken {
             openedCaches.ask(id)
         } else {
-            node.finish(
+            boxedNode.value.finish(
                 .cacheOpened(id, refusal: .busy, hasCachedRows: false), at: SystemClock.now(),
                 into: &outbox)
             socket.send(&outbox)
@@ -702,38 +619,41 @@ extension NodeLoop {
         let now = SystemClock.now()
         switch answer {
         case .loaded(let model, let layers, let microseconds):
-            node.layersLoaded(
+            boxedNode.value.layersLoaded(
                 model: model, layers: layers, layerMicroseconds: microseconds, at: now,
                 into: &outbox)
         case .retimed(let model, let microseconds):
-            node.setLayerTime(microseconds: microseconds, of: model, at: now, into: &outbox)
+            boxedNode.value.setLayerTime(
+                microseconds: microseconds, of: model, at: now, into: &outbox)
         case .lost(let model):
             if let manifest = node.manifest(model)?.manifest {
                 compute.require { [store] in store?.doubtPieces(of: manifest) }
             }
-            node.layersLost(model: model, at: now, into: &outbox)
+            boxedNode.value.layersLost(model: model, at: now, into: &outbox)
         case .notFinite(let model): weightChecks.doubt(model, because: .notFinite)
         case .weightsChecked: weightChecks.finish(at: now)
         case .helpPrepared(let link, let port):
-            node.helpPrepared(link: link, port: port, at: now, into: &outbox)
-        case .exchanges(let report): node.exchangesMeasured(report, at: now, into: &outbox)
+            boxedNode.value.helpPrepared(link: link, port: port, at: now, into: &outbox)
+        case .exchanges(let report):
+            boxedNode.value.exchangesMeasured(report, at: now, into: &outbox)
         case .stage(let result): give(result, at: now)
         case .disk(let answer): give(answer, at: now)
         case .presence(.verdict(let verdict)):
-            node.setPresence(verdict, at: now, into: &outbox)
+            boxedNode.value.setPresence(verdict, at: now, into: &outbox)
         case .presence(.line(let isSpared)):
-            node.setLine(isSpared: isSpared, at: now, into: &outbox)
-        case .routerPort(let address): node.portMapped(to: address, at: now, into: &outbox)
+            boxedNode.value.setLine(isSpared: isSpared, at: now, into: &outbox)
+        case .routerPort(let address):
+            boxedNode.value.portMapped(to: address, at: now, into: &outbox)
         }
     }
 
     private mutating func give(_ result: StageResult, at now: Instant) {
         guard case .cacheOpened(let id, let refusal, _, _) = result else {
-            node.finish(result, at: now, into: &outbox)
+            boxedNode.value.finish(result, at: now, into: &outbox)
             return
         }
         guard openedCaches.answer(id, isOpen: refusal == nil) else { return }
-        let isWanted = node.finish(result, at: now, into: &outbox)
+        let isWanted = boxedNode.value.finish(result, at: now, into: &outbox)
         if refusal == nil, !isWanted, openedCaches.close(id) {
             compute.require { [engine] in engine.close(id) }
         }
@@ -742,24 +662,27 @@ extension NodeLoop {
     private mutating func give(_ answer: DiskAnswer, at now: Instant) {
         switch answer {
         case .chunk(let token, let bytes):
-            node.chunkRead(token, bytes: bytes, at: now, into: &outbox)
+            boxedNode.value.chunkRead(token, bytes: bytes, at: now, into: &outbox)
         case .chunkList(let token, let digests):
-            node.chunkListRead(token, digests: digests, at: now, into: &outbox)
+            boxedNode.value.chunkListRead(token, digests: digests, at: now, into: &outbox)
         case .vouchers(let page, let peer):
-            node.vouchersRead(page, for: peer, at: now, into: &outbox)
+            boxedNode.value.vouchersRead(page, for: peer, at: now, into: &outbox)
         case .manifestStored(let model, let pieces, let isKept):
-            node.manifestStored(model, pieces: pieces, isKept: isKept, at: now, into: &outbox)
+            boxedNode.value.manifestStored(
+                model, pieces: pieces, isKept: isKept, at: now, into: &outbox)
         case .storedModel(let query, let model, let pieces):
             let found = model.map { ($0.signed, pieces, $0.isKept) }
-            node.answer(query, with: found, at: now, into: &outbox)
-        case .inventory(let inventory): node.setInventory(inventory, at: now, into: &outbox)
-        case .manifestFound(let manifest): node.manifestFound(manifest, at: now, into: &outbox)
+            boxedNode.value.answer(query, with: found, at: now, into: &outbox)
+        case .inventory(let inventory):
+            boxedNode.value.setInventory(inventory, at: now, into: &outbox)
+        case .manifestFound(let manifest):
+            boxedNode.value.manifestFound(manifest, at: now, into: &outbox)
         case .depositChecked(let piece, let isComplete):
-            node.depositChecked(piece, isComplete: isComplete, at: now, into: &outbox)
+            boxedNode.value.depositChecked(piece, isComplete: isComplete, at: now, into: &outbox)
         case .piecesFound(let model, let pieces):
-            node.piecesFound(of: model, pieces, at: now, into: &outbox)
+            boxedNode.value.piecesFound(of: model, pieces, at: now, into: &outbox)
         case .pieceStored(let model, let index, let isWhole):
-            node.pieceStored(
+            boxedNode.value.pieceStored(
                 model: model, pieceIndex: index, isWhole: isWhole, at: now, into: &outbox)
         }
     }
@@ -778,5 +701,18 @@ extension NodeLoop {
     /// Counts a download from a hub toward the daily traffic limit.
     public mutating func charge(trafficByteCount: Int) {
         socket.outsideByteCount += UInt64(trafficByteCount)
+    }
+}
+
+extension Node {
+    /// Receives a batch of datagrams, or as many as fit. Returns whether there may be more.
+    fileprivate mutating func receiveBatch(
+        from socket: inout DatagramSocket, into outbox: inout Outbox
+    ) throws(SystemError) -> Bool {
+        let now = SystemClock.now()
+        return try socket.receiveWhile { bytes, address in
+            receive(bytes, from: address, at: now, into: &outbox)
+            return !isCrowded
+        }
     }
 }

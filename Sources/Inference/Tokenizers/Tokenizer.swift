@@ -1,6 +1,6 @@
 /// Encodes text as token IDs and decodes IDs to text. It is built once from a `TokenizerModel` and
 /// is immutable.
-public struct Tokenizer: Sendable {
+public final class Tokenizer: Sendable {
     public let model: TokenizerModel
     private let bytePairEncoder: BytePairEncoder
     private let wordPieceEncoder: WordPieceEncoder?

@@ -41,10 +41,11 @@ extension Node {
     }
 
     private mutating func layerWork(of model: Digest) -> [LayerWork] {
-        accounting.layerWork(of: model) {
+        let describe = settings.layerWork
+        return accounting.layerWork(of: model) {
             let signed =
                 pieceCore.manifest(model) ?? pieceCore.manifest(sharing.aliases.resolve(model))
-            return signed.flatMap { settings.layerWork($0.manifest) }
+            return signed.flatMap { describe($0.manifest) }
         }
     }
 

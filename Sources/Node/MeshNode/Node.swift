@@ -27,7 +27,7 @@ public import Wire
 public struct Node: ~Copyable, Core {
     public let keys: NodeKeys
     public internal(set) var record: NodeRecord
-    public let settings: NodeSettings
+    @Indirect public private(set) var settings: NodeSettings
     var sessions: SessionCore
     var kademlia: KademliaCore
     var gossip: GossipCore

@@ -148,7 +148,10 @@ extension ByteReader {
 
     fileprivate mutating func readBits(_ count: Int) throws(WireError) -> [Bool] {
         let bytes = try readBytes((count + 7) / 8)
-        return (0..<count).map { bytes[$0 / 8] >> ($0 % 8) & 1 == 1 }
+        return (0..<count).map { (index: Int) in
+            let bit: UInt8 = 1 << (index % 8)
+            return bytes[index / 8] & bit != 0
+        }
     }
 }
 

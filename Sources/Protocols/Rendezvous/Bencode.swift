@@ -1,7 +1,7 @@
 package import Primitives
 
 /// A value in BitTorrent's encoding (BEP 3).
-package enum Bencode {
+package enum Bencode: Sendable {
     case integer(Int)
     case bytes([UInt8])
     case list([Bencode])

@@ -7,7 +7,7 @@ public struct SessionSettings: Sendable {
     public var swarm: SwarmKey
     /// Checks the membership certificates of peers in a fleet (a private mesh); nil in an open
     /// swarm.
-    public var door: FleetAdmission?
+    @Indirect public var door: FleetAdmission?
     /// The proof-of-work difficulty for peer IDs, in leading zero bits.
     public var puzzleBitCount: Int
     /// The transport closes the session with a peer after it has been idle for this long.

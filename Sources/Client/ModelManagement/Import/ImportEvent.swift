@@ -29,7 +29,7 @@ public enum ImportNotice: Sendable {
     case keepsShortContext
     /// The stored model of this name has no MTP layer, and stays so.
     case keepsNoMTPLayer
-    case doesNotFit(ModelPlan)
+    indirect case doesNotFit(ModelPlan)
     /// The layers were spread to the nodes with these names.
     case spread(holders: [String])
     case readingHeaders(modelCount: Int)

@@ -9,9 +9,9 @@ public import Wire
 public struct ImportedModel {
     /// What an imported model was made from.
     public enum Origin {
-        case files(Checkpoint)
+        indirect case files(Checkpoint)
         /// An adapter and a base model. `baseFiles` is nil if the base was stored or built in.
-        case merge(MergedModel, AdapterFile, baseFiles: Checkpoint?)
+        indirect case merge(MergedModel, AdapterFile, baseFiles: Checkpoint?)
     }
 
     public let manifest: ModelManifest

@@ -19,10 +19,10 @@ extension Settings {
         if hasOptions, ["peer", "swarm", "join", "fleet"].contains(where: isSet) || running == nil {
             return self
         }
-        let arguments =
-            (string("data").map { ["--data", $0] } ?? [])
-            + (running.map { ["--swarm", $0.swarm] } ?? [])
-            + (string("wait").map { ["--wait", $0] } ?? [])
+        var arguments: [String] = []
+        if let data = string("data") { arguments += ["--data", data] }
+        if let running { arguments += ["--swarm", running.swarm] }
+        if let wait = string("wait") { arguments += ["--wait", wait] }
         return try Settings(
             LoadCommand.specification, arguments: arguments + ["MODEL"],
             environment: environmentValue,

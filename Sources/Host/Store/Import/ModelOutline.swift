@@ -7,7 +7,7 @@ public import Transformers
 import Wire
 
 /// A model's shape, layout and metadata, read without loading its weights.
-public struct ModelOutline: Sendable {
+public final class ModelOutline: Sendable {
     public let shape: ModelShape
     /// The tensor layout of each of a model's pieces: first the piece with the embedding and output
     /// head, then one per layer.

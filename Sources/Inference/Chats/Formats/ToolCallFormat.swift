@@ -14,7 +14,7 @@ enum ToolCallFormat: Hashable, Sendable {
     case python(ToolCallDelimiters.Pair)
     /// Tool calls wrapped in a model family's own tags or control tokens, as in most families since
     /// 2025.
-    case marked(ToolCallDelimiters)
+    indirect case marked(ToolCallDelimiters)
 
     /// The delimiters that start a tool call in the middle of a response.
     var openings: [String] {

@@ -4,7 +4,7 @@ public import Tokenizers
 
 /// A model's token embedding and output head, which turn tokens into activations and activations
 /// into logits. The client runs both itself; other nodes run only layers.
-public struct EmbeddingAndHead: Sendable {
+public final class EmbeddingAndHead: Sendable {
     public let shape: ModelShape
     /// The model's tokenizer, serialized as a `TokenizerModel`.
     public let tokenizerBytes: [UInt8]
@@ -26,7 +26,7 @@ public struct EmbeddingAndHead: Sendable {
 
     /// Loads the token embedding and output head as views into a model's first piece. Throws unless
     /// the piece's size and header match `shape`.
-    public init(_ bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
+    public convenience init(_ bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
         guard !shape.isReranker else {
             throw .unsupported("it is a reranker and cannot generate text; use bored rerank")
         }

@@ -7,7 +7,7 @@ public import Tensors
 /// hidden state, and therefore the token after that.
 ///
 /// The layer only drafts tokens. The model's output is the same without it.
-public struct MTPLayer: Sendable {
+public final class MTPLayer: Sendable {
     let ends: EmbeddingAndHead
     /// The hyperparameters of the multi-token prediction layer, described as a one-layer model.
     let shape: ModelShape

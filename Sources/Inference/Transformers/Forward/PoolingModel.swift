@@ -41,7 +41,7 @@ extension PieceBuilder {
 /// The part that embedding models and rerankers share: it runs token sequences through all layers,
 /// several at a time, and pools each one's hidden states into a vector. Each call has its own
 /// buffers. A sequence's bits do not depend on the others.
-struct PoolingModel: Sendable {
+final class PoolingModel: Sendable {
     let shape: ModelShape
     /// The piece with the model's weights outside its layers.
     let firstPiece: PieceView

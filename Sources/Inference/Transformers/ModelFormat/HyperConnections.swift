@@ -170,7 +170,7 @@ extension TensorSources {
 }
 
 /// The weights of one hyper-connection.
-enum ConnectionWeights: Sendable {
+indirect enum ConnectionWeights: Sendable {
     /// `input` is the down projection of the gates and, except before the output head, the
     /// projection to the weights of the block's result. They may be fused.
     case gated(norms: [FloatVector], input: [PanelMatrix], up: PanelMatrix)

@@ -91,7 +91,7 @@ struct NormWeights: Sendable {
 // MARK: token mixers
 
 /// The weights of a layer's token mixer: attention or a recurrent alternative.
-enum MixerWeights: Sendable {
+indirect enum MixerWeights: Sendable {
     case attention(AttentionWeights)
     case latentAttention(LatentWeights)
     case deltaNet(DeltaNetWeights)

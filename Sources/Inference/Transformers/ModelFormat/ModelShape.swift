@@ -14,7 +14,7 @@ public import Tokenizers
 ///
 /// Every instance is valid: counts are positive and within `Limits`, and every derived size fits in
 /// an `Int`.
-public struct ModelShape: Hashable, Sendable {
+public final class ModelShape: Hashable, Sendable {
     let parts: UncheckedShape
     let rows: Rows
 
@@ -24,6 +24,9 @@ public struct ModelShape: Hashable, Sendable {
         rows = Self.rows(parts)
         try validate()
     }
+
+    public static func == (a: ModelShape, b: ModelShape) -> Bool { a.parts == b.parts }
+    public func hash(into hasher: inout Hasher) { hasher.combine(parts) }
 
     public var architecture: Architecture { parts.architecture }
     public var layerCount: Int { parts.layerCount }

@@ -7,7 +7,7 @@ import Tokenizers
 ///
 /// The checkpoint's `StoragePolicy` decides which quantized matrices keep their format. The same
 /// checkpoint and policy yield the same bytes on every machine (docs/specs/model-format.md).
-public struct PieceBuilder: Sendable {
+public final class PieceBuilder: Sendable {
     public let shape: ModelShape
     private let checkpoint: Checkpoint
     private let sources: TensorSources
@@ -45,7 +45,7 @@ public struct PieceBuilder: Sendable {
 
     /// Prepares to convert a checkpoint into pieces, with the checkpoint's own tokenizer in the
     /// first.
-    public init(_ checkpoint: Checkpoint) throws(ModelError) {
+    public convenience init(_ checkpoint: Checkpoint) throws(ModelError) {
         let tokenizer: TokenizerModel
         do throws(CheckpointError) {
             tokenizer = try TokenizerModel(checkpoint)

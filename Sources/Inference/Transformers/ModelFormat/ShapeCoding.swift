@@ -66,7 +66,7 @@ extension ModelShape {
     }
 
     /// Decodes and validates a model's hyperparameters, which must occupy all of `bytes`.
-    public init(decoding bytes: [UInt8]) throws(ModelError) {
+    public convenience init(decoding bytes: [UInt8]) throws(ModelError) {
         guard bytes.count <= Limits.shapeByteCount else { throw .malformedShape(.overLimit) }
         let fields: ShapeFields
         do throws(WireError) {

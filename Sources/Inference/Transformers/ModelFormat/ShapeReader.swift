@@ -6,7 +6,7 @@ extension ModelShape {
     /// Derives a model's hyperparameters from a checkpoint: sizes from its metadata, and biases,
     /// norms and experts from the tensors present. Throws if the architecture or its variant is
     /// unsupported, or if a value is missing or invalid.
-    public init(_ checkpoint: Checkpoint) throws(ModelError) {
+    public convenience init(_ checkpoint: Checkpoint) throws(ModelError) {
         let reader: ShapeReader
         do throws(CheckpointError) {
             reader = try ShapeReader(checkpoint)
