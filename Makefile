@@ -1,11 +1,22 @@
-# Everything is built once, in release mode: the tests, the purity check and the programs share
-# their object files.
+# There are two builds. demo, check and test share an incremental debug build, unless RELEASE=1.
+# Everything else shares a release build. docs/internals/building.md has the reasons.
 SWIFT ?= swift
 # DEBUG_INFO=dwarf builds more slowly, and gives backtraces line numbers.
 DEBUG_INFO ?= none
-RELEASE = -c release -debug-info-format $(DEBUG_INFO)
-MODE = $(RELEASE) --explicit-target-dependency-import-check error
-BIN = $(shell $(SWIFT) build -c release --show-bin-path)
+# SwiftPM plans the build again whenever its environment differs, so make's variables stay out.
+SWIFT_ENV = env $(addprefix -u ,MAKEFLAGS MAKELEVEL MAKEOVERRIDES MFLAGS MODULE TEST RELEASE)
+SWIFT_BUILD = $(SWIFT) build -debug-info-format $(DEBUG_INFO)
+BUILD_RELEASE = $(SWIFT_ENV) $(SWIFT_BUILD) -c release --pkg-config-path "$(CURDIR)/.build/archives"
+BUILD_DEBUG = $(SWIFT_ENV) SWIFT_EXEC="$(CURDIR)/Scripts/setup/incremental-swiftc.sh" \
+	$(SWIFT_BUILD) --scratch-path .build/dev --disable-index-store -Xswiftc -use-ld=lld
+BIN = $(CURDIR)/.build/release
+ifeq ($(RELEASE),1)
+BUILD = $(BUILD_RELEASE)
+BUILT = .build/release
+else
+BUILD = $(BUILD_DEBUG)
+BUILT = .build/dev/debug
+endif
 SOURCES = Package.swift Sources Tests Examples/Hello/Package.swift Examples/Hello/Sources
 # What `bored --version` shows.
 export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /dev/null)
@@ -18,49 +29,54 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
-	@echo "make test     build and run all tests"
-	@echo "make check    build and test one module, as in: make check MODULE=Gossip"
+	@echo "make test     build and run the quick tests; with RELEASE=1, all of them"
+	@echo "make check    build and test one module, as in: make check MODULE=Gossip [TEST=NAME]"
+	@echo "make build    build the optimized programs in .build/release, for real models"
 	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
 	@echo "make package  build a .deb for Debian and Ubuntu in PACKAGES=.build/packages"
 	@echo "make release  build the installer, archives, packages and wheels in .build/dist"
 	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
 	@echo "make ci       run everything that a change has to pass"
-	@echo "also          deps build reference-models test-reference python install-services"
+	@echo "also          deps reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
 	@echo "              test-release docs containers kubernetes clean"
 
 deps:
 	@Scripts/setup/deps.sh
+	@Packaging/archives.sh "$(CURDIR)/.build/archives"
 
 build: deps
-	$(SWIFT) build $(MODE)
+	$(BUILD_RELEASE)
 
 build-tests: deps
-	$(SWIFT) build $(MODE) --build-tests
+	BORED_TESTS=all $(BUILD_RELEASE) --explicit-target-dependency-import-check error
 
-# Ends by listing the skipped tests. With CI=true, a skip fails unless the test needs hardware.
-test test-reference: build-tests
-	Scripts/checks/run-tests.sh $(BIN) $(SELECTION)
+demo: deps
+	@$(BUILD) --product bored
+	$(BUILT)/bored demo
+
+# Ends by saying what it left out. With CI=true, a test that lacks a tool or a file fails the run.
+test: deps
+	@BORED_TESTS=all $(BUILD)
+	Scripts/checks/run-tests.sh $(BUILT)
+
+# Builds only what one module's tests need. TEST selects tests by name, even slow ones.
+check: deps
+	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of:" \
+		$(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)); exit 64; }
+	@BORED_TESTS=$(MODULE) $(BUILD)
+	@$(if $(value TEST),BORED_SLOW_TESTS=1) Scripts/checks/run-tests.sh $(BUILT) \
+		$(if $(value TEST),--filter "$$TEST")
 
 # The tests that compare results with other implementations' for the models in BORED_REFERENCE.
-test-reference: SELECTION = --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
-	--filter 'blocks of other tools|ModelImportTests|split over three stages' \
-	--skip 'a reranker|an MPNet encoder|the bits that it has alone|a draft head|in other families'
+test-reference: build-tests
+	Scripts/checks/run-tests.sh $(BIN) --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
+		--filter 'blocks of other tools|ModelImportTests|split over three stages' \
+		--skip 'a reranker|an MPNet encoder|the bits that it has alone|a draft head|in other families'
 
 # Small models, and the results that transformers and llama.cpp compute for them.
 reference-models:
 	@Scripts/reference/reference-models.sh
-
-# Each module has its own build directory, so switching between them rebuilds nothing.
-check: deps
-	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of:" \
-		$(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)); exit 64; }
-	BORED_CHECK_MODULE=$(MODULE) $(SWIFT) test $(RELEASE) --scratch-path .build/check/$(MODULE) \
-		--disable-xctest --quiet
-
-demo: deps
-	$(SWIFT) build $(MODE) --product bored
-	$(BIN)/bored demo
 
 # The Swift runtime is linked statically, so the program runs without a toolchain; most libraries of
 # `make deps` stay shared. BORED names an already built program. DESTDIR is for packagers.
@@ -74,8 +90,6 @@ else
 FISH_COMPLETIONS ?= $(PREFIX)/share/fish/vendor_completions.d
 endif
 PACKAGES ?= .build/packages
-STATIC = $(RELEASE) --static-swift-stdlib --scratch-path .build/static-runtime \
-	--pkg-config-path "$(CURDIR)/.build/archives"
 ROOT = $(DESTDIR)$(PREFIX)
 MANUAL = $(ROOT)/share/man/man1
 COMPLETIONS = $(ROOT)/share/bash-completion/completions/bored \
@@ -85,10 +99,9 @@ SERVICES = $(DESTDIR)$(UNITS)/bored-node.service $(DESTDIR)$(UNITS)/bored-serve.
 JOBS_RUNTIME ?= .build/jobs
 
 ifndef BORED
-BORED = .build/static-runtime/release/bored
+BORED = .build/release/bored
 program: deps
-	@Packaging/archives.sh "$(CURDIR)/.build/archives"
-	$(SWIFT) build $(STATIC) --product bored
+	$(BUILD_RELEASE) --product bored
 else
 program:
 endif
@@ -222,7 +235,7 @@ ci: lint python build-tests reference-models jobs
 	Scripts/checks/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
-	$(MAKE) test
+	$(MAKE) test RELEASE=1
 	$(MAKE) -j 4 ci-links ci-household ci-arm64 ci-install ci-curated $(if $(FIXED_REFERENCE),ci-reference)
 
 # The last checks of `make ci` run side by side. The first two mostly wait, and the one that measures
@@ -244,3 +257,4 @@ ci-reference:
 
 clean:
 	$(SWIFT) package clean
+	rm -rf .build/dev

@@ -15,7 +15,9 @@ let settings: [SwiftSetting] = [
 ]
 
 /// Turns the optimizer off, which takes four fifths of a module's build time.
-let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+let unoptimized: [SwiftSetting] = [
+    .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))
+]
 
 /// The modules that only parse options, word messages or wait for I/O. They must contain no loop
 /// over a file's bytes, a vector or a vocabulary.
@@ -30,10 +32,12 @@ func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
 }
 
 /// An executable in Sources/Programs.
-func program(_ name: String, _ imports: [Target.Dependency]) -> Target {
+func program(_ name: String, _ imports: [Target.Dependency], linking: [LinkerSetting] = [])
+    -> Target
+{
     .executableTarget(
         name: name, dependencies: imports, path: "Sources/Programs/" + name,
-        swiftSettings: settings)
+        swiftSettings: settings, linkerSettings: linking)
 }
 
 /// Our own C code, in Sources/C.
@@ -46,7 +50,8 @@ func cModule(
         linkerSettings: links.map { .linkedLibrary($0) })
 }
 
-/// A system library, with its module map in Sources/C.
+/// A system library, with its module map in Sources/C. A change to its header rebuilds nothing, so
+/// code belongs in a `cModule`.
 func library(_ name: String, package: String? = nil, debian: String) -> Target {
     .systemLibrary(
         name: name, path: "Sources/C/" + name, pkgConfig: package, providers: [.apt([debian])])
@@ -64,11 +69,19 @@ let optimizedTests: Set = [
     "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine", "Groups",
 ]
 
+/// The module whose tests make links into the program `bored-tests`, or "all". SwiftPM's own test
+/// program always contains every module, and indexes them all to look for XCTest cases.
+let testSelection = Context.environment["BORED_TESTS"]
+
 /// The tests of one module.
 func tests(_ name: String, _ imports: [Target.Dependency]) -> Target {
-    .testTarget(
-        name: name + "Tests", dependencies: imports + ["TestFigures"],
-        swiftSettings: settings + (optimizedTests.contains(name) ? [] : unoptimized))
+    let target: Target =
+        testSelection == nil
+        ? .testTarget(name: name + "Tests")
+        : .target(name: name + "Tests", path: "Tests/\(name)Tests")
+    target.dependencies = imports + ["TestFigures"]
+    target.swiftSettings = settings + (optimizedTests.contains(name) ? [] : unoptimized)
+    return target
 }
 
 let commit = Context.environment["BORED_COMMIT"] ?? ""
@@ -307,7 +320,11 @@ let package = Package(
             ]),
 
         // MARK: Programs
-        program("bored", ["Commands", "CCommit"]),
+        // A release build contains the Swift runtime, so it can be packaged as it is. SwiftPM's own
+        // option for that would compile every module again.
+        program(
+            "bored", ["Commands", "CCommit"],
+            linking: [.unsafeFlags(["-static-stdlib"], .when(configuration: .release))]),
         program(
             "bored-bench",
             [
@@ -321,12 +338,14 @@ let package = Package(
         // The example package's program, built here too so that the tests can run it.
         .executableTarget(
             name: "bored-example", dependencies: ["BoredInference", "BoredClient"],
-            path: "Examples/Hello/Sources"),
+            path: "Examples/Hello/Sources", swiftSettings: []),
 
         // MARK: C: kernels, shims and system libraries
-        // libm supplies fma on CPUs without that instruction.
+        // libm supplies fma on CPUs without that instruction. Each SIMD target takes as long to
+        // compile as the largest Swift module, so on x86-64 a debug build has only AVX2.
         cModule(
-            "CKernels", settings: [.unsafeFlags(["-O3"], .when(configuration: .debug))],
+            "CKernels",
+            settings: [.unsafeFlags(["-O1", "-DBORED_NO_AVX512"], .when(configuration: .debug))],
             links: ["m"]),
         cModule("CModel"),
         // Only the executable imports this, so a new commit rebuilds nothing else.
@@ -347,6 +366,9 @@ let package = Package(
             settings: [.unsafeFlags(["-O2"], .when(configuration: .debug))]),
         // Loads libOpenCL in a child process when a GPU is requested.
         cModule("CDevice", settings: [.define("_GNU_SOURCE")]),
+        // These two load their libraries on demand, which saves a millisecond at every start.
+        cModule("CEdit", settings: [.define("_GNU_SOURCE")]),
+        cModule("CQRCode"),
         // Replaces malloc to count allocations in tests and benchmarks.
         cModule("CAllocations"),
         library("CSodium", package: "libsodium", debian: "libsodium-dev"),
@@ -356,16 +378,13 @@ let package = Package(
         library("CSQLite", package: "sqlite3", debian: "libsqlite3-dev"),
         // Its pkg-config file has a flag that SwiftPM warns about.
         library("CUTF8Proc", debian: "libutf8proc-dev"),
-        // These two are loaded on demand, which saves a millisecond at every start.
-        library("CEdit", debian: "libedit-dev"),
-        library("CQRCode", debian: "libqrencode-dev"),
 
         // MARK: Tests
         support("TestFigures", []),
         support("TestProcesses", ["Primitives", "Platform"]),
         support("TestVectors", ["Primitives"]),
         support("TestNetwork", ["Primitives", "Identity"]),
-        support("TestModels", ["JSON", "Checkpoints"]),
+        support("TestModels", ["JSON", "Checkpoints", "TestFigures"]),
         support("ModelFiles", ["Checkpoints"]),
         tests("JSON", ["Primitives", "JSON"]),
         tests("Primitives", ["Primitives"]),
@@ -564,12 +583,50 @@ where ["Sources/Client/", "Sources/Libraries/"].contains(where: (target.path ?? 
     precondition(banned.isEmpty, "\(target.name) must not depend on \(banned.sorted())")
 }
 
-// `make check MODULE=Gossip` keeps only that module's tests and what they import. SwiftPM would
-// otherwise build and link the tests of every module.
-if let module = Context.environment["BORED_CHECK_MODULE"] {
-    // The end-to-end tests run the programs.
-    let programs = module == "EndToEnd" ? ["bored", "bored-example"] : []
-    let kept = package.closure(of: [module + "Tests"] + programs)
-    package.targets.removeAll { !kept.contains($0.name) }
-    package.products.removeAll { !kept.contains($0.name) }
+// SwiftPM rebuilds a module only when a direct dependency has changed, although its code also
+// depends on the layout of the types that those store. So every dependency becomes a direct one.
+let indirect = package.targets.map { package.closure(of: [$0.name]).subtracting([$0.name]) }
+for (target, names) in zip(package.targets, indirect) {
+    target.dependencies = names.sorted().map { .byName(name: $0) }
+}
+
+/// How a debug build compiles a module. docs/internals/building.md has the reasons.
+func debugFlags(of name: String) -> [String] {
+    let whole = ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]
+    // Everything else spends its time in these.
+    if ["Primitives", "Tensors"].contains(name) { return whole + ["-O"] }
+    // Compiling file by file leaves stale code, unless make's stand-in for the compiler runs.
+    let compiler = Context.environment["SWIFT_EXEC"] ?? ""
+    guard compiler.hasSuffix("/incremental-swiftc.sh") else { return whole }
+    return switch name {
+    // The build waits for these, so they get a batch of files for each core.
+    case "MeshNode", "Transformers", "Commands", "EndToEndTests":
+        ["-driver-batch-size-limit", "1000"]
+    // Each batch checks the module's declarations again.
+    case _ where !name.hasSuffix("Tests"), "MeshNodeTests", "TransformersTests", "GatewayTests":
+        ["-driver-batch-count", "1"]
+    // A small module of tests takes a third less time as a whole.
+    default: whole + ["-no-emit-module-separately-wmo"]
+    }
+}
+
+for target in package.targets {
+    let flags = debugFlags(of: target.name)
+    target.swiftSettings?.append(.unsafeFlags(flags, .when(configuration: .debug)))
+}
+
+if let module = testSelection {
+    var tests = package.targets.map(\.name).filter { $0.hasSuffix("Tests") }
+    if module != "all" {
+        tests = [module + "Tests"]
+        // The end-to-end tests run the programs.
+        let programs = module == "EndToEnd" ? ["bored", "bored-bench", "bored-example"] : []
+        let kept = package.closure(of: tests + programs)
+        package.targets.removeAll { !kept.contains($0.name) }
+        package.products.removeAll { !kept.contains($0.name) }
+    }
+    package.targets.append(
+        .executableTarget(
+            name: "bored-tests", dependencies: tests.map { .byName(name: $0) }, path: "Tests/Runner"
+        ))
 }

@@ -4,15 +4,19 @@
 usage: list-skips.py EVENTS    (the file that `swift test --event-stream-output-path` wrote)
 
 With CI=true, it fails if no test ran, or if a skip's reason does not start with "needs hardware:".
+The slow tests that a debug build leaves out are only counted.
 """
 
 import json
 import os
 import re
 import sys
-from collections import defaultdict
+import textwrap
+from collections import Counter, defaultdict
 
 HARDWARE = "needs hardware:"
+# The reason that the trait `.slow` gives. It skips nothing in a release build.
+SLOW = "slow"
 
 
 def read_events(path: str) -> tuple[dict[str, str], bool]:
@@ -30,6 +34,15 @@ def read_events(path: str) -> tuple[dict[str, str], bool]:
     return reasons, has_run
 
 
+def print_slow(tests: list[str]) -> None:
+    # The ID of a test, unlike that of a suite, ends with its place in a file.
+    counts = Counter(test.partition("Tests.")[0] for test in tests if ".swift:" in test)
+    if counts:
+        print(f"Left out {counts.total()} slow tests, which `make test RELEASE=1` runs:")
+        modules = ", ".join(f"{module} {count}" for module, count in sorted(counts.items()))
+        print(textwrap.indent(textwrap.fill(modules, 96), "    "))
+
+
 def main() -> int:
     if len(sys.argv) != 2:
         print(__doc__, file=sys.stderr)
@@ -38,7 +51,7 @@ def main() -> int:
     groups: defaultdict[str, list[str]] = defaultdict(list)
     for test, reason in sorted(reasons.items()):
         # A skipped suite stands for its tests.
-        if not any(test.startswith(f"{suite}/") for suite in reasons):
+        if reason != SLOW and not any(test.startswith(f"{suite}/") for suite in reasons):
             groups[reason].append(re.sub(r"`|\([\w:]*\)/\w+\.swift:.*", "", test))
     for reason, tests in sorted(groups.items()):
         print(f"Skipped, {reason}")
@@ -46,6 +59,7 @@ def main() -> int:
             print(f"    {test}")
     if groups:
         print('See "Tests with extra requirements" in docs/internals/testing.md.')
+    print_slow([test for test, reason in reasons.items() if reason == SLOW])
     if os.environ.get("CI") != "true":
         return 0
     if not all(reason.startswith(HARDWARE) for reason in groups):

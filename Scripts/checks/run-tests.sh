@@ -1,13 +1,13 @@
 #!/bin/bash
 # Runs tests that are already built, and lists the slowest and the skipped ones.
 #
-# usage: Scripts/checks/run-tests.sh BIN [OPTION]...   (options such as --filter; without any, all tests)
+# usage: Scripts/checks/run-tests.sh BIN [OPTION]...   (such as --filter; without any, all tests)
 #
 # Swift Testing has one thread for each core, and a test that waits for a process blocks its thread.
 # So the tests run as several processes, scheduled by what they need. Those that only compute run
 # one module at a time. Beside them, each suite with real processes takes one of a few slots.
 set -euo pipefail
-tests=("$(realpath "$1")/BoredMeshPackageTests.xctest" --testing-library swift-testing)
+tests=$(realpath "$1")/bored-tests
 shift
 slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
 waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
@@ -29,7 +29,7 @@ run() {
     local name=$1 TIMEFORMAT='%1R %1U %1S' status=0
     shift
     # A shell starts background jobs with SIGINT ignored, but some tests send it.
-    { time env --default-signal=INT,QUIT timeout --foreground --verbose "$limit" "${tests[@]}" \
+    { time env --default-signal=INT,QUIT timeout --foreground --verbose "$limit" "$tests" \
         --quiet --event-stream-version 0 --event-stream-output-path "$work/$name.events" "$@" \
         > "$work/$name.log" 2>&1 < /dev/null || status=$?; } 2> "$work/$name.time"
     if [ $status != 0 ] || ! grep -Eq '"test(Ended|Skipped)"' "$work/$name.events"; then
@@ -55,12 +55,13 @@ run_all() {
 if [ $# -gt 0 ]; then
     limit=0 run selection "$@"
 else
-    "${tests[@]}" --list-tests | sed -E 's/^(EndToEndTests\.[^/]*|[^.]*).*/\1/' | sort -u \
-        | grep -Fvx "$compiling" > "$work/names"
+    "$tests" --list-tests | sed -E 's/^(EndToEndTests\.[^/]*|[^.]*).*/\1/' | sort -u \
+        > "$work/all"
+    grep -Fvx "$compiling" "$work/all" > "$work/names"
     run_all 1 < <(grep -Ev "$waiting" "$work/names") &
-    run_all 1 <<< "$compiling" &
+    run_all 1 < <(grep -Fx "$compiling" "$work/all") &
     wait $!
-    run_all "$slot_count" < <(grep -E "$long" "$work/names"
+    run_all "$slot_count" < <(grep -E "$long" "$work/names" || true
         grep -E "$waiting" "$work/names" | grep -Ev "$long") &
     wait
     echo "The slowest tests took, in seconds (elapsed, CPU):"

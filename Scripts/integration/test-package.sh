@@ -2,7 +2,8 @@
 # Installs a package in new, minimal Debian systems, and checks that it runs there. Needs root and
 # debootstrap. `make test-package` runs it.
 #
-# usage: [MIRROR=URL] Scripts/integration/test-package.sh PACKAGE [RELEASE...]    (default: bookworm trixie)
+# usage: [MIRROR=URL] Scripts/integration/test-package.sh PACKAGE [RELEASE...]
+#        The default releases are bookworm and trixie.
 set -euo pipefail
 
 package=$(realpath "$1")

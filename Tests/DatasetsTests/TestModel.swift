@@ -3,6 +3,7 @@ import Checkpoints
 import Datasets
 import Foundation
 import JSON
+import TestFigures
 import TestVectors
 import Tables
 import Testing
@@ -83,7 +84,9 @@ struct TestModel {
 
 extension Trait where Self == ConditionTrait {
     static var publishedTemplates: Self {
-        .enabled(if: TestModel.hasPublishedTemplates, "needs chat templates: make reference-models")
+        .slow(
+            requiring: TestModel.hasPublishedTemplates,
+            "needs chat templates: make reference-models")
     }
 }
 

@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+import TestFigures
 import TestProcesses
 import Testing
 
@@ -21,12 +22,9 @@ struct BuiltProgram {
     }()
 
     fileprivate static func find(_ name: String) -> String? {
-        let own = CommandLine.arguments[0]
-        let folders = [own, own + "/../..", ".build/release/x", ".build/debug/x"].map { path in
-            path.split(separator: "/", omittingEmptySubsequences: false).dropLast()
-                .joined(separator: "/")
-        }
-        return folders.map { $0 + "/" + name }.first { unsafe access($0, X_OK) == 0 }
+        let own = CommandLine.arguments[0].split(separator: "/", omittingEmptySubsequences: false)
+        let path = (own.dropLast() + [name[...]]).joined(separator: "/")
+        return unsafe access(path, X_OK) == 0 ? path : nil
     }
 
     /// Runs the program to completion.
@@ -36,8 +34,11 @@ struct BuiltProgram {
 }
 
 extension Trait where Self == ConditionTrait {
-    /// Skips a test if the program was not built alongside the tests.
-    static func built(_ name: String) -> Self {
-        .enabled(if: BuiltProgram.find(name) != nil, "needs the program \(name): make test")
+    /// Skips a test if the program was not built alongside the tests. A test with real processes
+    /// counts as slow unless it is `isQuick`.
+    static func built(_ name: String, isQuick: Bool = false) -> Self {
+        let isBuilt = BuiltProgram.find(name) != nil
+        let reason: Comment = "needs the program \(name): make test"
+        return isQuick ? .enabled(if: isBuilt, reason) : .slow(requiring: isBuilt, reason)
     }
 }

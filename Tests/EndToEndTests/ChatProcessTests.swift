@@ -4,7 +4,7 @@ import TestProcesses
 import Testing
 
 /// Tests `bored chat` as a real process, on a pseudoterminal or in a pipe.
-@Suite(.serialized, .built("bored")) struct ChatProcessTests {
+@Suite(.serialized, .built("bored", isQuick: true)) struct ChatProcessTests {
     private let mesh: ProcessMesh
     private let file: String
 

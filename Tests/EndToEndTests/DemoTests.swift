@@ -2,7 +2,7 @@ import TestProcesses
 import Testing
 
 /// Checks that `bored demo` runs real processes and makes a real comparison.
-@Suite(.built("bored")) struct DemoTests {
+@Suite(.built("bored", isQuick: true)) struct DemoTests {
     @Test func `texts go on while owners drive away, and are those of one machine alone`() throws {
         let program = try BuiltProgram("bored")
         let run = try program.run([

@@ -1,6 +1,7 @@
 import Devices
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 
 let firstDevice = (try? BuiltProgram("bored").path).flatMap {
@@ -10,8 +11,8 @@ let firstDevice = (try? BuiltProgram("bored").path).flatMap {
 extension Trait where Self == ConditionTrait {
     /// Skips a test if there is no OpenCL device.
     static var device: Self {
-        .enabled(
-            if: firstDevice != nil,
+        .slow(
+            requiring: firstDevice != nil,
             "needs an OpenCL device: sudo apt-get install pocl-opencl-icd ocl-icd-libopencl1")
     }
 }

@@ -3,6 +3,7 @@ import Foundation
 import Platform
 import Primitives
 import Tensors
+import TestFigures
 import TestModels
 import TestProcesses
 import Testing
@@ -61,8 +62,8 @@ import Testing
 
     /// Only PoCL can be told to flush subnormal numbers.
     @Test(
-        .enabled(
-            if: firstDevice?.isGraphicsCard == false,
+        .slow(
+            requiring: firstDevice?.isGraphicsCard == false,
             "needs PoCL as the first OpenCL device: OCL_ICD_VENDORS=pocl.icd make test"))
     func `a device that takes very small numbers for zero is not used`() throws {
         let mesh = try ProcessMesh(named: "flush")

@@ -1,5 +1,6 @@
 import Commands
 import Glibc
+import Platform
 import TestProcesses
 import Testing
 
@@ -14,7 +15,8 @@ struct HelpTests {
         // The environment does not change while tests run.
         let commit = unsafe getenv("BORED_COMMIT").map { unsafe String(cString: $0) } ?? ""
         let output = try ProcessMesh(named: "version").run(["--version"]).output
-        #expect(output.hasPrefix("bored ") && output.hasSuffix(" (\(commit))\n"), "\(output)")
+        let ending = " (\(commit))\n" + (DebugBuild.isRunning ? DebugBuild.warning + "\n" : "")
+        #expect(output.hasPrefix("bored ") && output.hasSuffix(ending), "\(output)")
     }
 
     @Test func `the manual page names every command and every option`() {

@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Primitives
 import Synchronization
+import TestFigures
 import TestProcesses
 import Testing
 
@@ -292,6 +293,8 @@ extension Trait where Self == ConditionTrait {
     static func asRoot(
         if isPossible: @autoclosure @escaping @Sendable () -> Bool, _ packages: String
     ) -> Self {
-        .enabled(if: isPossible(), "needs root: as root, apt-get install \(packages) && make test")
+        .slow(
+            requiring: isPossible(),
+            "needs root: as root, apt-get install \(packages) && make test RELEASE=1")
     }
 }

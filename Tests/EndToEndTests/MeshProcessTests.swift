@@ -10,7 +10,7 @@ import TestProcesses
 import Testing
 
 /// Tests a mesh of real processes on loopback.
-@Suite(.serialized, .built("bored")) struct MeshProcessTests {
+@Suite(.serialized, .built("bored", isQuick: true)) struct MeshProcessTests {
     @Test func `three nodes answer exactly as one machine alone, whatever their kernels`() throws {
         let mesh = try ProcessMesh(named: "equal")
         var peer: PeerAddress?

@@ -3,14 +3,15 @@ import TestProcesses
 import Testing
 
 /// Tests that `bored health` shows the version of each node.
-@Suite(.built("bored")) struct NodeVersionTests {
+@Suite(.built("bored", isQuick: true)) struct NodeVersionTests {
     @Test func `health shows the version that a node's program prints`() throws {
         let mesh = try ProcessMesh(named: "node-version")
         try mesh.start(0)
         let peer = try mesh.address(0)
         try mesh.start(1, peer: peer)
         // Either `bored 0.1.0` or `bored 0.1.0 (COMMIT)`.
-        let words = try mesh.run(["--version"]).output.split { " ()\n".contains($0) }
+        let line = try mesh.run(["--version"]).output.prefix { $0 != "\n" }
+        let words = line.split { " ()".contains($0) }
         let commit = words.dropFirst(2).first.map {
             "+\($0.prefix(7))\($0.hasSuffix("-dirty") ? "-dirty" : "")"
         }

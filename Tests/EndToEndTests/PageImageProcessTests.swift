@@ -1,6 +1,7 @@
 import Glibc
 import JSON
 import Platform
+import TestFigures
 import TestModels
 import TestProcesses
 import Testing
@@ -10,7 +11,7 @@ private let hasChromium = unsafe access("/usr/bin/chromium", X_OK) == 0
 /// Tests images in the web UI, with a headless browser and a real API server.
 @Suite(
     .built("bored"), .reference,
-    .enabled(if: hasChromium, "needs a browser: sudo apt-get install chromium python3"))
+    .slow(requiring: hasChromium, "needs a browser: sudo apt-get install chromium python3"))
 struct PageImageProcessTests {
     @Test func `the web UI gets the command line's answer about a picture`() throws {
         let mesh = try ProcessMesh(named: "page-image")

@@ -9,7 +9,7 @@ import Testing
 import Tokenizers
 
 /// Tests `bored serve` on a mesh of real processes.
-@Suite(.serialized, .built("bored")) struct ServeProcessTests {
+@Suite(.serialized, .built("bored", isQuick: true)) struct ServeProcessTests {
     @Test func `twenty streams go on unchanged when a stage is killed`() throws {
         let mesh = try ServedMesh(nodeCount: 4, layerCount: 3)
         let asked = (0..<20).map { number in mesh.ask(seed: number % 4, tokenCount: 300) }

@@ -1,8 +1,9 @@
+import TestFigures
 import Testing
 
 /// Tests the web UI's chart of earnings in a headless browser.
 @Suite struct PageEarningsTests {
-    @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
+    @Test(.slow(requiring: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `only the owner sees earnings, as a chart and a table that the keyboard reaches`() throws {
         let seen = try usePage("show_earnings.py")
         #expect(seen == Self.expected, "\(seen)")

@@ -1,8 +1,9 @@
+import TestFigures
 import Testing
 
 /// Tests attaching images to a chat in the web UI, in a headless browser.
 @Suite struct PageImageTests {
-    @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
+    @Test(.slow(requiring: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `images are sent unchanged and kept with their chat, and text outlasts them`() throws {
         let seen = try usePage("attach_images.py")
         #expect(seen == Self.expected, "\(seen)")

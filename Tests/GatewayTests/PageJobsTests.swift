@@ -1,8 +1,9 @@
+import TestFigures
 import Testing
 
 /// Tests the web UI's maps of running jobs in a headless browser.
 @Suite struct PageJobsTests {
-    @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
+    @Test(.slow(requiring: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `only the owner sees running jobs, as grids with a rate and the time left`() throws {
         let seen = try usePage("show_jobs.py")
         #expect(seen == Self.expected, "\(seen)")

@@ -1,8 +1,9 @@
+import TestFigures
 import Testing
 
 /// Tests the web UI's model controls and node names in a headless browser.
 @Suite struct PageModelTests {
-    @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
+    @Test(.slow(requiring: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `the owner downloads models by keyboard, and absent computers are named`() throws {
         let seen = try usePage("manage_models.py")
         #expect(seen["complaints"] == "[]", "\(seen)")

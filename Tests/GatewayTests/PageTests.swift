@@ -1,5 +1,6 @@
 import Gateway
 import Glibc
+import TestFigures
 import Testing
 
 private let sources =
@@ -61,7 +62,7 @@ let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
         #expect(!["/mesh", "/v1/models", "/page", "/pages/x"].contains(where: isOpen))
     }
 
-    @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
+    @Test(.slow(requiring: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `a person with a browser and a keyboard keeps, finds and mends chats`() throws {
         let seen = try usePage()
         #expect(seen["complaints"] == "[]", "\(seen)")

@@ -2,6 +2,7 @@ import Chats
 import Foundation
 import JSON
 import Templates
+import TestFigures
 import TestModels
 import Testing
 import Tokenizers
@@ -34,8 +35,9 @@ struct ServedTemplate {
 
 /// Renders random agent histories with published chat templates, through all four chat APIs.
 @Suite(
-    .enabled(
-        if: !ReferenceModels.chatTemplates.isEmpty, "needs chat templates: make reference-models"))
+    .slow(
+        requiring: !ReferenceModels.chatTemplates.isEmpty,
+        "needs chat templates: make reference-models"))
 struct PublishedTemplateTests {
     /// Those of speech and translation models take no chats, and the last two can't render even
     /// one message without their own kind of tools.

@@ -8,10 +8,16 @@ struct LevelTests {
     @Test(.enabled(if: KernelLevel.avx2.isSupported, "needs hardware: a CPU with AVX2"))
     func `the AVX2 kernels give the scalar bits`() { compare(.avx2) }
 
-    @Test(.enabled(if: KernelLevel.avx512bw.isSupported, "needs hardware: a CPU with AVX-512"))
+    @Test(
+        .enabled(
+            if: KernelLevel.avx512bw.isSupported,
+            "needs hardware: a CPU with AVX-512, and a release build"))
     func `the AVX-512BW kernels give the scalar bits`() { compare(.avx512bw) }
 
-    @Test(.enabled(if: KernelLevel.avx512.isSupported, "needs hardware: a CPU with AVX-512 VNNI"))
+    @Test(
+        .enabled(
+            if: KernelLevel.avx512.isSupported,
+            "needs hardware: a CPU with AVX-512 VNNI, and a release build"))
     func `the AVX-512 VNNI kernels give the scalar bits`() { compare(.avx512) }
 
     @Test(

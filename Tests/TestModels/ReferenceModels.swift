@@ -1,6 +1,7 @@
 public import Checkpoints
 import Foundation
 public import JSON
+import TestFigures
 public import Testing
 
 /// The small models that `make reference-models` creates, and the results that other
@@ -89,15 +90,15 @@ public enum ReferenceModels {
 extension Trait where Self == ConditionTrait {
     /// Skips a test if the reference models are missing.
     public static var reference: Self {
-        .enabled(
-            if: ReferenceModels.contains("reference"),
+        .slow(
+            requiring: ReferenceModels.contains("reference"),
             "needs models in \(ReferenceModels.folder): make reference-models")
     }
 
     /// Skips a test if the reference models have no drafters, as the fixed set has none.
     public static var referenceDrafters: Self {
-        .enabled(
-            if: ReferenceModels.contains("drafters"),
+        .slow(
+            requiring: ReferenceModels.contains("drafters"),
             "needs \(ReferenceModels.folder)/drafters: make reference-models")
     }
 }

@@ -1,6 +1,7 @@
 import CAllocations
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 import Transformers
 
@@ -65,7 +66,7 @@ enum JoinedLayers: CaseIterable {
     }
 
     @Test(
-        .enabled(if: isOptimized, "needs a release build: make test"),
+        .enabled(if: isOptimized, "needs a release build: make test RELEASE=1"),
         arguments: JoinedLayers.allCases)
     func `allocate nothing for a token`(
         layers: JoinedLayers
@@ -91,15 +92,6 @@ enum JoinedLayers: CaseIterable {
         #expect((1..<30).map { step($0) }.allSatisfy { $0 == 0 })
     }
 }
-
-/// Whether this is an optimized build. Debug builds allocate for every closure.
-private let isOptimized: Bool = {
-    #if DEBUG
-        return false
-    #else
-        return true
-    #endif
-}()
 
 /// An executor that reports three threads and runs the parts in reverse order.
 private struct BackwardFor: ParallelFor {

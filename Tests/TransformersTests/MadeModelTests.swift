@@ -1,6 +1,7 @@
 import Checkpoints
 import Foundation
 import Primitives
+import TestFigures
 import TestModels
 import Testing
 import Transformers
@@ -24,8 +25,8 @@ private struct MadeReference: Decodable {
 }
 
 @Suite(
-    .enabled(
-        if: !ReferenceModels.architectures.isEmpty,
+    .slow(
+        requiring: !ReferenceModels.architectures.isEmpty,
         "needs a model of each architecture: make reference-models"))
 struct `a model of any architecture` {
     @Test(arguments: ReferenceModels.architectures) func `computes what transformers computes`(

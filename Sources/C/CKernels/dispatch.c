@@ -10,8 +10,10 @@ const struct bored_kernels *bored_kernels(int level) {
     switch (level) {
 #if defined(__x86_64__)
     case BORED_AVX2: return &bored_avx2_kernels;
+#ifndef BORED_NO_AVX512
     case BORED_AVX512: return &bored_avx512_kernels;
     case BORED_AVX512BW: return &bored_avx512bw_kernels;
+#endif
 #elif defined(__aarch64__)
     case BORED_NEON:
     case BORED_DOTPROD:
@@ -36,12 +38,14 @@ int bored_level_supported(int level) {
     case BORED_AVX2:
         return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")
             && __builtin_cpu_supports("f16c");
+#ifndef BORED_NO_AVX512
     case BORED_AVX512BW:
         return bored_level_supported(BORED_AVX2) && __builtin_cpu_supports("avx512f")
             && __builtin_cpu_supports("avx512vl") && __builtin_cpu_supports("avx512bw")
             && __builtin_cpu_supports("avx512dq");
     case BORED_AVX512:
         return bored_level_supported(BORED_AVX512BW) && __builtin_cpu_supports("avx512vnni");
+#endif
 #elif defined(__aarch64__)
     case BORED_NEON: return 1;
     case BORED_DOTPROD: return (getauxval(AT_HWCAP) & HWCAP_ASIMDDP) != 0;

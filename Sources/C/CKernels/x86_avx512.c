@@ -1,5 +1,5 @@
 // AVX-512 target with VNNI. Its byte dot product (vpdpbusd) takes the weights as unsigned.
-#if defined(__x86_64__)
+#if defined(__x86_64__) && !defined(BORED_NO_AVX512)
 #include "x86_avx512.h"
 
 #define TARGET                                                             \

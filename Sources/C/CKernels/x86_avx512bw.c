@@ -1,5 +1,5 @@
 // AVX-512 target without VNNI (Skylake servers). Uses the AVX2 byte dot product at twice the width.
-#if defined(__x86_64__)
+#if defined(__x86_64__) && !defined(BORED_NO_AVX512)
 #include "x86_avx512.h"
 
 #define TARGET     \

@@ -22,6 +22,7 @@ public final class SpeedProbe {
     private static let byteLimit = 256 << 20
 
     public init(kernels: Kernels, pool: ThreadPool) {
+        DebugBuild.warn()
         self.kernels = kernels
         self.pool = pool
     }

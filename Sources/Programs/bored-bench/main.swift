@@ -1,7 +1,9 @@
 import Devices
 import Glibc
+import Platform
 import Primitives
 
+DebugBuild.warn()
 let words = Array(CommandLine.arguments.dropFirst())
 switch words.first {
 case nil:

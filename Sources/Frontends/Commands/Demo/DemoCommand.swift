@@ -146,6 +146,7 @@ enum DemoCommand: Command {
                     + "\(counted(overMesh.chain.count, "node")) at "
                     + "\(decimal(overMesh.stats.tokensPerSecond, 0)) tokens/s (single process: "
                     + "\(decimal(alone.stats.tokensPerSecond, 0)) tokens/s).")
+            if DebugBuild.isRunning { say(settings, DebugBuild.warning) }
             say(
                 settings,
                 isEqual

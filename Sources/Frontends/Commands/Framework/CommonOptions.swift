@@ -208,7 +208,8 @@ extension Settings {
                     + "not '\(name)'.")
         }
         guard level.isSupported else {
-            throw UsageError("This CPU does not support \(name). Omit --kernel, or use scalar.")
+            let lacking = DebugBuild.isRunning ? "This CPU or debug build" : "This CPU"
+            throw UsageError("\(lacking) does not support \(name). Omit --kernel, or use scalar.")
         }
         return level
     }

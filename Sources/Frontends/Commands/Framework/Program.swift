@@ -128,6 +128,7 @@ public enum Program {
         }
         if first == "--version" || first == "-v" {
             Console.line("bored \(version)" + (commit.isEmpty ? "" : " (\(commit))"))
+            if DebugBuild.isRunning { Console.note(DebugBuild.warning) }
             return 0
         }
         // `bored help prompt` is `bored prompt --help`.

@@ -31,6 +31,7 @@ enum BenchCommand: Command {
         let kernels = try settings.kernels()
         let pool = try ThreadPool(threadCount: try settings.threadCount())
         let (name, model) = try model(settings)
+        DebugBuild.warn()
         let limits = MachineLimits(kernels: kernels, pool: pool)
         let isJSON = settings.wantsJSON
         if !isJSON {

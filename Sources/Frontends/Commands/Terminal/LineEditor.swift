@@ -19,7 +19,7 @@ enum TypedLine: Hashable {
 @safe
 final class LineEditor {
     // Freed in deinit, and used only by the thread that created it.
-    private let editor: UnsafeMutablePointer<bored_editor>
+    private let editor: OpaquePointer
 
     /// Creates the terminal's line editor; nil if libedit or a UTF-8 locale is missing. Only one
     /// editor can exist at a time.

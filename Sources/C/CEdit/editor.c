@@ -1,8 +1,4 @@
-// Terminal line editing with libedit: key bindings, history and wide characters.
-//
-// The library is loaded on first use (libraries.h).
-#ifndef BORED_CEDIT_H
-#define BORED_CEDIT_H
+#include "CEdit.h"
 
 #include "../libraries.h"
 
@@ -18,18 +14,7 @@
 #include <unistd.h>
 #include <wchar.h>
 
-// The outcome of reading a line.
-enum {
-    bored_line_whole = 0,
-    // Ctrl-D on an empty line, or the terminal was closed.
-    bored_line_end = 1,
-    // SIGINT. The typed text is discarded.
-    bored_line_interrupted = 2,
-    // SIGTERM or SIGHUP.
-    bored_line_terminated = 3,
-};
-
-typedef struct {
+struct bored_editor {
     EditLine *editor;
     HistoryW *history;
     // Descriptor that delivers signals, one signal number per byte. Other bytes are ignored.
@@ -54,12 +39,12 @@ typedef struct {
     HistoryW *(*history_init)(void);
     void (*history_finish)(HistoryW *);
     int (*history_do)(HistoryW *, HistEventW *, int, ...);
-} bored_editor;
+};
 
-static inline void *bored_editor_library(void) { return OPEN_LIBRARY("libedit.so.2"); }
+static void *bored_editor_library(void) { return OPEN_LIBRARY("libedit.so.2"); }
 
 // Returns the editor that a libedit callback belongs to.
-static inline bored_editor *bored_editor_of(EditLine *line) {
+static bored_editor *bored_editor_of(EditLine *line) {
     // Looked up on every call, because a static in a header would exist once per translation unit.
     __auto_type get = FUNCTION(bored_editor_library(), el_wget);
     void *data = NULL;
@@ -69,7 +54,7 @@ static inline bored_editor *bored_editor_of(EditLine *line) {
 
 // MARK: input
 
-static inline void bored_editor_take_signal(bored_editor *e) {
+static void bored_editor_take_signal(bored_editor *e) {
     unsigned char number = 0;
     if (read(e->signals, &number, 1) != 1) return;
     if (number == SIGINT) e->outcome = bored_line_interrupted;
@@ -85,7 +70,7 @@ static inline void bored_editor_take_signal(bored_editor *e) {
 }
 
 // Returns the next input byte, or -1 at end of input or when a signal ends the line.
-static inline int bored_editor_byte(bored_editor *e) {
+static int bored_editor_byte(bored_editor *e) {
     while (e->first == e->end) {
         struct pollfd wanted[2] = {{STDIN_FILENO, POLLIN, 0}, {e->signals, POLLIN, 0}};
         if (poll(wanted, 2, -1) < 0 && errno != EINTR) return -1;
@@ -105,7 +90,7 @@ static inline int bored_editor_byte(bored_editor *e) {
 }
 
 // libedit's EL_GETCFN callback: reads the next character. Invalid UTF-8 becomes U+FFFD.
-static inline int bored_editor_read(EditLine *line, wchar_t *character) {
+static int bored_editor_read(EditLine *line, wchar_t *character) {
     bored_editor *e = bored_editor_of(line);
     mbstate_t state = {0};
     int is_first = 1;
@@ -135,7 +120,7 @@ static inline int bored_editor_read(EditLine *line, wchar_t *character) {
 
 // MARK: key bindings
 
-static inline unsigned char bored_editor_add_line(EditLine *line, int key) {
+static unsigned char bored_editor_add_line(EditLine *line, int key) {
     (void)key;
     bored_editor *e = bored_editor_of(line);
     return e && e->insert(line, L"\n") == 0 ? CC_REFRESH : CC_ERROR;
@@ -143,7 +128,7 @@ static inline unsigned char bored_editor_add_line(EditLine *line, int key) {
 
 // Handles bracketed paste: inserts everything between `ESC [200~` and `ESC [201~` as text,
 // including newlines.
-static inline unsigned char bored_editor_paste(EditLine *line, int key) {
+static unsigned char bored_editor_paste(EditLine *line, int key) {
     (void)key;
     bored_editor *e = bored_editor_of(line);
     if (!e) return CC_ERROR;
@@ -181,7 +166,7 @@ static inline unsigned char bored_editor_paste(EditLine *line, int key) {
     return CC_REFRESH;
 }
 
-static inline wchar_t *bored_editor_prompt(EditLine *line) {
+static wchar_t *bored_editor_prompt(EditLine *line) {
     static wchar_t none[] = L"";
     bored_editor *e = bored_editor_of(line);
     return e && e->prompt ? e->prompt : none;
@@ -189,7 +174,7 @@ static inline wchar_t *bored_editor_prompt(EditLine *line) {
 
 // MARK: loading libedit
 
-static inline int bored_editor_load(bored_editor *e) {
+static int bored_editor_load(bored_editor *e) {
     void *library = bored_editor_library();
     return library
         && FIND(e->init, library, el_init)
@@ -206,23 +191,21 @@ static inline int bored_editor_load(bored_editor *e) {
         && FIND(e->history_do, library, history_w);
 }
 
-static inline void bored_editor_close(bored_editor *e) {
+void bored_editor_close(bored_editor *e) {
     if (e->editor) e->finish(e->editor);
     if (e->history) e->history_finish(e->history);
     free(e);
 }
 
 // libedit gets the encoding and character widths from the locale.
-static inline int bored_editor_select_utf8(void) {
+static int bored_editor_select_utf8(void) {
     const char *names[] = {"C.UTF-8", "", "en_US.UTF-8", NULL};
     for (const char **name = names; *name; name++)
         if (setlocale(LC_CTYPE, *name) && strcmp(nl_langinfo(CODESET), "UTF-8") == 0) return 1;
     return 0;
 }
 
-// Opens an editor on stdin and stdout, or returns NULL if libedit or a UTF-8 locale is missing.
-// Only one editor may be open at a time.
-static inline bored_editor *bored_editor_open(int signals, int capacity, int history_count) {
+bored_editor *bored_editor_open(int signals, int capacity, int history_count) {
     bored_editor *e = calloc(1, sizeof *e);
     if (!e) return NULL;
     if (!bored_editor_select_utf8() || !bored_editor_load(e)) {
@@ -259,10 +242,7 @@ static inline bored_editor *bored_editor_open(int signals, int capacity, int his
     return e;
 }
 
-// Reads a newline-terminated line, which may contain further newlines. The result is valid until
-// the next call. `outcome` receives one of the `bored_line_` values.
-static inline const wchar_t *bored_editor_line(
-    bored_editor *e, wchar_t *prompt, int *count, int *outcome) {
+const wchar_t *bored_editor_line(bored_editor *e, wchar_t *prompt, int *count, int *outcome) {
     e->prompt = prompt;
     e->outcome = bored_line_whole;
     *count = 0;
@@ -278,10 +258,7 @@ static inline const wchar_t *bored_editor_line(
     return text;
 }
 
-// Adds a line to the history.
-static inline void bored_editor_remember(bored_editor *e, const wchar_t *line) {
+void bored_editor_remember(bored_editor *e, const wchar_t *line) {
     HistEventW event;
     e->history_do(e->history, &event, H_ENTER, line);
 }
-
-#endif
