@@ -21,9 +21,10 @@ import peft
 import torch
 import transformers
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 TOOLS = Path(sys.executable).parent.parent
-sys.path += [str(ROOT / "Training"), str(TOOLS / "llama.cpp"), str(TOOLS / "llama.cpp/gguf-py")]
+sys.path += [str(ROOT / "Training"), str(ROOT / "Scripts/reference")]
+sys.path += [str(TOOLS / "llama.cpp"), str(TOOLS / "llama.cpp/gguf-py")]
 TARGETS = ["q_proj", "k_proj", "v_proj", "o_proj", "gate_proj", "up_proj", "down_proj"]
 RATE, SEED, MASK = 5e-4, 7, (1 << 64) - 1
 # Token IDs, and the position of the first target.

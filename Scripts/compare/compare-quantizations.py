@@ -2,7 +2,8 @@
 """Quantizes a real Llama-style model to every GGUF type, and compares memory and perplexity with
 the file and with llama.cpp. Exits with 1 if a type misses a limit.
 
-usage: .build/reference-tools/bin/python Scripts/compare/compare-quantizations.py BORED MODEL FOLDER [TYPE...]
+usage: .build/reference-tools/bin/python Scripts/compare/compare-quantizations.py
+           BORED MODEL FOLDER [TYPE...]
 
 `make reference-models` installs that interpreter, and llama.cpp with it. MODEL is a Hugging Face
 directory such as SmolLM2-135M-Instruct. The quantized files stay in FOLDER for later runs.
@@ -21,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 TOOLS = Path(sys.prefix)
+sys.path.append(str(Path(__file__).resolve().parents[1] / "reference"))
 sys.path += [str(TOOLS / "llama.cpp"), str(TOOLS / "llama.cpp/gguf-py")]
 MOST_MEMORY, MOST_PERPLEXITY_CHANGE = 1.1, 0.015
 TYPES = [

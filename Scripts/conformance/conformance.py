@@ -12,7 +12,7 @@ from pathlib import Path
 from boredwire import Reader, WireError, check, digest, is_signed
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-VECTORS = Path(__file__).resolve().parent.parent / "Tests" / "Vectors"
+VECTORS = Path(__file__).resolve().parents[2] / "Tests" / "Vectors"
 BIDI_CONTROLS = {0x61C, 0x200E, 0x200F, *range(0x202A, 0x202F), *range(0x2066, 0x206A)}
 
 Decoder = Callable[[Reader], object]

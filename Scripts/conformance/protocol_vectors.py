@@ -14,7 +14,7 @@ import sys
 import boredwire as wire
 from boredwire import Ad, Manifest, Reader, Record, State, check, digest
 
-FOLDER = pathlib.Path(__file__).resolve().parent.parent / "Tests" / "Vectors"
+FOLDER = pathlib.Path(__file__).resolve().parents[2] / "Tests" / "Vectors"
 skipped = set()
 
 

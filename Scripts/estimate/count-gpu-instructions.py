@@ -18,7 +18,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 GPU, CPU = "Sources/C/CDevice/kernels/", "Sources/C/CKernels/"
 FILES = [GPU + "arithmetic.h", GPU + "rows.h", CPU + "include/weight_formats.h", GPU + "formats.h"]
 FILES += [CPU + "panels.h", CPU + "codebooks.h", CPU + "decoders.h"]

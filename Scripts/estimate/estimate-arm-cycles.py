@@ -19,7 +19,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 LEVELS = {"neon": 3, "dotprod": 5, "i8mm": 6}
 FORMATS = ["Q4_K", "Q6_K", "Q8_0", "IQ4_XS", "Q2_K", "IQ2_XXS"]
 # The number of inputs for each number of rows.

@@ -1,4 +1,4 @@
-// Runs one quantized matmul of a single panel, for Scripts/estimate/estimate-arm-cycles.py to trace.
+// Runs one quantized matmul of a single panel, for estimate-arm-cycles.py to trace.
 // Usage: trace-matmul LEVEL FORMAT ROWS INPUTS, with the level as a number and the format by name.
 #include "CKernels.h"
 

@@ -21,7 +21,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from network_lab import (
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.network_lab import (
     PORT,
     SCRIPTS,
     Failure,

@@ -16,9 +16,10 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from household_lab import JSON, Lab, expect, last_json, output_of, run_in_lab, until
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.household_lab import JSON, Lab, expect, last_json, output_of, run_in_lab, until
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 MODELS = ROOT / ".build/reference-models"
 # A Raspberry Pi 4, a Raspberry Pi 5 and a server, whose CPUs have NEON, dotprod and i8mm.
 MACHINES = (("cortex-a72", 4096), ("cortex-a76", 16384), ("max,sve=off,pauth=off", 65536))
@@ -30,8 +31,9 @@ Command = list[str | Path]
 def prepare() -> None:
     expect(len(sys.argv) == 2, str(__doc__))
     output_of(
-        ROOT / "Scripts/setup/need.sh", "qemu-user", "libc6-arm64-cross", "libjpeg-turbo-progs", "webp"
-    )
+        ROOT / "Scripts/setup/need.sh", "qemu-user", "libc6-arm64-cross",
+        "libjpeg-turbo-progs", "webp",
+    )  # fmt: skip
 
 
 def unpack(name: str, work: Path) -> Path:

@@ -19,8 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-import hub_mirror
-from network_lab import SCRIPTS, Failure, Lab, Unavailable, command, start_mainline, wait_for
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import hub_mirror
+from lab.network_lab import SCRIPTS, Failure, Lab, Unavailable, command, start_mainline, wait_for
 
 HUB = """import hub_mirror, signal, sys
 with hub_mirror.serving(sys.argv[1]) as server:
@@ -296,7 +297,7 @@ def main() -> int:
         sys.exit(__doc__)
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     hub_mirror.download()
-    logs = SCRIPTS.parent / ".build/curated-logs"
+    logs = SCRIPTS.parents[1] / ".build/curated-logs"
     try:
         with Lab(Path(sys.argv[1]).resolve(), logs) as lab:
             run(lab, len(sys.argv) > 2)

@@ -21,8 +21,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import hub_mirror
-from household_lab import (
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import hub_mirror
+from lab.household_lab import (
     JSON,
     ROUTER,
     Computer,
@@ -35,9 +36,9 @@ from household_lab import (
     swift_runtime,
     until,
 )
-from hub_mirror import EMBEDDER, LARGE, SMALL
+from lab.hub_mirror import EMBEDDER, LARGE, SMALL
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 TOOLS = (
     "/lib/systemd/systemd", "apt", "chromium", "curl", "deb-systemd-helper", "dpkg-shlibdeps",
     "ip", "nsenter", "setpriv", "sudo", "unshare", "useradd", "zbarimg",

@@ -18,8 +18,9 @@ import sys
 import time
 from pathlib import Path
 
-from household_lab import Failure, Unavailable, ip, until
-from kubernetes_lab import (
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.household_lab import Failure, Unavailable, ip, until
+from lab.kubernetes_lab import (
     JSON,
     ROOT,
     Cluster,

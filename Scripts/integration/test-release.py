@@ -18,11 +18,12 @@ import time
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-import hub_mirror
-from household_lab import Lab, expect, last_json, output_of, run_in_lab
-from hub_mirror import SMALL, VISION
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import hub_mirror
+from lab.household_lab import Lab, expect, last_json, output_of, run_in_lab
+from lab.hub_mirror import SMALL, VISION
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 ROOTS = ROOT / ".build/roots"
 # Python and uv, with libraries of their own that the system's loader does not search.
 TOOLS = ROOTS / "tools"
@@ -47,7 +48,8 @@ def create_system(name: str, root: Path) -> None:
 
 def prepare() -> None:
     expect(len(sys.argv) > 1, str(__doc__))
-    output_of(ROOT / "Scripts/setup/need.sh", "debootstrap", "busybox-static", "libjpeg-turbo-progs")
+    packages = ("debootstrap", "busybox-static", "libjpeg-turbo-progs")
+    output_of(ROOT / "Scripts/setup/need.sh", *packages)
     hub_mirror.download([SMALL, VISION])
     if not (TOOLS / "bin/uvx").exists():
         output_of(

@@ -13,7 +13,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from household_lab import (
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.household_lab import (
     Computer,
     Failure,
     Lab,
@@ -26,7 +27,7 @@ from household_lab import (
     until,
 )
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ("/lib/systemd/systemd", "curl", "dpkg-shlibdeps", "git", "ip", "minisign", "sudo")
 UNITS = "bored-node bored-serve"
 DATA = "--data /var/lib/bored"

@@ -11,10 +11,12 @@ import os
 import socket
 import sys
 import time
+from pathlib import Path
 from typing import Any
 
-from mainline_nodes import PORT, libtorrent
-from network_lab import MAINLINE_HOSTS
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.mainline_nodes import PORT, libtorrent
+from lab.network_lab import MAINLINE_HOSTS
 
 
 def ask(own: socket.socket, host: str, method: str, **arguments: object) -> Any:

@@ -34,7 +34,7 @@ REPOSITORIES: dict[str, tuple[str, ...]] = {
         "1_Pooling/config.json", "tokenizer.json", "tokenizer_config.json",
     ),
 }  # fmt: skip
-CACHE = Path(__file__).resolve().parents[1] / ".build/hub-mirror"
+CACHE = Path(__file__).resolve().parents[2] / ".build/hub-mirror"
 
 
 def download(names: Sequence[str] = (LARGE, SMALL, EMBEDDER)) -> None:

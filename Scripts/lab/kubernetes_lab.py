@@ -20,9 +20,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from household_lab import Failure, Unavailable, ip, until
+from lab.household_lab import Failure, Unavailable, ip, until
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / ".build/kubernetes/bin"
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 JSON = dict[str, Any]

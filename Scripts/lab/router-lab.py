@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
+# ruff: noqa: N999
 """Homes behind routers of every kind, on one machine: network namespaces, joined by a small internet.
 
 usage:
-  Scripts/lab/router-lab.py up [--name LAB] WORLD|PLACE...   makes it, and says how to enter each machine
-  Scripts/lab/router-lab.py prove [--name LAB] [--silences 25,35] [PLACE...]
-                                           asks the routers what they are, by sending through them
-  Scripts/lab/router-lab.py renumber [--name LAB] PLACE      its router gets another outer address and ports
-  Scripts/lab/router-lab.py cut|join [--name LAB] PLACE      takes its cable to the internet away, or back
-  Scripts/lab/router-lab.py delay [--name LAB] MILLISECONDS  IPv4 takes so long from place to place
-  Scripts/lab/router-lab.py down [--name LAB]                ends what runs in it, and removes it
+  router-lab.py up [--name LAB] WORLD|PLACE...   makes it, and says how to enter each machine
+  router-lab.py prove [--name LAB] [--silences 25,35] [PLACE...]
+                                                 asks the routers what they are, by sending through them
+  router-lab.py renumber [--name LAB] PLACE      its router gets another outer address and ports
+  router-lab.py cut|join [--name LAB] PLACE      takes its cable to the internet away, or back
+  router-lab.py delay [--name LAB] MILLISECONDS  IPv4 takes so long from place to place
+  router-lab.py down [--name LAB]                ends what runs in it, and removes it
 
 A PLACE is NAME=KIND[+EXTRA...][:MACHINES], such as anna=cone:2 or bert=symmetric+30s. Kinds:
   open        a host with a public address

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures `bored serve` beside `bored prompt`, `bored bench` and llama.cpp's server.
 
-usage: Scripts/measure/measure-gateway.py [--bored PATH] [--folder DIR] [--shape llama-110m] [--type Q8_0]
-       [--streams 16] [--tokens 96] [--rounds 3] [--llama PYTHON]
+usage: Scripts/measure/measure-gateway.py [--bored PATH] [--folder DIR] [--shape llama-110m]
+       [--type Q8_0] [--streams 16] [--tokens 96] [--rounds 3] [--llama PYTHON]
 
 A node with a whole random model and a gateway beside it answer over loopback. Two figures:
 
@@ -42,7 +42,7 @@ def model_file(folder: str, shape: str, kind: str) -> str:
     """A random model, written once by the script that compares `bored bench` with llama-bench."""
     path = f"{folder}/{shape}-{kind}.gguf"
     if not os.path.exists(path):
-        place = pathlib.Path(__file__).with_name("compare-llama.py")
+        place = pathlib.Path(__file__).resolve().parents[1] / "compare/compare-llama.py"
         spec = importlib.util.spec_from_file_location("compare_llama", place)
         assert spec and spec.loader
         module = importlib.util.module_from_spec(spec)

@@ -26,9 +26,10 @@ from pathlib import Path
 from typing import Any
 
 import gguf
-import link_lab
 import numpy
-import wide_model
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import link_lab, wide_model
 
 WIDTH, INNER, KV_WIDTH, LAYER_COUNT = 4_096, 14_336, 1_024, 8
 MATRICES = {

@@ -19,7 +19,7 @@ MEETING_POINT = ["--peer", "203.0.113.2:7777"]
 
 
 def lab(verb: str, *words: str) -> None:
-    script = Path(__file__).with_name("router-lab.py")
+    script = Path(__file__).resolve().parents[1] / "lab/router-lab.py"
     subprocess.run([script, verb, "--name", LAB, *words], check=True, stdout=subprocess.DEVNULL)
 
 

@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-EXAMPLES = Path(__file__).resolve().parent.parent / "Examples"
+EXAMPLES = Path(__file__).resolve().parents[2] / "Examples"
 sys.path.insert(0, str(EXAMPLES))
 import example_job
 

@@ -23,8 +23,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import wide_model
-from link_lab import Host, Lab, Link
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import wide_model
+from lab.link_lab import Host, Lab, Link
 
 LINKS = {
     "cable": Link(20, 100, delay=0.010),

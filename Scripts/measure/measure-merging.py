@@ -5,7 +5,9 @@ Trains an adapter with PEFT for 20 steps on this repository's docs, and saves it
 quantizes the model, merges the update, and stores the sum in several formats. For each it prints
 the KL divergence from the exact sum on held-out text, and the share of the update that remains.
 
-usage: Scripts/measure/measure-merging.py MODEL ADAPTER   MODEL is a safetensors directory; needs peft
+usage: Scripts/measure/measure-merging.py MODEL ADAPTER
+
+MODEL is a safetensors directory. Needs peft.
 """
 
 # mypy: disable-error-code="import-not-found"
@@ -19,7 +21,7 @@ import peft
 import torch
 import transformers
 
-DOCS = Path(__file__).resolve().parent.parent / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs"
 STEP_COUNT, TOKEN_COUNT = 20, 128
 Format = Callable[[Any], Any]
 

@@ -21,7 +21,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from link_lab import Host, Lab, Link
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.link_lab import Host, Lab, Link
 
 CABLE = Link(20, 100, delay=0.010)
 TOLERANCE, PROMPT_TOKENS, RESPONSE_TOKENS, PORT = 0.25, 512, 48, 7777

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What the first foreign stage can recover of a text, behind 0, 1, 2 and 4 private layers.
 
-usage: Scripts/measure/measure-privacy.py [REPOSITORY]     a model of Llama's kind with bfloat16 weights
+usage: Scripts/measure/measure-privacy.py [REPOSITORY]   a Llama-style model with bfloat16 weights
 
 Needs numpy, tokenizers 0.22 and huggingface_hub. The text is that of LICENSE. Each row that the
 stage gets is compared by cosine with two tables that anybody can make: the embedding, and what the
@@ -70,7 +70,7 @@ def recovered(rows: Any, table: Any, ids: list[int]) -> float:
 
 def main() -> None:
     tokenizer = tokenizers.Tokenizer.from_file(hub.hf_hub_download(REPOSITORY, "tokenizer.json"))
-    text = " ".join((Path(__file__).parent.parent / "LICENSE").read_text().split())
+    text = " ".join((Path(__file__).resolve().parents[2] / "LICENSE").read_text().split())
     ids = tokenizer.encode(text).ids[:512]
     embedding = weight("embed_tokens")
     rows = embedding[ids][None]

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-EXAMPLES = Path(__file__).resolve().parent.parent / "Examples"
+EXAMPLES = Path(__file__).resolve().parents[2] / "Examples"
 sys.path.insert(0, str(EXAMPLES))
 import example_job
 

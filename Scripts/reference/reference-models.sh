@@ -18,8 +18,7 @@ archive_hash=0570c9736b5e2a239b651da18687238eeba7fc2369dcdfd8cbb009dc1321e23f
 tools=$PWD/.build/reference-tools
 models=$PWD/.build/reference-models
 tools_stamp="$tools ${conda_packages[*]} ${pip_packages[*]} $archive"
-inputs=(Scripts/reference/reference-models.sh Scripts/reference_*.py Tests/Vectors/mtp.py
-    Training/{stories,words}.py)
+inputs=(Scripts/reference/*.{sh,py} Tests/Vectors/mtp.py Training/{stories,words}.py)
 models_stamp=$(cat "${inputs[@]}" | sha256sum)
 
 is_current() {
@@ -56,7 +55,8 @@ create_models() {
     mkdir "$models.new"
     if ! PYTHONPATH=$tools/llama.cpp:$tools/llama.cpp/gguf-py OMP_NUM_THREADS=1 MKL_NUM_THREADS=1 \
         RAYON_NUM_THREADS=1 HF_HUB_OFFLINE=1 \
-        "$tools/bin/python" -s Scripts/reference/reference_set.py "$models.new" > "$models.log" 2>&1; then
+        "$tools/bin/python" -s Scripts/reference/reference_set.py "$models.new" \
+        > "$models.log" 2>&1; then
         tail -n 30 "$models.log" >&2
         echo "Creating the reference models failed. The full log is $models.log" >&2
         exit 1

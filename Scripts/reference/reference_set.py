@@ -34,7 +34,7 @@ import reference_vision as vision
 import torch
 import transformers
 
-REPOSITORY = Path(__file__).resolve().parent.parent
+REPOSITORY = Path(__file__).resolve().parents[2]
 # The trained model learns this story by heart. A test of stop strings expects its beginning.
 STORY = (
     "Once upon a time, there was a little girl named Lily. She loved to play outside in the park. "

@@ -2,7 +2,8 @@
 # Sets up the sandbox for WebAssembly jobs in .build/jobs: the bored-sandbox program, and Wasmtime's
 # library from its makers' Python wheel. `make jobs` runs it.
 #
-# usage: [JOBS_RUNTIME=DIRECTORY CROSS_CC=COMMAND] Scripts/setup/jobs.sh [CPU]    (all three for a release)
+# usage: [JOBS_RUNTIME=DIRECTORY CROSS_CC=COMMAND] Scripts/setup/jobs.sh [CPU]
+#        (all three for a release)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-SCRIPTS = Path(__file__).resolve().parents[2] / "Scripts"
+SCRIPTS = Path(__file__).resolve().parents[2] / "Scripts/checks"
 PASSED = {"kind": "testEnded", "testID": "M.Suite/passes()/File.swift:1:1"}
 CURL = "needs curl: sudo apt-get install curl"
 

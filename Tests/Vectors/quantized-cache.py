@@ -1,6 +1,6 @@
 """Writes quantized-cache.json: attention over a q8 cache, as section 7 of arithmetic.md has it.
 
-Run with: PYTHONPATH=Scripts python3 Tests/Vectors/quantized-cache.py
+Run with: PYTHONPATH=Scripts/conformance python3 Tests/Vectors/quantized-cache.py
 """
 
 import json

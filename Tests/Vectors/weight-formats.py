@@ -3,8 +3,9 @@ format and for FP8. The blocks are read as arithmetic.md specifies, and checked 
 library, which also supplies the codebooks.
 
 Run after `make reference-models` with:
-PYTHONPATH=Scripts:.build/reference-tools/llama.cpp/gguf-py .build/reference-tools/bin/python \
-    Tests/Vectors/weight-formats.py > Tests/Vectors/weight-formats.json
+PYTHONPATH=Scripts/conformance:.build/reference-tools/llama.cpp/gguf-py \
+    .build/reference-tools/bin/python Tests/Vectors/weight-formats.py \
+    > Tests/Vectors/weight-formats.json
 """
 
 import json

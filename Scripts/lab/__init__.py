@@ -1,0 +1,1 @@
+"""Runs real nodes on emulated computers and networks. Scripts/README.md has an example."""
