@@ -11,12 +11,16 @@ embedding and the output head. The node's part of the memory is reduced by the h
 import argparse
 import json
 import os
-import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
 
 from family_models import FAMILIES, all_tensors, model_file, vocabulary_size
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import cgroups
+from lab.commands import output_of, running
 
 ADDRESS = "127.0.0.1:7791"
 # What a node needs beside its weights: the program, its buffers and the KV cache.
@@ -25,22 +29,17 @@ OVERHEAD = 100 << 20
 
 def confined(group: Path, byte_count: int, command: list[str]) -> list[str]:
     """Limits a control group, empties the page cache, and wraps a command to run in the group."""
-    limit = group / "memory.max"
-    (limit if limit.exists() else group / "memory.limit_in_bytes").write_text(str(byte_count))
+    cgroups.limit_memory(group, byte_count)
     os.sync()
     Path("/proc/sys/vm/drop_caches").write_text("1")
-    return ["sh", "-c", f'echo $$ > {group}/cgroup.procs && exec "$@"', "-", *command]
-
-
-def output(command: list[str]) -> str:
-    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+    return [*cgroups.joining(group), *command]
 
 
 def theirs(options: argparse.Namespace, group: Path, path: str) -> float:
     # Repacking would copy the weights out of the mapping.
     command = [options.llama_bench, "--model", path, "--threads", str(options.threads), "-p", "0",
                "-n", str(options.tokens), "-r", "2", "--repack", "0", "-o", "jsonl"]
-    line = json.loads(output(confined(group, os.path.getsize(path) // 2, command)))
+    line = json.loads(output_of(*confined(group, os.path.getsize(path) // 2, command)))
     return float(line["samples_ts"][-1])
 
 
@@ -55,16 +54,13 @@ def ours(options: argparse.Namespace, group: Path, path: str, data: str) -> floa
     node = [options.bored, "node", *common, "--listen", ADDRESS, "--no-port-mapping", "--run",
             "always", "--memory", str(limit - OVERHEAD), "--expert-memory",
             str(100 * (limit - OVERHEAD) // layers)]
-    with subprocess.Popen(confined(group, limit, node), stdout=subprocess.DEVNULL) as process:
-        try:
-            time.sleep(3)
-            for seed in ("1", "2"):
-                lines = output([
-                    options.bored, "prompt", *common, "--peer", ADDRESS, "--raw", "--json", "--wait",
-                    "60", "--draft", "none", "--temperature", "100", "--seed", seed, "--max-tokens",
-                    str(options.tokens), "A"])
-        finally:
-            process.terminate()
+    with running(*confined(group, limit, node), stderr=None):
+        time.sleep(3)
+        for seed in ("1", "2"):
+            lines = output_of(
+                options.bored, "prompt", *common, "--peer", ADDRESS, "--raw", "--json", "--wait",
+                "60", "--draft", "none", "--temperature", "100", "--seed", seed, "--max-tokens",
+                str(options.tokens), "A")
     return float(json.loads(lines.splitlines()[-1])["stats"]["tokensPerSecond"])
 
 
@@ -79,18 +75,17 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=2)
     options = parser.parse_args()
     path = model_file(options.folder, options.model)
-    root = Path("/sys/fs/cgroup")
-    group = (root / "memory" if (root / "memory").is_dir() else root) / f"bored-{os.getpid()}"
-    group.mkdir()
-    try:
+    with cgroups.parents(f"bored-{os.getpid()}") as parents:
+        if "memory" not in parents:
+            sys.exit("This needs a memory cgroup. See Scripts/README.md.")
+        group = parents["memory"] / "programs"
+        group.mkdir()
         with tempfile.TemporaryDirectory(dir=options.folder) as data:
-            output([options.bored, "model", "import", path, "--name", "shape", "--data", data])
+            output_of(options.bored, "model", "import", path, "--name", "shape", "--data", data)
             for _ in range(options.rounds):
                 own, other = ours(options, group, path, data), theirs(options, group, path)
                 print(f"{own:.1f} tokens/s, llama.cpp {other:.1f}: {own / other:.2f} times",
                       flush=True)
-    finally:
-        group.rmdir()
 
 
 if __name__ == "__main__":

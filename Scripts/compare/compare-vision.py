@@ -32,6 +32,9 @@ from typing import Any
 
 from PIL import Image, ImageDraw, ImageOps
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.commands import Process, running
+
 QUESTION = "Describe this image."
 TOKEN_COUNT = 20
 # Each picture's file name and size, and the most tiles along its longer side. The default is 4.
@@ -99,16 +102,6 @@ def free_address() -> str:
         return f"127.0.0.1:{probe.getsockname()[1]}"
 
 
-@contextlib.contextmanager
-def running(command: list[str]) -> Iterator[subprocess.Popen[bytes]]:
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
-
-
 def mesh_answer(bored: Bored, options: list[str]) -> Any:
     """Asks three nodes, and kills one after the third token. The others take over its layers."""
     addresses = [free_address() for _ in range(3)]
@@ -119,7 +112,7 @@ def mesh_answer(bored: Bored, options: list[str]) -> Any:
             words += ["--run", "always", "--swarm", "vision", "--threads", "1"]
             words += ["--no-local-discovery", "--no-port-mapping"]
             words += ["--peer", addresses[0]] if number else []
-            nodes.append(stack.enter_context(running(bored.command(*words, data=f"{number}"))))
+            nodes.append(stack.enter_context(running(*bored.command(*words, data=f"{number}"))))
         way = ["--peer", addresses[0], "--swarm", "vision", "--no-local-discovery", "--wait", "300"]
         client = subprocess.Popen(
             bored.prompt(*options, *way, "--check", "none"),
@@ -134,7 +127,7 @@ def mesh_answer(bored: Bored, options: list[str]) -> Any:
         return json.loads(line)
 
 
-def cpu_ticks(process: subprocess.Popen[bytes]) -> int:
+def cpu_ticks(process: Process) -> int:
     return int(Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()[11])
 
 
@@ -195,7 +188,7 @@ def compare_turns(bored: Bored) -> None:
     text = {"type": "text", "text": QUESTION}
     # The text-only chat has a word for each of the picture's 67 tokens.
     filler = {"type": "text", "text": " word" * 67}
-    with running(bored.command("serve", "--alone", "--listen", address, "--image-tokens", "64")):
+    with running(*bored.command("serve", "--alone", "--listen", address, "--image-tokens", "64")):
         time.sleep(3)
         times = [1000 * second_turn_seconds(address, [part, text]) for part in (image, filler)]
     print(f"second question: {times[0]:.0f} ms with a picture, {times[1]:.0f} ms without")

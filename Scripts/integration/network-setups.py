@@ -14,7 +14,6 @@ import itertools
 import json
 import os
 import signal
-import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -22,18 +21,14 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab.network_lab import (
-    PORT,
-    SCRIPTS,
-    Failure,
-    Lab,
-    Node,
-    Unavailable,
-    command,
-    require,
-    start_mainline,
-    wait_for,
-)
+from lab import PACKAGE
+from lab.commands import Process
+from lab.core import Lab, command
+from lab.errors import Failure, Unavailable, require
+from lab.isolation import isolated
+from lab.mainline import start_mainline
+from lab.nodes import PORT, Node
+from lab.waiting import wait_for
 
 # Returns a measurement to print, if it has one.
 Setup = Callable[[Lab], str | None]
@@ -126,8 +121,8 @@ def restart_upnp(lab: Lab, router: str) -> None:
     lab.spawn(router, "upnp", ["miniupnpd", "-d", "-f", str(settings), "-P", f"{settings}.pid"])
 
 
-def start_device(lab: Lab, machine: str, *arguments: str) -> subprocess.Popen[bytes]:
-    script = str(SCRIPTS / "network_devices.py")
+def start_device(lab: Lab, machine: str, *arguments: str) -> Process:
+    script = str(PACKAGE / "network_devices.py")
     device = lab.spawn(machine, "device", [sys.executable, "-u", script, *arguments])
     wait_for(f"the {arguments[0]} device", lambda: "ready" in lab.log("device"))
     return device
@@ -314,8 +309,7 @@ def pcp_after_crash(lab: Lab) -> None:
     for _ in range(2):
         node = lab.start_node("anna")
         wait_for("a mapping", lambda: f"now at {lab.endpoint('anna')}" in lab.log("anna"), 15)
-        node.process.kill()
-        node.process.wait()
+        node.kill()
 
 
 # MARK: IPv6
@@ -504,9 +498,10 @@ def same_bridge_subnets(lab: Lab) -> None:
     for machine in ("anna", "anna2"):
         for number, address in enumerate(
                 ("172.17.0.1/16", "172.18.0.1/16", "192.168.122.1/24", "10.8.0.2/24")):
+            lab.connect((machine, f"v{number}", ""), (machine, f"w{number}", ""))
             lab.shell(machine, f"ip link add br{number} up type bridge\n"
-                      f"ip link add v{number} up master br{number} type veth peer name w{number}\n"
-                      f"ip link set w{number} up; ip address add {address} dev br{number}")
+                      f"ip link set v{number} master br{number}\n"
+                      f"ip address add {address} dev br{number}")
         lab.start_node(machine, "--layers", "3")
     check_prompts(lab, "anna", "anna2")
 
@@ -631,8 +626,7 @@ def rendezvous_after_restart(lab: Lab) -> None:
     """A restarted node does not take its old hole for an open port, and a revoked one stops."""
     options = start_mainline(lab, "anna=cone", "bert=cone")
     join_from_anywhere(lab, options)
-    lab.nodes["bert"].process.terminate()
-    lab.nodes["bert"].process.wait()
+    lab.nodes["bert"].stop()
     bert = lab.start_node("bert", "--layers", "3", *options)
     check_recovery(lab, 120)
     if "publicly reachable" in bert.log:
@@ -692,11 +686,12 @@ def dynamic_dns(lab: Lab) -> str:
 def run_setup(name: str, bored: Path, logs: Path | None) -> str:
     try:
         with Lab(bored, logs / name if logs else None) as lab:
+            lab.environment = {"BORED_SWARM": "lab", "BORED_THREADS": "1"}
             verdict, detail = "ok", SETUPS[name](lab) or ""
     except Failure as failure:
         verdict, detail = "FAILED", str(failure)
     except Unavailable as reason:
-        verdict, detail = "skipped", str(reason)
+        verdict, detail = "skipped", f"needs {reason}"
     print(f"{verdict:8}{name:31}{detail}".rstrip(), flush=True)
     return verdict
 
@@ -715,8 +710,7 @@ def main() -> int:
         parser.error(f"unknown setup: {', '.join(unknown)}")
     if options.jobs < 1 or not os.access(options.bored, os.X_OK):
         parser.error("name an executable, and at least one job")
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    with ThreadPoolExecutor(options.jobs) as pool:
+    with isolated(skip_code=77), ThreadPoolExecutor(options.jobs) as pool:
         verdicts = list(pool.map(
             lambda name: run_setup(name, options.bored.resolve(), options.logs),
             options.setups or SETUPS))

@@ -11,20 +11,24 @@ import itertools
 import json
 import os
 import shutil
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab.household_lab import JSON, Lab, expect, last_json, output_of, run_in_lab, until
+from lab import ROOT
+from lab.commands import JSON, last_json, output_of
+from lab.core import Lab
+from lab.errors import expect
+from lab.isolation import isolated
+from lab.waiting import until
 
-ROOT = Path(__file__).resolve().parents[2]
 MODELS = ROOT / ".build/reference-models"
 # A Raspberry Pi 4, a Raspberry Pi 5 and a server, whose CPUs have NEON, dotprod and i8mm.
 MACHINES = (("cortex-a72", 4096), ("cortex-a76", 16384), ("max,sve=off,pauth=off", 65536))
 TEXT = "Once upon a time, Zoë said 你好"
 SAMPLING = ["--seed", "7", "--temperature", "1", "--json"]
+CONTACT = ["--no-local-discovery", "--peer", "127.0.0.1:7000"]
 Command = list[str | Path]
 
 
@@ -84,81 +88,68 @@ def adapter(program: Command, folder: Path) -> bytes:
     return (folder / "adapter/adapter_model.safetensors").read_bytes()
 
 
-class Mesh:
-    """Nodes that each hold half of the built-in model."""
+def add_node(lab: Lab, program: Command) -> str:
+    """Starts a node with half of the built-in model, and returns its ID once it holds layers."""
+    name, address = str(len(lab.nodes)), f"127.0.0.1:{7000 + len(lab.nodes)}"
+    node: str = last_json(output_of(*program, "key", "--json", "--data", lab.data(name)))["id"]
+    options = [*CONTACT, "--layers", "3", "--no-port-mapping", "--listen", address]
+    lab.spawn_node("host", *options, name=name, program=program)
 
-    def __init__(self, native: Command, folder: Path) -> None:
-        self.native, self.folder = native, folder
-        self.nodes: dict[str, subprocess.Popen[bytes]] = {}
-        self.options = ["--no-local-discovery", "--peer", "127.0.0.1:7000"]
+    def holders() -> list[str]:
+        return [each["id"] for each in lab.health("host", *CONTACT) if each["holdings"]]
 
-    def add(self, program: Command) -> str:
-        """Starts a node, and returns its ID once it holds layers."""
-        data: Command = ["--data", self.folder / str(len(self.nodes))]
-        node: str = last_json(output_of(*program, "key", "--json", *data))["id"]
-        self.nodes[node] = subprocess.Popen(
-            [*program, "node", *data, *self.options, "--layers", "3", "--run", "always",
-             "--no-port-mapping", "--listen", f"127.0.0.1:{7000 + len(self.nodes)}"],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
-        until("a node holds layers", lambda: node in self.holders(), 180)
-        return node
-
-    def holders(self) -> list[str]:
-        health = [*self.native, "health", "--json", *self.options, "--data", self.folder / "health"]
-        report = subprocess.run(health, capture_output=True, text=True, check=False).stdout
-        nodes = last_json(report or "{}").get("nodes", [])
-        return [node["id"] for node in nodes if node["holdings"]]
+    until("a node holds layers", lambda: node in holders(), 180)
+    return node
 
 
-def survive_a_kill(native: Command, first: Command, second: Command, folder: Path) -> None:
+def survive_a_kill(lab: Lab, first: Command, second: Command) -> None:
     """Kills the stage that runs `second` mid-response. One that runs `first` takes over."""
-    mesh, held = Mesh(native, folder), folder / "held"
-    survivor, victim = mesh.add(first), mesh.add(second)
+    lab.add_machine("host")
+    survivor, victim, held = add_node(lab, first), add_node(lab, second), lab.directory / "held"
     ask: Command = ["prompt", "Once upon a time", "--raw", *SAMPLING, "--max-tokens", "40"]
-    ask += ["--data", folder / "client"]
-    expected = last_json(output_of(*native, *ask, "--alone"))["ids"]
-    prompt = subprocess.Popen(
-        [*second, *ask, *mesh.options, "--stats", "--wait", "180"], stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT, text=True, env=os.environ | {"BORED_TEST_HOLD": f"10:{held}"},
+    ask += ["--data", lab.data("client")]
+    expected = last_json(output_of(lab.bored, *ask, "--alone"))["ids"]
+    prompt = lab.spawn(
+        "host", "client", [*second, *ask, *CONTACT, "--stats", "--wait", "180"],
+        env=os.environ | {"BORED_TEST_HOLD": f"10:{held}"},
     )  # fmt: skip
     until("the response has begun", held.exists, 180)
-    mesh.nodes[victim].kill()
+    lab.nodes["1"].kill()
     held.unlink()
-    successor = mesh.add(first)
-    output = prompt.communicate(timeout=300)[0]
+    successor = add_node(lab, first)
+    prompt.wait(300)
+    output = lab.log("client")
     end = last_json(output)
     expect(victim in output and end.get("ids") == expected, output)
     expect({stage["node"] for stage in end["chain"]} == {survivor, successor}, output)
-    for node in mesh.nodes.values():
-        node.kill()
-        node.wait()
 
 
-def test(lab: Lab) -> None:
-    native: Command = [unpack("amd64", lab.work)]
+def test(work: Path) -> None:
+    native: Command = [unpack("amd64", work)]
     machines: list[Command] = [
         ["qemu-aarch64", "-L", "/usr/aarch64-linux-gnu", "-cpu", cpu, "-p", str(page), program]
-        for program in (unpack("arm64", lab.work), unpack("arm64-static", lab.work))
+        for program in (unpack("arm64", work), unpack("arm64-static", work))
         for cpu, page in MACHINES
     ]
     counts: dict[str, int] = {}
-    for (kind, case), arm in zip(cases(lab.work), itertools.cycle(machines)):
-        ours, theirs = results(native, case, lab.work / "x86"), results(arm, case, lab.work / "arm")
+    for (kind, case), arm in zip(cases(work), itertools.cycle(machines)):
+        ours, theirs = results(native, case, work / "x86"), results(arm, case, work / "arm")
         expect(ours == theirs, f"{arm + case}\nx86-64: {ours}\narm64: {theirs}")
         counts[kind] = counts.get(kind, 0) + 1
     expect(len(counts) == 3, "reference models are missing: make reference-models")
     print("Models with equal results:", ", ".join(f"{kind} {n}" for kind, n in counts.items()))
 
     programs = enumerate([native, *machines[:3]])
-    adapters = {adapter(program, lab.work / f"train-{n}") for n, program in programs}
+    adapters = {adapter(program, work / f"train-{n}") for n, program in programs}
     expect(len(adapters) == 1, "the adapters differ")
     print("The adapters are equal")
 
-    survive_a_kill(native, native, machines[1], lab.work / "arm-dies")
-    survive_a_kill(native, machines[2], native, lab.work / "x86-dies")
+    for first, second in ((native, machines[1]), (machines[2], native)):
+        with Lab(Path(native[0])) as lab:
+            survive_a_kill(lab, first, second)
     print("A mixed chain keeps its output when either stage is killed")
 
 
 if __name__ == "__main__":
-    run_in_lab(prepare, test)
+    with isolated(prepare=prepare, in_memory=True) as directory:
+        test(directory)

@@ -9,7 +9,6 @@ Otherwise three serve the 135M model. Needs what network-setups.py needs; the ex
 """
 
 import json
-import os
 import re
 import shutil
 import signal
@@ -20,8 +19,12 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import hub_mirror
-from lab.network_lab import SCRIPTS, Failure, Lab, Unavailable, command, start_mainline, wait_for
+from lab import PACKAGE, ROOT, hub_mirror
+from lab.core import Lab, command
+from lab.errors import Failure, expect
+from lab.isolation import isolated
+from lab.mainline import start_mainline
+from lab.waiting import wait_for
 
 HUB = """import hub_mirror, signal, sys
 with hub_mirror.serving(sys.argv[1]) as server:
@@ -32,8 +35,7 @@ START = time.monotonic()
 
 
 def check(what: str, holds: object) -> None:
-    if not holds:
-        raise Failure(f"not true: {what}")
+    expect(holds, f"not true: {what}")
     print(f"{time.monotonic() - START:4.0f} s  {what}", flush=True)
 
 
@@ -46,7 +48,7 @@ class Swarm:
         kinds = ["cone", "symmetric", "open", "cone"]
         others = [f"{name}={kinds[n % 4]}" for n, name in enumerate(self.machines[2:])]
         self.options = start_mainline(lab, "hub=open", "curator=open", "home=cone:2", *others)
-        lab.environment["PYTHONPATH"] = str(SCRIPTS)
+        lab.environment["PYTHONPATH"] = str(PACKAGE)
         lab.spawn("hub", "hub", [sys.executable, "-B", "-c", HUB, lab.public_ipv4("hub")])
         wait_for("the hub", lambda: "http" in lab.log("hub"))
         lab.environment |= {"HF_ENDPOINT": lab.log("hub").strip(), "no_proxy": "*"}
@@ -81,7 +83,7 @@ class Swarm:
         hosts = [f"198.19.{224 + number % 16}.{10 + number}" for number in range(100)]
         self.lab.shell("dht", "\n".join(f"ip address add {host}/32 dev eth0" for host in hosts))
         words = [swarm.partition(":")[2], *hosts]
-        listed = self.lab.shell("dht", f"{SCRIPTS}/false_announcements.py {' '.join(words)}")
+        listed = self.lab.shell("dht", f"{PACKAGE}/false_announcements.py {' '.join(words)}")
         check("the DHT lists a hundred false nodes beside the curator's", int(listed) > 100)
 
     def spoil(self, machine: str) -> None:
@@ -254,14 +256,13 @@ def check_new_catalog(swarm: Swarm) -> None:
 
 def check_restart_and_leave(swarm: Swarm) -> None:
     lab, before = swarm.lab, swarm.node("home")
-    lab.nodes["home"].process.send_signal(signal.SIGKILL)
+    lab.nodes["home"].kill()
     wait_for("the second node to end", lambda: not (swarm.folder("home") / "node.json").exists())
     swarm.start("home")
     wait_for("its layers", lambda: "curated   ready" in lab.log("home"), 120)
     check("after a crash, the same node serves again", swarm.node("home")["id"] == before["id"])
     wait_for("its peers to be saved", (swarm.folder("home") / "peers").exists)
-    lab.nodes["home"].process.terminate()
-    lab.nodes["home"].process.wait()
+    lab.nodes["home"].stop()
     swarm.start("home", "--curated-disk", "10M", "--curated-traffic", "10M")
     swarm.await_status("home", "--curated-traffic is used up")
     size = sum(path.stat().st_size for path in (swarm.folder("home") / "models/pieces").iterdir())
@@ -292,22 +293,17 @@ def run(lab: Lab, is_full: bool) -> None:
     check_restart_and_leave(swarm)
 
 
-def main() -> int:
+def main() -> None:
     if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["full"]):
         sys.exit(__doc__)
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    hub_mirror.download()
-    logs = SCRIPTS.parents[1] / ".build/curated-logs"
-    try:
-        with Lab(Path(sys.argv[1]).resolve(), logs) as lab:
+    logs = ROOT / ".build/curated-logs"
+    with isolated(prepare=hub_mirror.download, skip_code=77), Lab(Path(sys.argv[1]), logs) as lab:
+        lab.environment["BORED_THREADS"] = "1"
+        try:
             run(lab, len(sys.argv) > 2)
-    except Failure as failure:
-        sys.exit(f"FAILED: {failure}. The logs are in {logs}.")
-    except Unavailable as reason:
-        print(f"skipped: {reason}")
-        return 77
-    return 0
+        except Failure as failure:
+            raise Failure(f"{failure}. The logs are in {logs}.") from None
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -22,26 +22,20 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import hub_mirror
-from lab.household_lab import (
-    JSON,
-    ROUTER,
-    Computer,
-    Failure,
-    Lab,
-    Unavailable,
-    expect,
-    isolate,
-    last_json,
-    swift_runtime,
-    until,
-)
+from lab import ROOT, hub_mirror
+from lab.commands import JSON, last_json
+from lab.core import Lab
+from lab.errors import Unavailable, expect
 from lab.hub_mirror import EMBEDDER, LARGE, SMALL
+from lab.isolation import isolated
+from lab.namespaces import entered
+from lab.switch import ROUTER
+from lab.systemd import Host, swift_runtime
+from lab.waiting import until
 
-ROOT = Path(__file__).resolve().parents[2]
 TOOLS = (
     "/lib/systemd/systemd", "apt", "chromium", "curl", "deb-systemd-helper", "dpkg-shlibdeps",
-    "ip", "nsenter", "setpriv", "sudo", "unshare", "useradd", "zbarimg",
+    "nsenter", "sudo", "useradd", "zbarimg",
 )  # fmt: skip
 QUESTION = "Describe the sea."
 TOKEN_COUNT = 8
@@ -53,13 +47,13 @@ def prompt(model: str) -> str:
     return f"bored prompt '{QUESTION}' --model {model} {SAMPLING}"
 
 
-def nodes(computer: Computer) -> list[JSON]:
+def nodes(computer: Host) -> list[JSON]:
     """The nodes in `bored health`, which also lists them while a model is incomplete."""
     done = computer.attempt("bored health --json")
     return list(last_json(done.stdout)["nodes"]) if done.returncode in (0, 1) else []
 
 
-def states(computer: Computer) -> dict[str, str]:
+def states(computer: Host) -> dict[str, str]:
     """The state of each model in `bored list`, except the built-in one."""
     models = map(json.loads, computer.run("bored list --json").splitlines())
     return {model["name"]: model["state"] for model in models if not model["isBuiltIn"]}
@@ -74,13 +68,13 @@ class Household:
     """The steps of the test. `desktop` creates the fleet and downloads the large model."""
 
     def __init__(self, lab: Lab, mirror: hub_mirror.Server, bored: Path) -> None:
-        self.lab, self.mirror = lab, mirror
-        self.share = lab.work / "share"
+        self.mirror = mirror
+        self.share = lab.directory / "share"
         self.share.mkdir()
         shutil.copy(bored, self.share / "bored")
-        self.shared = [self.share, *swift_runtime(bored)]
+        shared = [self.share, *swift_runtime(bored)]
         self.desktop, self.laptop, self.server, self.stranger = (
-            lab.boot(name, mirror.url, self.shared)
+            Host(lab, name, mirror.url, shared)
             for name in ("desktop", "laptop", "server", "stranger")
         )
         self.names = {computer.name for computer in self.home}
@@ -88,7 +82,7 @@ class Household:
         self.phone_key = ""
 
     @property
-    def home(self) -> list[Computer]:
+    def home(self) -> list[Host]:
         return [self.desktop, self.laptop, self.server]
 
     def steps(self) -> list[Callable[[], None]]:
@@ -190,7 +184,7 @@ class Household:
     def switch_in_the_browser(self) -> None:
         self.use_the_page(self.laptop, SMALL, "small")
 
-    def use_the_page(self, computer: Computer, source: str, model: str) -> None:
+    def use_the_page(self, computer: Host, source: str, model: str) -> None:
         address = computer.run("bored page --no-browser").split()[-1]
         driver = [sys.executable, "-B", str(ROOT / "Tests/Clients/fetch_in_page.py")]
         done = subprocess.run(
@@ -261,14 +255,14 @@ class Household:
     def reboot_one(self) -> None:
         """A pin, the moved store and the phone's key last, and a missed deletion is caught up."""
         self.desktop.run("bored model load large")
-        self.lab.shut_down(self.laptop)
+        self.laptop.shut_down()
         until(
             "the status says that the laptop is off",
             lambda: re.search(r"laptop +offline", self.server.attempt("bored status").stdout),
         )
         deletion = last_json(self.server.run("bored rm small --json"))
         expect(deletion["pendingOn"] == ["laptop"], f"{deletion}")
-        self.laptop = self.lab.boot("laptop", self.mirror.url, self.shared)
+        self.laptop.boot_again()
         until("the phone is served again", lambda: self.phone_gets(self.phone_key) == "200")
         until("the laptop is back", lambda: len(nodes(self.laptop)) == 3)
         until("the laptop has deleted its copy", lambda: "small" not in states(self.laptop))
@@ -350,52 +344,44 @@ def scan(screen: str) -> str:
     return subprocess.check_output(command, input=image, timeout=60).decode().strip()
 
 
-def print_logs(lab: Lab) -> None:
+def print_logs(computers: list[Host]) -> None:
     logs = """sudo journalctl --no-pager --no-hostname -n 80 -t bored
         sudo journalctl --no-pager --no-hostname --quiet -n 10 -p warning -t systemd
         tail -n 40 node.log 2> /dev/null; bored health; bored status"""
-    for computer in lab.computers:
+    for computer in computers:
         done = computer.attempt(logs)
         print(f"\n--- {computer.name} ---\n{done.stdout}{done.stderr}", flush=True)
 
 
-def run_steps(bored: Path, work: Path, cgroup: Path) -> int:
-    lab = Lab(work, cgroup)
-    name, start = "boot", time.monotonic()
-    try:
-        with hub_mirror.serving(ROUTER) as mirror:
-            for step in Household(lab, mirror, bored).steps():
-                name = step.__name__.replace("_", " ")
+def run_steps(lab: Lab) -> None:
+    start = time.monotonic()
+    with entered(lab.switch.namespace), hub_mirror.serving(ROUTER) as mirror:
+        household = Household(lab, mirror, lab.bored)
+        for step in household.steps():
+            name = step.__name__.replace("_", " ")
+            try:
                 step()
-                print(f"{time.monotonic() - start:5.1f} s  {name}", flush=True)
-    except Exception as error:
-        print_logs(lab)
-        print(f"FAILED: {name}: {error}", flush=True)
-        if not isinstance(error, Failure):
-            raise
-        return 1
-    return 0
+            except Exception:
+                print_logs([*household.home, household.stranger])
+                print(f"In the step '{name}':")
+                raise
+            print(f"{time.monotonic() - start:5.1f} s  {name}")
+
+
+def download() -> None:
+    try:
+        hub_mirror.download()
+    except OSError as error:
+        raise Unavailable(f"three models from Hugging Face: {error}") from error
 
 
 def main(arguments: list[str]) -> int:
-    if len(arguments) == 4 and arguments[0] == "--inside":
-        return run_steps(*map(Path, arguments[1:]))
     if len(arguments) != 1 or not os.path.isfile(arguments[0]):
         print(__doc__, file=sys.stderr)
         return 64
-    try:
-        if os.geteuid() != 0:
-            raise Unavailable("root")
-        if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
-            raise Unavailable(", ".join(missing))
-        try:
-            hub_mirror.download()
-        except OSError as error:
-            raise Unavailable(f"three models from Hugging Face: {error}") from error
-        return isolate([sys.executable, "-B", __file__, "--inside", os.path.abspath(arguments[0])])
-    except Unavailable as error:
-        print(f"SKIPPED: the household test needs {error}")
-        return 0
+    with isolated(*TOOLS, prepare=download, in_memory=True), Lab(Path(arguments[0])) as lab:
+        run_steps(lab)
+    return 0
 
 
 if __name__ == "__main__":

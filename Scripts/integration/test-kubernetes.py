@@ -11,7 +11,6 @@ run installs the Kubernetes programs from conda-forge.
 import base64
 import json
 import os
-import shutil
 import signal
 import subprocess
 import sys
@@ -19,22 +18,15 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab.household_lab import Failure, Unavailable, ip, until
-from lab.kubernetes_lab import (
-    JSON,
-    ROOT,
-    Cluster,
-    Machine,
-    Pod,
-    Result,
-    attempt,
-    isolate,
-    output,
-    pod_of,
-)
+from lab import ROOT
+from lab.commands import JSON, Result, output, output_of
+from lab.errors import Failure, expect
+from lab.isolation import isolated
+from lab.kubernetes import Cluster, Machine, Pod, attempt, pod_of
+from lab.waiting import until
 
 CHART = ROOT / "Packaging/helm/boredmesh"
-PROGRAMS = ("ip", "ldd", "mount", "nsenter", "openssl", "setpriv", "unshare")
+PROGRAMS = ("ldd", "nsenter", "openssl")
 NAMESPACE = "mesh"
 API_KEY = "the-operators-key"
 QUESTION = "Who are you?"
@@ -115,11 +107,6 @@ BAD_VALUES = {
     "gateway.extraVolumes[0].name=api-key": "the chart's name api-key",
     "node.extraVolumeMounts[0].name=models": "/node/extraVolumeMounts/0",
 }
-
-
-def expect(condition: object, complaint: str) -> None:
-    if not condition:
-        raise Failure(complaint)
 
 
 def expect_refusal(result: Result, *reasons: str) -> None:
@@ -429,10 +416,7 @@ STEPS = (
 
 
 def run_steps(bored: Path, work: Path) -> int:
-    # The mounts and interfaces of the lab must not be created outside its namespaces.
-    expect(os.getpid() == 1, "--inside is only for this script's own use")
     os.umask(0o022)
-    ip("link set lo up")
     test = ChartTest(bored, work)
     for step in STEPS:
         name, start = step.__name__.replace("_", " "), time.monotonic()
@@ -448,22 +432,12 @@ def run_steps(bored: Path, work: Path) -> int:
 
 
 def main(arguments: list[str]) -> int:
-    if len(arguments) == 3 and arguments[0] == "--inside":
-        return run_steps(*map(Path, arguments[1:]))
     if len(arguments) != 1 or not os.path.isfile(arguments[0]):
         print(__doc__, file=sys.stderr)
         return 64
-    try:
-        if os.geteuid() != 0:
-            raise Unavailable("root")
-        if missing := [program for program in PROGRAMS if not shutil.which(program)]:
-            raise Unavailable(", ".join(missing))
-        if subprocess.run([ROOT / "Scripts/setup/kubernetes-tools.sh"], check=False).returncode:
-            return 1
-        return isolate([sys.executable, "-B", __file__, "--inside", os.path.abspath(arguments[0])])
-    except Unavailable as error:
-        print(f"SKIPPED: the Kubernetes test needs {error}")
-        return 0
+    install = ROOT / "Scripts/setup/kubernetes-tools.sh"
+    with isolated(*PROGRAMS, prepare=lambda: output_of(install)) as work:
+        return run_steps(Path(arguments[0]).absolute(), work)
 
 
 if __name__ == "__main__":

@@ -19,11 +19,12 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import hub_mirror
-from lab.household_lab import Lab, expect, last_json, output_of, run_in_lab
+from lab import ROOT, hub_mirror
+from lab.commands import last_json, output_of
+from lab.errors import expect
 from lab.hub_mirror import SMALL, VISION
+from lab.isolation import isolated
 
-ROOT = Path(__file__).resolve().parents[2]
 ROOTS = ROOT / ".build/roots"
 # Python and uv, with libraries of their own that the system's loader does not search.
 TOOLS = ROOTS / "tools"
@@ -137,8 +138,8 @@ def draw_circle(folder: Path) -> None:
     output_of("cjpeg", "-outfile", folder / "circle.jpg", folder / "circle.ppm")
 
 
-def test(lab: Lab) -> None:
-    release, share = Path(sys.argv[1]), lab.work / "share"
+def test(work: Path) -> None:
+    release, share = Path(sys.argv[1]), work / "share"
     share.mkdir()
     draw_circle(share)
     output_of(
@@ -155,7 +156,7 @@ def test(lab: Lab) -> None:
     with hub_mirror.serving("127.0.0.1", tls) as mirror:
         hub = mirror.url.replace("127.0.0.1", "hub")
         for name in sys.argv[2:] or SYSTEMS:
-            system = System(name, lab.work, mounts)
+            system = System(name, work, mounts)
             seconds = system.install("http://127.0.0.1")
             system.chat()
             system.trust(hub, share / "certificate")
@@ -169,4 +170,5 @@ def test(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    run_in_lab(prepare, test)
+    with isolated(prepare=prepare, in_memory=True) as directory:
+        test(directory)

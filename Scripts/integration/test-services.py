@@ -9,25 +9,18 @@ default is 815f528's package with BORED in it. Needs root and the repository's h
 
 import os
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab.household_lab import (
-    Computer,
-    Failure,
-    Lab,
-    Unavailable,
-    expect,
-    last_json,
-    output_of,
-    run_in_lab,
-    swift_runtime,
-    until,
-)
+from lab import ROOT
+from lab.commands import attempt, last_json, output_of
+from lab.core import Lab
+from lab.errors import Failure, Unavailable, expect
+from lab.isolation import isolated
+from lab.systemd import Host, swift_runtime
+from lab.waiting import until
 
-ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ("/lib/systemd/systemd", "curl", "dpkg-shlibdeps", "git", "ip", "minisign", "sudo")
 UNITS = "bored-node bored-serve"
 DATA = "--data /var/lib/bored"
@@ -41,10 +34,8 @@ def earlier_releases() -> dict[str, str]:
 
 def prepare() -> None:
     expect(len(sys.argv) > 1, str(__doc__))
-    if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
-        raise Unavailable(", ".join(missing))
     for commit in earlier_releases():
-        if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", commit], check=False).returncode:
+        if attempt("git", "-C", ROOT, "cat-file", "-e", commit).returncode:
             raise Unavailable(f"a clone with commit {commit}")
 
 
@@ -53,7 +44,7 @@ def package(sources: Path, program: str, folder: Path) -> str:
     return output_of("env", "COMPRESSION=none", script, os.path.abspath(program), folder).strip()
 
 
-def wait_for_server(computer: Computer) -> None:
+def wait_for_server(computer: Host) -> None:
     """Also checks that the server demands its key."""
     probe = f"{CURL}/models --output /dev/null --write-out '%{{http_code}}'"
     try:
@@ -63,7 +54,7 @@ def wait_for_server(computer: Computer) -> None:
     expect(status == 401, f"a request without the key gets status {status}")
 
 
-def settle_in(computer: Computer, share: Path) -> None:
+def settle_in(computer: Host, share: Path) -> None:
     """Gives the services edited settings, a fleet and a model, in ways that every release has."""
     computer.run(f"""set -e
         sudo systemctl stop {UNITS}
@@ -76,7 +67,7 @@ def settle_in(computer: Computer, share: Path) -> None:
         sudo systemctl restart {UNITS}""")
 
 
-def state(computer: Computer) -> dict[str, object]:
+def state(computer: Host) -> dict[str, object]:
     """What an upgrade has to keep, as the running services show it."""
     wait_for_server(computer)
     chat = f"{CURL}/chat/completions --oauth2-bearer a-secret-of-some-length --json '{REQUEST}'"
@@ -93,13 +84,13 @@ def state(computer: Computer) -> dict[str, object]:
     }
 
 
-def ledger(computer: Computer) -> int | None:
+def ledger(computer: Host) -> int | None:
     """The bytes of traffic in the node's ledger, or None in a release without one."""
     done = computer.attempt(f"sudo -u bored bored earnings --json {DATA}")
     return None if done.returncode == 64 else int(last_json(done.stdout)["total"]["traffic_bytes"])
 
 
-def check_services(computer: Computer, before: dict[str, object], program: str) -> None:
+def check_services(computer: Host, before: dict[str, object], program: str) -> None:
     after = state(computer)
     expect(after == before and after["modes"] == ["644", "640"], f"{before}\nbecame\n{after}")
     pids = computer.run(f"sudo systemctl show --property MainPID --value {UNITS}").split()
@@ -109,7 +100,7 @@ def check_services(computer: Computer, before: dict[str, object], program: str) 
     computer.run(f"grep -x 0::/bored.slice/bored-node.service /proc/{pids[0]}/cgroup")
 
 
-def upgrade_package(computer: Computer, old: str, new: str, share: Path) -> None:
+def upgrade_package(computer: Host, old: str, new: str, share: Path) -> None:
     computer.run(f"sudo apt-get install --yes {old}")
     settle_in(computer, share)
     before = state(computer)
@@ -128,7 +119,7 @@ def upgrade_package(computer: Computer, old: str, new: str, share: Path) -> None
     computer.run("sudo dpkg --purge bored && ! ls /etc/bored && ! ls /var/lib/bored")
 
 
-def keep_the_key(computer: Computer, old: str, new: str) -> None:
+def keep_the_key(computer: Host, old: str, new: str) -> None:
     """The server never starts without its key: not in a half-done upgrade, nor as a credential."""
     computer.run(f"""set -e
         sudo dpkg --install {old}
@@ -150,7 +141,7 @@ def keep_the_key(computer: Computer, old: str, new: str) -> None:
     computer.run(f"{CURL}/models --oauth2-bearer another-secret-of-some-length")
 
 
-def use_the_installer(computer: Computer, release: Path, new: str, share: Path) -> None:
+def use_the_installer(computer: Host, release: Path, new: str, share: Path) -> None:
     install = f"sudo sh {release}/install.sh"
     computer.run(f"{install} --services && getent group bored | grep owner")
     settle_in(computer, share)
@@ -167,7 +158,7 @@ def use_the_installer(computer: Computer, release: Path, new: str, share: Path) 
     check_services(computer, before, "/usr/bin/bored")
 
 
-def add_services_later(computer: Computer, release: Path, share: Path) -> None:
+def add_services_later(computer: Host, release: Path, share: Path) -> None:
     """A user's own installation came first. The computer says what that leaves undone."""
     computer.run(f"sh {release}/install.sh && .local/bin/bored fleet new home")
     for command, advice in (
@@ -182,31 +173,32 @@ def add_services_later(computer: Computer, release: Path, share: Path) -> None:
 
 
 def test(lab: Lab) -> None:
-    bored, share = sys.argv[1], lab.work / "share"
+    bored, share = sys.argv[1], lab.directory / "share"
     release = share / "release"
     release.mkdir(parents=True)
     shutil.copy(ROOT / "Sources/C/CModel/model/boredling.gguf", share)
     shared = [share, *swift_runtime(Path(bored))]
     new = package(ROOT, bored, share)
     for commit, program in earlier_releases().items():
-        sources = lab.work / commit
+        sources = lab.directory / commit
         sources.mkdir()
         export = 'git -C "$0" archive "$1" Makefile Packaging | tar -x -C "$2"'
         output_of("sh", "-c", export, ROOT, commit, sources)
         old = package(sources, program, share)
-        upgrade_package(lab.boot(f"upgrade-{commit}", "", shared), old, new, share)
-        keep_the_key(lab.boot(f"key-{commit}", "", shared), old, new)
+        upgrade_package(Host(lab, f"upgrade-{commit}", "", shared), old, new, share)
+        keep_the_key(Host(lab, f"key-{commit}", "", shared), old, new)
         print(f"The package of {commit} upgrades with no input, and keeps its settings and data")
 
-    scripts, key = ROOT / "Packaging/release", lab.work / "key"
+    scripts, key = ROOT / "Packaging/release", lab.directory / "key"
     architecture = output_of("dpkg", "--print-architecture").strip()
     output_of(scripts / "archive.sh", bored, architecture, "any", release)
-    output_of("minisign", "-G", "-W", "-s", key, "-p", lab.work / "key.pub")
+    output_of("minisign", "-G", "-W", "-s", key, "-p", lab.directory / "key.pub")
     output_of(scripts / "sign.sh", release, key)
-    use_the_installer(lab.boot("installer", "", shared), release, new, share)
-    add_services_later(lab.boot("later", "", shared), release, share)
+    use_the_installer(Host(lab, "installer", "", shared), release, new, share)
+    add_services_later(Host(lab, "later", "", shared), release, share)
     print("install.sh installs, upgrades and removes the services")
 
 
 if __name__ == "__main__":
-    run_in_lab(prepare, test)
+    with isolated(*TOOLS, prepare=prepare, in_memory=True), Lab(Path(sys.argv[1])) as lab:
+        test(lab)

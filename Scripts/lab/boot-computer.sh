@@ -1,5 +1,5 @@
 #!/bin/bash
-# Boots systemd on a copy-on-write view of this machine's programs. household_lab.py runs it as the
+# Boots systemd on a copy-on-write view of this machine's programs. systemd.py runs it as the
 # first process of new PID, mount, network, UTS, IPC and cgroup namespaces. A second boot in the same
 # directory finds the files of the first.
 #

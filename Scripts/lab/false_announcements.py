@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.mainline import MAINLINE_HOSTS
 from lab.mainline_nodes import PORT, libtorrent
-from lab.network_lab import MAINLINE_HOSTS
 
 
 def ask(own: socket.socket, host: str, method: str, **arguments: object) -> Any:

@@ -9,16 +9,17 @@ usage:
 The servers report ADDRESS as the public one, and forward nothing.
 """
 
-import fcntl
 import os
 import select
 import socket
 import struct
-import subprocess
 import sys
 import time
+from pathlib import Path
 
-TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.namespaces import ip, open_tunnel
+
 FLOW_LIMIT = 512
 GATEWAY = ("192.168.1.1", 5351)
 NOT_AUTHORIZED = 2
@@ -37,10 +38,8 @@ def udp_over_ipv6(source: bytes, target: bytes, ports: tuple[int, int], payload:
 def nat64(prefix_text: str) -> None:
     """One IPv4 socket per inside endpoint; the router's own firewall filters what comes back."""
     prefix = socket.inet_pton(socket.AF_INET6, prefix_text)[:12]
-    device = os.open("/dev/net/tun", os.O_RDWR)
-    fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"nat64", IFF_TUN_NO_PI))
-    commands = f"link set nat64 up\nroute add {prefix_text}/96 dev nat64\n"
-    subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
+    device = open_tunnel("nat64")
+    ip("link set nat64 up", f"route add {prefix_text}/96 dev nat64")
     print("ready")
     flows: dict[tuple[bytes, int], socket.socket] = {}
     while True:

@@ -5,7 +5,7 @@
 usage:
   router-lab.py up [--name LAB] WORLD|PLACE...   makes it, and says how to enter each machine
   router-lab.py prove [--name LAB] [--silences 25,35] [PLACE...]
-                                                 asks the routers what they are, by sending through them
+                                                 classifies the routers by sending through them
   router-lab.py renumber [--name LAB] PLACE      its router gets another outer address and ports
   router-lab.py cut|join [--name LAB] PLACE      takes its cable to the internet away, or back
   router-lab.py delay [--name LAB] MILLISECONDS  IPv4 takes so long from place to place
@@ -30,23 +30,23 @@ A WORLD is one of: WORLDS
 Needs root, iproute2 and nftables. Nothing leaves the namespaces: none of them has a way out.
 """
 import argparse
-import ctypes
-import fcntl
+import contextlib
 import json
 import os
 import select
 import signal
 import socket
-import struct
-import subprocess
 import sys
 import time
 from collections import deque
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.commands import output_of
+from lab.errors import Failure, Unavailable
+from lab.namespaces import end_processes, entered, inside, ip, open_tunnel, veth
 
 WORLDS = {
     "two-cones": "meet=open anna=cone bert=cone",
@@ -70,10 +70,6 @@ WITNESSES = {
 ANSWER_SECONDS = 0.3
 
 
-class Trouble(Exception):
-    """What a person can read and do something about."""
-
-
 # MARK: places
 
 
@@ -95,11 +91,11 @@ class Place:
         words, _, count = rest.partition(":")
         kind, *extras = words.split("+")
         if not name.isalnum() or kind not in KINDS or not set(extras) <= set(EXTRAS):
-            raise Trouble(f"{text}: say NAME=KIND, with a kind of {', '.join(KINDS)}")
+            raise Failure(f"{text}: say NAME=KIND, with a kind of {', '.join(KINDS)}")
         if not (count or "1").isdecimal() or not 1 <= int(count or 1) <= 100:
-            raise Trouble(f"{text}: a home has 1 to 100 machines")
+            raise Failure(f"{text}: a home has 1 to 100 machines")
         if kind == "open" and count not in ("", "1"):
-            raise Trouble(f"{text}: an open host is one machine")
+            raise Failure(f"{text}: an open host is one machine")
         return Place(name, kind, frozenset(extras), int(count or 1), index)
 
     @property
@@ -167,7 +163,7 @@ class Place:
 
 
 @dataclass
-class Lab:
+class World:
     """The namespaces of one world."""
 
     name: str
@@ -183,12 +179,12 @@ class Lab:
         self.state.write_text(json.dumps(rows))
 
     @staticmethod
-    def load(name: str) -> "Lab":
-        lab = Lab(name, [])
+    def load(name: str) -> "World":
+        lab = World(name, [])
         try:
             rows = json.loads(lab.state.read_text())
         except FileNotFoundError:
-            raise Trouble(f"there is no laboratory {name}: begin with `up`") from None
+            raise Failure(f"there is no laboratory {name}: begin with `up`") from None
         lab.places = [Place(**row | {"extras": frozenset(row["extras"])}) for row in rows]
         return lab
 
@@ -196,43 +192,32 @@ class Lab:
         for place in self.places:
             if place.name == name:
                 return place
-        raise Trouble(f"there is no {name}, only {', '.join(p.name for p in self.places)}")
+        raise Failure(f"there is no {name}, only {', '.join(p.name for p in self.places)}")
 
     def full(self, namespace: str) -> str:
         return f"{self.name}-{namespace}"
 
     def shell(self, namespace: str, script: str) -> None:
         """Runs lines of sh(1) in a namespace."""
-        run(["ip", "netns", "exec", self.full(namespace), "sh", "-e"], script)
-
-
-def run(command: list[str], text: str = "") -> str:
-    try:
-        done = subprocess.run(command, input=text, capture_output=True, text=True, check=True)
-    except FileNotFoundError:
-        raise Trouble(f"{command[0]} is missing") from None
-    except subprocess.CalledProcessError as error:
-        said = (error.stderr or error.stdout).strip()
-        raise Trouble(f"{' '.join(command)}: {said}") from None
-    return done.stdout
+        output_of(*inside(self.full(namespace)), "sh", "-e", text=script)
 
 
 # MARK: making it
 
 
-def up(lab: Lab) -> None:
+def up(lab: World) -> None:
     if lab.state.exists():
-        raise Trouble(f"there is a laboratory {lab.name} already: end it with `down` first")
+        raise Failure(f"there is a laboratory {lab.name} already: end it with `down` first")
     lab.save()
     namespaces = ["internet"] + [n for place in lab.places for n in place.namespaces]
     lines = [f"netns add {lab.full(name)}" for name in namespaces]
     for place in lab.places:
         lines += cables(lab, place)
     try:
-        run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
+        ip(*lines)
         scripts = [("internet", internet(lab.places))]
         for place in lab.places:
-            scripts += inside(place)
+            scripts += setup_scripts(place)
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(lambda pair: lab.shell(*pair), scripts))
     except BaseException:
@@ -240,12 +225,11 @@ def up(lab: Lab) -> None:
         raise
 
 
-def cables(lab: Lab, place: Place) -> list[str]:
+def cables(lab: World, place: Place) -> list[str]:
     """What joins the namespaces of a place with each other and with the internet."""
 
     def cable(one: str, interface: str, other: str, port: str) -> str:
-        return (f"link add {interface} netns {lab.full(one)} type veth"
-                f" peer name {port} netns {lab.full(other)}")
+        return veth(lab.full(one), interface, lab.full(other), port)
 
     if not place.has_router:
         return [cable(place.name, "eth0", "internet", f"port{place.index}")]
@@ -300,7 +284,7 @@ def internet(places: list[Place]) -> str:
     return FORWARD + ip_batch(lines) + CUTS
 
 
-def inside(place: Place) -> list[tuple[str, str]]:
+def setup_scripts(place: Place) -> list[tuple[str, str]]:
     """For each namespace of a place, the script that sets it up."""
     scripts = []
     for number, machine in enumerate(place.machines):
@@ -451,14 +435,14 @@ END
 # MARK: changing it
 
 
-def renumber(lab: Lab, name: str) -> str:
+def renumber(lab: World, name: str) -> str:
     """Its router forgets all and gets another address, as after a restart."""
     old = lab.place(name)
     if old.kind in ("firewall", "ipv6"):
-        raise Trouble(f"{name} has a network of its own, which stays: renumber another place")
+        raise Failure(f"{name} has a network of its own, which stays: renumber another place")
     new = replace(old, generation=old.generation + 1)
     if new.generation > 200:
-        raise Trouble(f"{name} had all the addresses of its network")
+        raise Failure(f"{name} had all the addresses of its network")
     interface = "wan" if new.has_router else "eth0"
     script = ip_batch([f"address del {old.outer}/24 dev {interface}"])
     # The rules change while there is no route. A flow that passed without them would stay
@@ -475,13 +459,11 @@ def renumber(lab: Lab, name: str) -> str:
     return new.outer
 
 
-def delay(lab: Lab, seconds: float) -> None:
+def delay(lab: World, seconds: float) -> None:
     """Leads what the internet forwards through a process that holds it back: not every kernel has
     netem. The process ends with the laboratory."""
-    set_interface, bare_packets = 0x400454CA, 0x1001  # TUNSETIFF, IFF_TUN | IFF_NO_PI
     with entered(lab.full("internet")):
-        device = os.open("/dev/net/tun", os.O_RDWR)
-        fcntl.ioctl(device, set_interface, struct.pack("16sH22x", b"far", bare_packets))
+        device = open_tunnel("far")
         if os.fork() == 0:
             os.closerange(0, 3)
             hold_back(device, seconds)
@@ -501,55 +483,25 @@ def hold_back(device: int, seconds: float) -> None:
             os.write(device, waiting.popleft()[1])
 
 
-def down(lab: Lab) -> None:
-    listed = run(["ip", "netns", "list"]).splitlines()
+def down(lab: World) -> None:
+    listed = output_of("ip", "netns", "list").splitlines()
     names = [line.split()[0] for line in listed if line.startswith(lab.name + "-")]
     own = [name for name in names if name.removeprefix(lab.name + "-") in {
         "internet", *(n for place in lab.places for n in place.namespaces)}]
-    for sign in (signal.SIGTERM, signal.SIGKILL):
-        end = time.monotonic() + 3
-        while (running := [pid for name in own for pid in inhabitants(name)]) \
-                and time.monotonic() < end:
-            for pid in running:
-                try:
-                    os.kill(pid, sign)
-                except ProcessLookupError:
-                    pass
-            time.sleep(0.05)
-    run(["ip", "-batch", "-"], "".join(f"netns del {name}\n" for name in own))
+    for how in (signal.SIGTERM, signal.SIGKILL):
+        with contextlib.suppress(Failure):
+            end_processes(*own, how=how, seconds=3)
+    ip(*(f"netns del {name}" for name in own))
     lab.state.unlink(missing_ok=True)
-
-
-def inhabitants(namespace: str) -> list[int]:
-    """The processes that were started in a namespace of the laboratory."""
-    return [int(word) for word in run(["ip", "netns", "pids", namespace]).split()]
 
 
 # MARK: proving it
 
 
-@contextmanager
-def entered(namespace: str) -> Iterator[None]:
-    """Sockets that are made within belong to the namespace, and stay there."""
-    libc = ctypes.CDLL(None, use_errno=True)
-
-    def enter(path: str) -> None:
-        with open(path, "rb") as file:
-            if libc.setns(file.fileno(), 0x40000000) != 0:
-                raise OSError(ctypes.get_errno(), "setns")
-
-    with open("/proc/thread-self/ns/net", "rb") as home:
-        enter(f"/run/netns/{namespace}")
-        try:
-            yield
-        finally:
-            enter(f"/proc/self/fd/{home.fileno()}")
-
-
 class Proof:
     """Sockets on a machine and on the internet, and what comes from one to the other."""
 
-    def __init__(self, lab: Lab, place: Place, family: socket.AddressFamily) -> None:
+    def __init__(self, lab: World, place: Place, family: socket.AddressFamily) -> None:
         self.lab, self.place, self.family = lab, place, family
 
     def inside(self) -> socket.socket:
@@ -580,7 +532,7 @@ class Proof:
         tries = (self.sent(sender, witness.getsockname()[:2], witness) for _ in range(4))
         seen = next((answer for answer in tries if answer), None)
         if seen is None:
-            raise Trouble(f"{self.place.name} can't send to {witness.getsockname()[0]}")
+            raise Failure(f"{self.place.name} can't send to {witness.getsockname()[0]}")
         return seen
 
     def words(self) -> list[str]:
@@ -620,7 +572,7 @@ class Proof:
             inside.setsockopt(*option, hops)
             if self.sent(inside, witness.getsockname()[:2], witness):
                 return hops - 1
-        raise Trouble(f"{self.place.name} is too far away")
+        raise Failure(f"{self.place.name} is too far away")
 
 
 def open_after(proofs: list[Proof], silences: list[float]) -> dict[tuple[int, float], bool]:
@@ -639,7 +591,7 @@ def open_after(proofs: list[Proof], silences: list[float]) -> dict[tuple[int, fl
     return found
 
 
-def prove(lab: Lab, names: list[str], silences: list[float]) -> None:
+def prove(lab: World, names: list[str], silences: list[float]) -> None:
     places = [lab.place(name) for name in names] or lab.places
     proofs = [Proof(lab, place, socket.AF_INET) for place in places if place.has_ipv4]
     proofs += [Proof(lab, place, socket.AF_INET6) for place in places if place.has_ipv6]
@@ -654,7 +606,7 @@ def prove(lab: Lab, names: list[str], silences: list[float]) -> None:
 # MARK: the command
 
 
-def describe(lab: Lab) -> None:
+def describe(lab: World) -> None:
     """One line for each machine: name, where others see it by IPv4 and IPv6, how to enter it."""
     for place in lab.places:
         for number, machine in enumerate(place.machines):
@@ -675,7 +627,7 @@ def main() -> int:
     options = parser.parse_intermixed_args()
     try:
         act(options)
-    except (Trouble, OSError) as error:
+    except (Failure, Unavailable, OSError) as error:
         print(f"router-lab: {error}", file=sys.stderr)
         return 1
     return 0
@@ -684,13 +636,13 @@ def main() -> int:
 def act(options: argparse.Namespace) -> None:
     if options.verb == "up":
         words = [part for word in options.words for part in WORLDS.get(word, word).split()]
-        lab = Lab(options.name, [Place.read(word, n) for n, word in enumerate(words)])
+        lab = World(options.name, [Place.read(word, n) for n, word in enumerate(words)])
         names = [name for place in lab.places for name in place.namespaces]
         if not words or len(set(names)) < len(names) or len(words) > 200:
-            raise Trouble("say what is in it: 1 to 200 places, each with a name of its own")
+            raise Failure("say what is in it: 1 to 200 places, each with a name of its own")
         up(lab)
         return describe(lab)
-    lab = Lab.load(options.name)
+    lab = World.load(options.name)
     if options.verb == "prove":
         silences = [float(word) for word in options.silences.split(",") if word]
         return prove(lab, options.words, silences)
@@ -698,7 +650,7 @@ def act(options: argparse.Namespace) -> None:
         return down(lab)
     if options.verb == "delay":
         if len(options.words) != 1 or not options.words[0].isdecimal():
-            raise Trouble("say how many milliseconds a packet takes, one way")
+            raise Failure("say how many milliseconds a packet takes, one way")
         return delay(lab, int(options.words[0]) / 1000)
     for name in options.words:
         if options.verb == "renumber":

@@ -21,10 +21,13 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Iterator
+from pathlib import Path
 
 import gguf
 import numpy
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.commands import running
 
 SUBJECTS = ["tides", "bread", "glaciers", "chess", "volcanoes", "inflation", "bees", "railways",
             "vaccines", "jazz", "comets", "concrete", "maps", "sleep", "radio", "rivers"]
@@ -37,17 +40,6 @@ def make_useless(source: str, target: str) -> None:
     for tensor in gguf.GGUFReader(target, "r+").tensors:
         if tensor.name == "token_embd.weight":
             tensor.data[:] = numpy.roll(tensor.data, 1000, axis=0)
-
-
-@contextlib.contextmanager
-def running(*words: str) -> Iterator[subprocess.Popen[str]]:
-    with subprocess.Popen(
-            words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
-        try:
-            yield process
-        finally:
-            process.terminate()
-            process.communicate()
 
 
 def ask(address: str, prompt: str, count: int) -> tuple[str, list[float]]:
@@ -101,8 +93,8 @@ def measure(options: argparse.Namespace, data: str, case: str, drafts: list[str]
             own = f"{data}/{case}-{name}"
             subprocess.run(["cp", "-al", data + "/store", own], check=True)
             subprocess.run(["rm", "-f", own + "/key"], check=True)
-            return stack.enter_context(
-                running(options.bored, *words, "--model", "target", "--data", own))
+            return stack.enter_context(running(
+                options.bored, *words, "--model", "target", "--data", own, stdout=subprocess.PIPE))
 
         place = ["--alone"]
         if case != "alone":

@@ -15,15 +15,20 @@ requests with the same file. All take turns, and the best round of each counts.
 """
 import argparse
 import concurrent.futures
+import contextlib
 import importlib.util
 import json
 import os
 import pathlib
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
 from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from lab.commands import Process, running
 
 PROMPT = " ".join(f"t{number}" for number in range(1, 120))
 LLAMA_SERVER = """
@@ -95,36 +100,28 @@ def main() -> None:
     parser.add_argument("--llama")
     options = parser.parse_args()
     file = model_file(options.folder, options.shape, options.type)
-    running: list[subprocess.Popen[str]] = []
+    stack = contextlib.ExitStack()
 
-    def start(*words: str) -> subprocess.Popen[str]:
-        process = subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
-        running.append(process)
-        return process
+    def start(*words: str) -> Process:
+        return stack.enter_context(running(*words, stdout=subprocess.PIPE, stderr=None))
 
-    with tempfile.TemporaryDirectory() as data:
-        try:
-            node = ["--data", data + "/node", "--swarm", data]
-            subprocess.run([options.bored, "model", "import", file, "--name", "measured",
-                            "--data", data + "/node"], check=True, stdout=subprocess.DEVNULL)
-            start(options.bored, "node", "--listen", "127.0.0.1:7797", "--run", "always",
-                  "--model", "measured", "--cache", "4G", *node)
-            peer = ["--peer", "127.0.0.1:7797", "--swarm", data, "--wait", "60"]
-            serve = start(options.bored, "serve", "--json", "--listen", "127.0.0.1:0", "--model",
-                          "measured", "--data", data + "/gateway", *peer)
-            assert serve.stdout
-            ours = json.loads(serve.stdout.readline())["listening"]
-            servers = {"bored serve": ours}
-            if options.llama:
-                other = start(options.llama, "-c", LLAMA_SERVER, file, str(options.streams), "7798")
-                assert other.stdout
-                servers["llama.cpp"] = other.stdout.readline().strip()
-            compare(options, data, peer, servers)
-        finally:
-            for process in running:
-                process.terminate()
-            for process in running:
-                process.wait()
+    with tempfile.TemporaryDirectory() as data, stack:
+        node = ["--data", data + "/node", "--swarm", data]
+        subprocess.run([options.bored, "model", "import", file, "--name", "measured",
+                        "--data", data + "/node"], check=True, stdout=subprocess.DEVNULL)
+        start(options.bored, "node", "--listen", "127.0.0.1:7797", "--run", "always",
+              "--model", "measured", "--cache", "4G", *node)
+        peer = ["--peer", "127.0.0.1:7797", "--swarm", data, "--wait", "60"]
+        serve = start(options.bored, "serve", "--json", "--listen", "127.0.0.1:0", "--model",
+                      "measured", "--data", data + "/gateway", *peer)
+        assert serve.stdout
+        ours = json.loads(serve.stdout.readline())["listening"]
+        servers = {"bored serve": ours}
+        if options.llama:
+            other = start(options.llama, "-c", LLAMA_SERVER, file, str(options.streams), "7798")
+            assert other.stdout
+            servers["llama.cpp"] = other.stdout.readline().strip()
+        compare(options, data, peer, servers)
 
 
 def compare(options: Any, data: str, peer: list[str], servers: dict[str, str]) -> None:

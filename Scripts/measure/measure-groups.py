@@ -13,14 +13,10 @@ iproute2, taskset, a C compiler, numpy and gguf.
 # mypy: disable-error-code="import-not-found"
 import argparse
 import concurrent.futures
-import contextlib
 import itertools
-import json
 import os
 import statistics
-import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 from typing import Any
@@ -29,7 +25,13 @@ import gguf
 import numpy
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import link_lab, wide_model
+from lab import wide_model
+from lab.commands import last_json, output, output_of
+from lab.computers import Computer, Hardware
+from lab.core import Lab
+from lab.isolation import isolated
+from lab.links import Link
+from lab.nodes import QUIET
 
 WIDTH, INNER, KV_WIDTH, LAYER_COUNT = 4_096, 14_336, 1_024, 8
 MATRICES = {
@@ -43,9 +45,7 @@ SETTINGS = {
     "layouts": [("off", 0), ("on", 0), ("auto", 0)],
     "wifi": [("off", 0), ("on", 0), ("auto", 0)],
 }
-WIFI = link_lab.Link(up_mbits=20, down_mbits=100, delay=0.010, loss=0.0025)
-# A network namespace and its address.
-Host = tuple[str, str]
+WIFI = Link(up_mbits=20, down_mbits=100, delay=0.010, loss=0.0025)
 
 
 def write_model(path: Path, format_name: str) -> None:
@@ -87,65 +87,45 @@ def write_model(path: Path, format_name: str) -> None:
     writer.close()
 
 
-def cable(stack: contextlib.ExitStack) -> list[Host]:
-    hosts = [(f"groups{os.getpid()}x{number}", f"198.18.0.{number}") for number in (1, 2)]
-    for name, _ in hosts:
-        subprocess.run(["ip", "netns", "add", name], check=True)
-        stack.callback(subprocess.run, ["ip", "netns", "del", name])
-    subprocess.run(
-        f"ip link add lan netns {hosts[0][0]} type veth peer lan netns {hosts[1][0]}".split(),
-        check=True)
-    for name, address in hosts:
-        for command in (
-            f"ip -n {name} address add {address}/24 dev lan", f"ip -n {name} link set lan up",
-            f"ip -n {name} link set lo up",
-            f"tc -n {name} qdisc add dev lan root tbf rate 1gbit burst 1600 latency 20ms",
-        ):
-            subprocess.run(command.split(), check=True)
+def add_hosts(lab: Lab, link: Link | None = None) -> list[Computer]:
+    """Two computers with a core each. Without a link, a gigabit cable joins them directly."""
+    hosts = [lab.add_computer(f"host{n}", Hardware(cores=[n], link=link)) for n in (0, 1)]
+    if not link:
+        lab.connect(*((host.name, "lan", f"{host.address}/16") for host in hosts))
+        for host in hosts:
+            lab.shell(host.name, "ip address flush dev eth0; ip link set eth0 down\n"
+                      "tc qdisc add dev lan root tbf rate 1gbit burst 1600 latency 20ms")
     return hosts
 
 
-class Fleet:
-    """Two nodes that both have the model. Prompts come from the first one's core."""
+class Pair:
+    """A fleet of two nodes that both have the model. Prompts come from the first one's core."""
 
     def __init__(
-        self, stack: contextlib.ExitStack, bored: str, hosts: list[Host], work: Path, port: int,
-        mode: str, delay: int,
+        self, lab: Lab, hosts: list[Computer], work: Path, port: int, mode: str, delay: int
     ) -> None:
-        self.bored, self.hosts, self.data = bored, hosts, f"{work}/{port}-"
-        self.peer = f"{hosts[0][1]}:{port}"
-        self.nodes: list[subprocess.Popen[bytes]] = []
-        environment = os.environ | {"DELAY_MICROSECONDS": str(delay)}
-        if delay:
-            environment["LD_PRELOAD"] = f"{work}/delay.so"
-        for index in (0, 1):
-            os.mkdir(f"{self.data}{index}", 0o700)
-            subprocess.run(["cp", "-al", f"{work}/store/models", f"{self.data}{index}"], check=True)
+        self.lab, self.hosts, self.names = lab, hosts, [f"{port}-0", f"{port}-1"]
+        self.peer = f"{hosts[0].address}:{port}"
+        preload = [f"LD_PRELOAD={work}/delay.so"] if delay else []
+        program = ["env", f"DELAY_MICROSECONDS={delay}", *preload, str(lab.bored)]
+        for name in self.names:
+            os.mkdir(lab.data(name), 0o700)
+            output_of("cp", "-al", work / "store/models", lab.data(name))
         self.ask("fleet", "new", "home")
         code = self.ask("fleet", "invite", "--name", "second", "--peer", self.peer)["invitation"]
-        for index, joining in enumerate([[], ["--join", code]]):
-            words = [
-                "node", "--listen", f"0.0.0.0:{port}", "--model", "wide", "--run", "always",
-                "--threads", "1", "--no-port-mapping", "--no-local-discovery",
-                "--tensor-parallel", mode, *joining]
-            node = subprocess.Popen(
-                self.command(index, words), env=environment, stderr=subprocess.DEVNULL)
-            self.nodes.append(node)
-            stack.callback(node.wait)
-            stack.callback(node.kill)
+        for host, name, joining in zip(hosts, self.names, [[], ["--join", code]]):
+            lab.spawn_node(
+                host.name, "--listen", f"0.0.0.0:{port}", "--model", "wide", "--threads", "1",
+                "--tensor-parallel", mode, *QUIET, *joining, name=name, program=program)
             time.sleep(2)
+        self.helper = lab.nodes[self.names[1]].process
 
-    def command(self, index: int, words: list[str]) -> list[str]:
-        return ["ip", "netns", "exec", self.hosts[index][0], "taskset", "-c", str(index),
-                self.bored, *words, "--data", f"{self.data}{index}"]
+    def run(self, index: int, *words: str) -> str:
+        data = self.lab.data(self.names[index])
+        return output(self.lab.run(self.hosts[index].name, *words, "--data", data, seconds=600))
 
     def ask(self, *words: str) -> Any:
-        done = subprocess.run(
-            self.command(0, [*words, "--json"]), capture_output=True, text=True, timeout=600,
-            check=False)
-        if done.returncode:
-            sys.exit(done.stderr)
-        return json.loads(done.stdout.splitlines()[-1])
+        return last_json(self.run(0, *words, "--json"))
 
     def prompt(self, text: str, token_count: int = 32) -> Any:
         return self.ask(
@@ -157,14 +137,13 @@ class Fleet:
         """The CPU time of the second node's helper thread."""
         return sum(
             int((task / "schedstat").read_text().split()[0]) / 1e9
-            for task in Path(f"/proc/{self.nodes[1].pid}/task").iterdir()
+            for task in Path(f"/proc/{self.helper.pid}/task").iterdir()
             if (task / "comm").read_text() == "bored-helper\n")
 
 
 def measure_interruptions(options: argparse.Namespace, work: Path) -> None:
-    with contextlib.ExitStack() as stack:
-        fleet = Fleet(stack, options.bored, cable(stack), work, 7_900, "auto", 0)
-        pool = stack.enter_context(concurrent.futures.ThreadPoolExecutor())
+    with Lab(options.bored, is_lan=False) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        fleet = Pair(lab, add_hosts(lab), work, 7_900, "auto", 0)
         response = pool.submit(fleet.prompt, "A car," * 683, 200)
 
         def await_help() -> None:
@@ -176,15 +155,15 @@ def measure_interruptions(options: argparse.Namespace, work: Path) -> None:
 
         await_help()
         start = time.monotonic()
-        subprocess.run(fleet.command(1, ["pause"]), check=True, capture_output=True)
+        fleet.run(1, "pause")
         active, used = time.monotonic(), fleet.helping_seconds()
         while time.monotonic() < active + 1:
             time.sleep(0.005)
             if fleet.helping_seconds() > used + 0.001:
                 active, used = time.monotonic(), fleet.helping_seconds()
-        subprocess.run(fleet.command(1, ["resume"]), check=True, capture_output=True)
+        fleet.run(1, "resume")
         await_help()
-        fleet.nodes[1].kill()
+        fleet.helper.kill()
         if response.done():
             sys.exit("interruptions: the response ended before the helper was killed")
         times = response.result()["stats"]["tokenMicroseconds"]
@@ -195,15 +174,11 @@ def measure_interruptions(options: argparse.Namespace, work: Path) -> None:
 
 
 def measure(options: argparse.Namespace, work: Path, case: str) -> None:
-    with contextlib.ExitStack() as stack:
-        if case == "wifi":
-            lab = stack.enter_context(link_lab.Lab(WIFI, 2))
-            hosts = [(host.namespace, host.address) for host in lab.hosts]
-        else:
-            hosts = cable(stack)
+    with Lab(options.bored, is_lan=False) as lab:
+        hosts = add_hosts(lab, WIFI if case == "wifi" else None)
         first_port = 7_800 + 10 * list(SETTINGS).index(case)
         fleets = [
-            Fleet(stack, options.bored, hosts, work, first_port + index, *setting)
+            Pair(lab, hosts, work, first_port + index, *setting)
             for index, setting in enumerate(SETTINGS[case])]
         rounds = []
         for number in range(options.rounds):
@@ -227,18 +202,18 @@ def measure(options: argparse.Namespace, work: Path, case: str) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("--bored", default=".build/release/bored", type=os.path.abspath)
+    parser.add_argument("--bored", default=".build/release/bored", type=Path)
     parser.add_argument("--format", choices=["Q4_0", "IQ3_XXS"], default="Q4_0")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", choices=[*SETTINGS, "interruptions"])
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder:
-        work, source = Path(folder), Path(__file__).with_name("delay-datagrams.c")
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", work / "delay.so", source], check=True)
+    with isolated("cc", skip_code=1) as work:
+        source = Path(__file__).with_name("delay-datagrams.c")
+        output_of("cc", "-O2", "-shared", "-fPIC", "-o", work / "delay.so", source)
         write_model(work / "wide.gguf", options.format)
-        subprocess.run(
-            [options.bored, "model", "import", work / "wide.gguf", "--name", "wide", "--data",
-             work / "store"], check=True, capture_output=True)
+        output_of(
+            options.bored, "model", "import", work / "wide.gguf", "--name", "wide", "--data",
+            work / "store")
         (work / "wide.gguf").unlink()
         for case in [options.only] if options.only else [*SETTINGS, "interruptions"]:
             if case in SETTINGS:

@@ -20,6 +20,9 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab.waiting import until
+
 EXAMPLES = Path(__file__).resolve().parents[2] / "Examples"
 sys.path.insert(0, str(EXAMPLES))
 import example_job
@@ -30,11 +33,7 @@ TILE_COUNT = 36
 
 
 def wait_until(is_met: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not is_met():
-        if time.monotonic() > deadline:
-            sys.exit("A node did not respond within a minute.")
-        time.sleep(0.001)
+    until("a node responds", is_met, interval=0.001)
 
 
 class Worker:

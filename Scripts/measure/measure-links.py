@@ -13,9 +13,11 @@ import argparse
 import itertools
 import json
 import random
+import select
 import shutil
+import socket
 import statistics
-import subprocess
+import struct
 import sys
 import tempfile
 import time
@@ -25,7 +27,15 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from lab import wide_model
-from lab.link_lab import Host, Lab, Link
+from lab.commands import output_of
+from lab.computers import Computer, Hardware
+from lab.core import Lab
+from lab.errors import Failure, Unavailable
+from lab.isolation import isolated
+from lab.links import Link
+from lab.namespaces import entered
+from lab.nodes import QUIET, Node
+from lab.waiting import until
 
 LINKS = {
     "cable": Link(20, 100, delay=0.010),
@@ -38,81 +48,103 @@ BYTES_PER_NUMBER = {"f32": 4, "bf16": 2, "q8": 34 / 32}
 STAGE_COUNT, OUTAGE_SECONDS, COMPETITION_SECONDS = 3, 20, 30
 
 
-class Failure(Exception):
-    pass
-
-
-def wait_for(what: str, condition: Callable[[], object], seconds: float = 60) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise Failure(f"timed out waiting for {what}")
-        time.sleep(0.01)
+def upload(
+    sender: Computer, receiver: Computer, algorithm: str, byte_count: int, seconds: float = 300
+) -> float:
+    """Sends over TCP until the bytes or the time run out. Returns bytes per second."""
+    for direction in (sender.port.uplink, receiver.port.downlink):
+        direction.restart_losses()
+    with entered(receiver.namespace):
+        server = socket.create_server((receiver.address, 0))
+    with entered(sender.namespace):
+        client = socket.socket()
+    with server, client:
+        client.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, algorithm.encode())
+        start, sent, received = time.monotonic(), 0, 0
+        client.connect(server.getsockname())
+        client.setblocking(False)
+        with server.accept()[0] as sink:
+            while received < byte_count and time.monotonic() < start + seconds:
+                writers = [client] if sent < byte_count else []
+                readable, writable, _ = select.select([sink], writers, [], 0.1)
+                if writable:
+                    sent += client.send(bytes(min(65_536, byte_count - sent)))
+                if readable:
+                    received += len(sink.recv(1 << 20))
+            # Resets the connection, so that unsent data does not load the link afterwards.
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    return received / (time.monotonic() - start)
 
 
 class Run:
-    """A `bored` process on a host."""
+    """A client's process, with its output apart from its status lines."""
 
-    def __init__(self, lab: Lab, host: Host, command: list[str], stem: Path) -> None:
-        self.output, self.errors = stem.with_suffix(".out"), stem.with_suffix(".err")
-        with self.output.open("wb") as output, self.errors.open("wb") as errors:
-            self.process = lab.start(host, command, output, errors)
-
-    @property
-    def is_ready(self) -> bool:
-        return " ready " in self.output.read_text() + self.errors.read_text()
+    def __init__(self, lab: Lab, host: Computer, name: str, words: list[str]) -> None:
+        self.output, self.errors = lab.directory / f"{name}.out", lab.directory / f"{name}.log"
+        with self.output.open("wb") as output:
+            self.process = lab.spawn(host.name, name, [lab.bored, *words], stdout=output)
 
     def finish(self, meanwhile: Callable[[], object] = lambda: None) -> bytes:
         def has_ended() -> bool:
             meanwhile()
             return self.process.poll() is not None
 
-        wait_for("the response", has_ended, seconds=300)
+        until("the response", has_ended, seconds=300, interval=0.01)
         if self.process.returncode:
             raise Failure(self.errors.read_text().strip())
         return self.output.read_bytes()
 
 
+def import_model(bored: Path, inner_size: int) -> tuple[Path, int]:
+    """Returns a data directory with the model, and the bytes of its layers."""
+    store = Path(tempfile.mkdtemp())
+    file = store.with_suffix(".gguf")
+    wide_model.write(file, STAGE_COUNT, inner_size)
+    output_of(bored, "model", "import", file, "--name", "wide", "--data", store)
+    return store, file.stat().st_size - wide_model.ENDS_SIZE
+
+
 class Mesh:
-    """Data directories and processes in a lab. The last host is the client."""
+    """Hosts with equal links, and the wide model. The last host is the client."""
 
-    def __init__(self, bored: Path, lab: Lab, work: Path, inner_size: int = 64) -> None:
-        self.bored, self.lab, self.work = str(bored), lab, Path(tempfile.mkdtemp(dir=work))
+    def __init__(self, lab: Lab, link: Link, inner_size: int = 64) -> None:
+        self.lab, hardware = lab, Hardware(link=link)
+        self.hosts = [lab.add_computer(f"host{n}", hardware) for n in range(STAGE_COUNT + 1)]
+        self.store, self.layers_size = import_model(lab.bored, inner_size)
         self._numbers = itertools.count()
-        file, self.store = self.work / "wide.gguf", self.work / "store"
-        wide_model.write(file, STAGE_COUNT, inner_size)
-        self.layers_size = file.stat().st_size - wide_model.ENDS_SIZE
-        command = [self.bored, "model", "import", str(file), "--name", "wide"]
-        subprocess.run([*command, "--data", str(self.store)], check=True, capture_output=True)
 
-    def run(self, host: Host, *words: str, has_model: bool = True) -> Run:
-        data = self.work / host.namespace
-        if has_model and not data.exists():
-            shutil.copytree(self.store, data, ignore=shutil.ignore_patterns("key"))
-        command = [self.bored, *words, "--data", str(data), "--no-local-discovery"]
-        return Run(self.lab, host, command, self.work / str(next(self._numbers)))
+    def copy_model(self, host: Computer) -> None:
+        if not host.directory.exists():
+            shutil.copytree(self.store, host.directory, ignore=shutil.ignore_patterns("key"))
 
-    def node(self, host: Host, layer_count: int, has_model: bool = True) -> Run:
-        words = f"node --model wide --layers {layer_count} --run always --threads 1".split()
-        peer = [] if host is self.lab.hosts[0] else self.contact
-        return self.run(host, *words, "--no-port-mapping", *peer, has_model=has_model)
+    def run(self, *words: str) -> Run:
+        client = self.hosts[-1]
+        self.copy_model(client)
+        options = ["--data", str(client.directory), "--no-local-discovery"]
+        return Run(self.lab, client, str(next(self._numbers)), [*words, *options])
+
+    def node(self, host: Computer, layer_count: int, has_model: bool = True) -> Node:
+        if has_model:
+            self.copy_model(host)
+        words = f"--model wide --layers {layer_count} --threads 1".split()
+        peer = [] if host is self.hosts[0] else self.contact
+        return self.lab.spawn_node(host.name, *words, *QUIET, *peer)
 
     @property
     def contact(self) -> list[str]:
-        return ["--peer", f"{self.lab.hosts[0].address}:7777"]
+        return ["--peer", f"{self.hosts[0].address}:7777"]
 
     def start_chain(self) -> None:
-        for host in self.lab.hosts[:STAGE_COUNT]:
+        for host in self.hosts[:STAGE_COUNT]:
             self.node(host, layer_count=1)
-        client = self.lab.hosts[-1]
-        wait_for("all layers", lambda: not self.run(client, "health", *self.contact).process.wait())
+        until("all layers", lambda: not self.run("health", *self.contact).process.wait())
         time.sleep(2)
 
     def prompt(self, text: str, token_count: int, *words: str) -> Run:
         # A bias against the end token fixes the length.
         options = f"--model wide --raw --seed 7 --max-tokens {token_count} --logit-bias 2=-100"
         options += " --draft none --check none"
-        return self.run(self.lab.hosts[-1], "prompt", text, *options.split(), *words)
+        return self.run("prompt", text, *options.split(), *words)
 
     def verified(self, run: Run, text: str, token_count: int, *words: str) -> dict[str, Any]:
         """The JSON result of a run, if one process computes the same tokens."""
@@ -126,8 +158,8 @@ class Mesh:
 
 
 class Benchmark:
-    def __init__(self, bored: Path, work: Path, slack: float) -> None:
-        self.bored, self.work, self.slack = bored, work, slack
+    def __init__(self, bored: Path, slack: float) -> None:
+        self.bored, self.slack = bored, slack
         self.misses: list[str] = []
 
     def expect(self, what: str, holds: bool) -> None:
@@ -138,14 +170,15 @@ class Benchmark:
         link, row = LINKS[name], wide_model.HIDDEN_SIZE * BYTES_PER_NUMBER[activations]
         words = ("--json", "--activations", activations)
         text = "".join(random.Random(1).choices("abcdefghijklmnopqrstuvwxyz", k=token_count - 4))
-        with Lab(link, STAGE_COUNT + 1) as lab:
-            mesh, delays = Mesh(self.bored, lab, self.work), []
+        with Lab(self.bored, is_lan=False) as lab:
+            mesh, delays = Mesh(lab, link), []
             mesh.start_chain()
+            uplinks = [host.port.uplink for host in mesh.hosts]
             start, run = time.monotonic(), mesh.prompt(text, 1, *words, *mesh.contact)
-            run.finish(lambda: delays.append([h.uplink.backlog(time.monotonic()) for h in lab.hosts]))
+            run.finish(lambda: delays.append([each.backlog(time.monotonic()) for each in uplinks]))
             first = time.monotonic() - start
             size = int(row * len(mesh.verified(run, text, 1, *words)["promptIds"]))
-            tcp = size / lab.upload(lab.hosts[0], lab.hosts[1], "bbr", size)
+            tcp = size / upload(mesh.hosts[0], mesh.hosts[1], "bbr", size)
             run = mesh.prompt("once", 50, *words, *mesh.contact)
             token = 1 / mesh.verified(run, "once", 50, *words)["stats"]["tokensPerSecond"]
         floor = (STAGE_COUNT + 1) * 2 * link.delay + STAGE_COUNT * row / link.up_mbits / 125_000
@@ -160,43 +193,41 @@ class Benchmark:
         self.expect(f"{name}, {activations}: other traffic", delay <= 0.03 * self.slack)
 
     def outage(self, name: str, of_client: bool) -> None:
-        with Lab(LINKS[name], STAGE_COUNT + 1) as lab:
-            mesh = Mesh(self.bored, lab, self.work)
+        with Lab(self.bored, is_lan=False) as lab:
+            mesh = Mesh(lab, LINKS[name])
             mesh.start_chain()
             run = mesh.prompt("once", 40, *mesh.contact)
-            wait_for("the first tokens", lambda: run.output.stat().st_size > 5)
-            lab.hosts[-1 if of_client else 1].disconnect(OUTAGE_SECONDS)
+            until("the first tokens", lambda: run.output.stat().st_size > 5, interval=0.01)
+            mesh.hosts[-1 if of_client else 1].port.disconnect(OUTAGE_SECONDS)
             start, text = time.monotonic(), run.finish()
             took = time.monotonic() - start
             is_same = text == mesh.prompt("once", 40, "--alone").finish()
-        who, status = "client" if of_client else "stage", run.errors.read_text()
+            who, status = "client" if of_client else "stage", run.errors.read_text()
         print(f"{name}, {who} offline for {OUTAGE_SECONDS} s: response ends after {took:.1f} s")
         self.expect(f"{name}, {who} outage: same output", is_same and took > OUTAGE_SECONDS)
         self.expect(f"{name}, {who} outage: status line", "waiting" in status.lower())
 
     def fetch(self, name: str) -> None:
-        with Lab(LINKS[name], 4) as lab:
-            source, first, second, website = lab.hosts
+        with Lab(self.bored, is_lan=False) as lab:
             # About 30 s of the uplink.
-            mesh = Mesh(self.bored, lab, self.work, inner_size=48 * int(LINKS[name].up_mbits))
-            bbr = lab.upload(source, website, "bbr", mesh.layers_size)
-            cubic = lab.upload(source, website, "cubic", 1 << 40, COMPETITION_SECONDS)
-            holder = mesh.node(source, STAGE_COUNT)
-            wait_for("the source", lambda: holder.is_ready)
+            mesh = Mesh(lab, LINKS[name], inner_size=48 * int(LINKS[name].up_mbits))
+            source, first, second, website = mesh.hosts
+            bbr = upload(source, website, "bbr", mesh.layers_size)
+            cubic = upload(source, website, "cubic", 1 << 40, COMPETITION_SECONDS)
+            mesh.node(source, STAGE_COUNT).await_event("ready", 60)
 
-            def begin(host: Host) -> Run:
-                run = mesh.node(host, STAGE_COUNT, has_model=False)
-                wait_for("the download", lambda: host.downlink.byte_count > 50_000)
-                return run
+            def begin(host: Computer) -> Node:
+                node = mesh.node(host, STAGE_COUNT, has_model=False)
+                until("the download", lambda: host.port.downlink.byte_count > 50_000, interval=0.01)
+                return node
 
-            run, start = begin(first), time.monotonic()
-            wait_for("the model", lambda: run.is_ready, seconds=300)
+            node, start = begin(first), time.monotonic()
+            node.await_event("ready", 300)
             rate = mesh.layers_size / (time.monotonic() - start)
-            run.process.terminate()
-            run.process.wait()
-            run = begin(second)
-            beside = lab.upload(source, website, "cubic", 1 << 40, COMPETITION_SECONDS)
-            if run.is_ready:
+            node.stop()
+            node = begin(second)
+            beside = upload(source, website, "cubic", 1 << 40, COMPETITION_SECONDS)
+            if " ready " in node.log:
                 raise Failure("the download ended before the competing upload")
         print(
             f"{name}: download at {rate / 125_000:.1f} Mbit/s, {rate / bbr:.0%} of TCP BBR; "
@@ -216,15 +247,14 @@ def main() -> int:
     parser.add_argument("--activations", choices=BYTES_PER_NUMBER, default="f32")
     parser.add_argument("--tokens", type=int, default=1_500, help="the length of the prompt")
     options = parser.parse_args()
-    try:
-        with Lab(LINKS["cable"], 2) as lab:
-            lab.upload(lab.hosts[0], lab.hosts[1], "bbr", 1)
-    except (OSError, subprocess.CalledProcessError) as error:
-        print(f"SKIPPED: emulated links need root, iproute2, /dev/net/tun and TCP BBR: {error}")
-        return 0 if options.what == "short" else 1
-    with tempfile.TemporaryDirectory() as work:
-        is_short = options.what == "short"
-        benchmark = Benchmark(options.bored.resolve(), Path(work), slack=1.5 if is_short else 1)
+    is_short = options.what == "short"
+    with isolated(skip_code=0 if is_short else 1):
+        try:
+            with socket.socket() as probe:
+                probe.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, b"bbr")
+        except OSError as error:
+            raise Unavailable("TCP BBR") from error
+        benchmark = Benchmark(options.bored, slack=1.5 if is_short else 1)
         try:
             if is_short:
                 benchmark.prompt("mobile", "f32", 500)

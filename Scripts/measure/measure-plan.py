@@ -9,73 +9,62 @@ Use a release build on an otherwise idle machine with at least two cores.
 """
 
 import argparse
-import json
 import os
 import shutil
 import statistics
-import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab.link_lab import Host, Lab, Link
+from lab.commands import attempt, last_json, output, output_of
+from lab.computers import Hardware
+from lab.core import Lab
+from lab.isolation import isolated
+from lab.links import Link
+from lab.nodes import PORT, QUIET
+from lab.waiting import until
 
 CABLE = Link(20, 100, delay=0.010)
-TOLERANCE, PROMPT_TOKENS, RESPONSE_TOKENS, PORT = 0.25, 512, 48, 7777
+TOLERANCE, PROMPT_TOKENS, RESPONSE_TOKENS = 0.25, 512, 48
 
 
-def last_object(command: list[str], check: bool = True) -> dict[str, Any]:
-    done = subprocess.run(command, capture_output=True, text=True, timeout=900, check=False)
-    if check and done.returncode:
-        sys.exit(f"{' '.join(command)[:200]} failed: {done.stderr or done.stdout}")
-    return dict(json.loads(done.stdout.splitlines()[-1])) if done.stdout else {}
-
-
-class Mesh:
+class Chain:
     """Two nodes and a client in a lab. With one host, they all share its loopback interface."""
 
-    def __init__(self, bored: str, lab: Lab, store: Path, memory_mebibytes: int) -> None:
-        self.bored, self.lab, self.memory = bored, lab, memory_mebibytes
-        self.work = Path(tempfile.mkdtemp(dir=store.parent))
-        self.hosts: list[Host] = lab.hosts * 3 if len(lab.hosts) == 1 else lab.hosts
-        self.addresses = ["127.0.0.1" if len(lab.hosts) == 1 else h.address for h in self.hosts]
-        self.nodes: list[subprocess.Popen[bytes]] = []
+    def __init__(self, lab: Lab, host_count: int, store: Path, memory_mebibytes: int) -> None:
+        self.lab, self.memory = lab, memory_mebibytes
+        hosts = [lab.add_computer(f"host{n}", Hardware(link=CABLE)) for n in range(host_count)]
+        self.hosts = hosts * 3 if host_count == 1 else hosts
+        self.addresses = ["127.0.0.1" if host_count == 1 else h.address for h in self.hosts]
         for name in ("0", "1", "client"):
-            models = self.work / name / "models"
+            models = lab.directory / name / "models"
             models.parent.mkdir(mode=0o700)
             shutil.copytree(store / "models", models, copy_function=os.link)
 
     def start(self, model: str) -> None:
         """Starts both nodes in place of any earlier ones, and waits until they hold the model."""
-        for node in self.nodes:
-            node.terminate()
-            node.wait()
-        self.nodes = []
+        for node in self.lab.nodes.values():
+            node.stop()
         for index in range(2):
-            words = f"node --model {model} --memory {self.memory}M --run always --threads 1"
+            words = f"--model {model} --memory {self.memory}M --threads 1"
             words += f" --listen {self.addresses[index]}:{PORT + index}"
-            words += " --no-port-mapping --no-local-discovery"
             words += f" --peer {self.addresses[0]}:{PORT}" if index else ""
-            command = [self.bored, *words.split(), "--data", str(self.work / str(index))]
-            with (self.work / f"{index}.log").open("ab") as log:
-                self.nodes.append(self.lab.start(self.hosts[index], command, log, log))
+            self.lab.spawn_node(self.hosts[index].name, *words.split(), *QUIET, name=str(index))
 
         def is_ready() -> bool:
             health = self.client("health", check=False)
             holders = [node for node in health.get("nodes", []) if node["holdings"]]
             return len(holders) == 2 and bool(health["complete"])
 
-        wait_for(f"two nodes with {model}", is_ready)
+        until(f"two nodes have {model}", is_ready, 180, interval=0.5)
 
     def client(self, *words: str, check: bool = True) -> dict[str, Any]:
-        inside = ["ip", "netns", "exec", self.hosts[2].namespace]
         options = ["--json", "--no-local-discovery", "--peer", f"{self.addresses[0]}:{PORT}"]
-        data = ["--data", str(self.work / "client")]
-        return last_object([*inside, self.bored, *words, *options, *data], check)
+        options += ["--data", self.lab.data("client")]
+        done = self.lab.run(self.hosts[2].name, *words, *options, seconds=900)
+        return last_json((output(done) if check else done.stdout) or "{}")
 
     def predicted(self, rounds: int) -> tuple[float, float]:
         plans = [self.client("model", "plan", "measured", "--threads", "1") for _ in range(rounds)]
@@ -105,30 +94,22 @@ class Mesh:
         return statistics.median(prompts), statistics.median(responses)
 
 
-def wait_for(what: str, condition: Callable[[], bool], seconds: float = 180) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            sys.exit(f"timed out waiting for {what}")
-        time.sleep(0.5)
-
-
 def compare(bored: str, model: str, work: Path, links: list[str], rounds: int) -> bool:
     """Prints a model's predicted and measured speeds. Returns whether they agree."""
     store, agrees = work / "store", True
     data = ["--json", "--data", str(store)]
     source = str(Path(model).resolve()) if Path(model).exists() else model
-    last_object([bored, "model", "get", source, "--name", "measured", *data])
-    layers = last_object([bored, "model", "info", "measured", *data])["layerBytes"]
+    output(attempt(bored, "model", "get", source, "--name", "measured", *data, seconds=900))
+    layers = last_json(output_of(bored, "model", "info", "measured", *data))["layerBytes"]
     half = (len(layers) + 1) // 2
     memory = max(sum(layers[:half]), sum(layers[half:])) // 2**20 + 1
     for link in links:
-        with Lab(CABLE, 1 if link == "loopback" else 3) as lab:
-            mesh = Mesh(bored, lab, store, memory)
-            mesh.start("boredling")
-            before = mesh.predicted(2 * rounds + 1)
-            mesh.start("measured")
-            actual, after = mesh.measured(rounds), mesh.predicted(2 * rounds + 1)
+        with Lab(Path(bored), is_lan=False) as lab:
+            chain = Chain(lab, 1 if link == "loopback" else 3, store, memory)
+            chain.start("boredling")
+            before = chain.predicted(2 * rounds + 1)
+            chain.start("measured")
+            actual, after = chain.measured(rounds), chain.predicted(2 * rounds + 1)
         for index, phase in enumerate(("prompt", "generation")):
             errors = [plan[index] / actual[index] - 1 for plan in (before, after)]
             agrees = agrees and all(abs(error) <= TOLERANCE for error in errors)
@@ -151,9 +132,10 @@ def main() -> int:
     bored = str(arguments.bored.resolve())
     links = [arguments.link] if arguments.link else ["loopback", "cable"]
     results = []
-    for model in arguments.models:
-        with tempfile.TemporaryDirectory(prefix="bored-plan-") as work:
-            results.append(compare(bored, model, Path(work), links, arguments.rounds))
+    with isolated(online=True, skip_code=1):
+        for model in arguments.models:
+            with tempfile.TemporaryDirectory(prefix="bored-plan-") as work:
+                results.append(compare(bored, model, Path(work), links, arguments.rounds))
     return 0 if all(results) else 1
 
 

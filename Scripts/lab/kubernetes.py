@@ -1,6 +1,6 @@
 """A Kubernetes API server without machines, and processes that imitate its pods. Needs root.
 
-Everything runs in the mount, network and PID namespaces that `isolate` creates, so no packet
+Everything runs in the mount, network and PID namespaces that `isolated` creates, so no packet
 leaves them, and every process and mount ends when it returns.
 """
 
@@ -14,50 +14,21 @@ import secrets
 import shutil
 import signal
 import subprocess
-import sys
-import tempfile
-from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
-from lab.household_lab import Failure, Unavailable, ip, until
+from lab import ROOT, commands
+from lab.commands import JSON, Result, output
+from lab.errors import Failure
+from lab.namespaces import ip, veth
+from lab.waiting import until
 
-ROOT = Path(__file__).resolve().parents[2]
 TOOLS = ROOT / ".build/kubernetes/bin"
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-JSON = dict[str, Any]
-Result = subprocess.CompletedProcess[str]
-
-
-def isolate(command: Sequence[str]) -> int:
-    """Runs a command in new namespaces, with a temporary directory as its last argument."""
-    namespaces = ["unshare", "--mount", "--net", "--pid", "--kill-child", "--mount-proc"]
-    if subprocess.run([*namespaces, "true"], check=False).returncode:
-        raise Unavailable("the permission to create namespaces")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    with tempfile.TemporaryDirectory(prefix="bored-kubernetes-") as work:
-        child = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *namespaces, *command, work])
-        try:
-            return child.wait()
-        finally:
-            child.kill()
-            child.wait()
 
 
 def attempt(*command: str | Path, env: dict[str, str] | None = None, text: str = "") -> Result:
     """Runs a command with `text` as its input, and without the caller's environment."""
-    return subprocess.run(
-        command, env=env or {"PATH": PATH}, input=text, text=True, capture_output=True,
-        timeout=120, check=False,
-    )  # fmt: skip
-
-
-def output(result: Result) -> str:
-    """The standard output of a command that has to succeed."""
-    if result.returncode:
-        command = " ".join(map(str, result.args))
-        raise Failure(f"{command} exited with {result.returncode}:\n{result.stdout}{result.stderr}")
-    return result.stdout
+    return commands.attempt(*command, env=env or {"PATH": PATH}, text=text, seconds=120)
 
 
 def mount(*arguments: str | Path) -> None:
@@ -165,8 +136,6 @@ class Machine:
         (self.local / "bin/bored").chmod(0o755)
         for name, path in re.findall(r"(\S+) => (/\S+)", output(attempt("ldd", bored))):
             shutil.copyfile(path, self.local / "lib" / name)
-        # `ip netns` keeps its files in /run.
-        mount("-t", "tmpfs", "tmpfs", "/run")
         ip("link add pods type bridge", "addr add 10.244.0.1/24 dev pods", "link set pods up")
 
     def start(self, manifest: JSON) -> "Pod":
@@ -209,12 +178,12 @@ class Pod:
         self.env = self._environment(self.container)
         ip(
             f"netns add {self.network}",
-            f"link add {self.network} type veth peer name eth0 netns {self.network}",
+            veth(str(os.getpid()), self.network, self.network, "eth0"),
             f"link set {self.network} master pods up",
         )
         ip(
             "link set lo up", f"addr add {self.address}/24 dev eth0", "link set eth0 up",
-            prefix=["ip", "netns", "exec", self.network],
+            namespace=self.network,
         )  # fmt: skip
 
     def _volume(self, volume: JSON) -> Path:
