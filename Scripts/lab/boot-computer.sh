@@ -3,7 +3,7 @@
 # first process of new PID, mount, network, UTS, IPC and cgroup namespaces. A second boot in the same
 # directory finds the files of the first.
 #
-# usage: boot-computer.sh DIRECTORY NAME HF_ENDPOINT [SHARED_DIRECTORY...]
+# usage: [MEMORY_CGROUP=PATH] boot-computer.sh DIRECTORY NAME HF_ENDPOINT [SHARED_DIRECTORY...]
 set -euo pipefail
 [ $$ = 1 ] || { echo "This script runs only in a new PID namespace." >&2; exit 64; }
 place=$1 name=$2 hub=$3
@@ -32,6 +32,8 @@ mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 cgroup2 sys/fs/cgroup
+# Programs look for a limit of cgroup v1 here.
+[ -z "${MEMORY_CGROUP:-}" ] || mount -o bind,ro,X-mount.mkdir "$MEMORY_CGROUP" sys/fs/cgroup/memory
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=755 tmpfs dev
 cp -a /dev/{null,zero,full,random,urandom,tty} dev

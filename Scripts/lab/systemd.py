@@ -42,12 +42,18 @@ class Host:
         self.computer = lab.add_computer(name, hardware)
         if "unified" not in CGROUPS:
             raise Unavailable("a writable cgroup2 hierarchy")
+        if self.computer.hardware.memory_bytes and not self.computer.cgroup:
+            raise Unavailable("a memory cgroup")
         self.network = ["nsenter", f"--net=/run/netns/{self.computer.namespace}"]
         self._boot()
 
     def _boot(self) -> None:
         name, computer, env = self.name, self.computer, {"PATH": PATH}
         cgroup = Path(CGROUPS["unified"], f"{computer.namespace}-{computer.number}")
+        if computer.cgroup and cgroups.is_unified(computer.cgroup):
+            cgroup = computer.cgroup
+        elif computer.cgroup:
+            env["MEMORY_CGROUP"] = str(computer.cgroup)
         unshare = ["unshare", "--pid", "--fork", "--mount", "--uts", "--ipc", "--cgroup"]
         first = self.lab.cleanup.enter_context(running(
             *computer.limits, *cgroups.joining(cgroup), *self.network, *unshare, *CONFINED,
