@@ -194,7 +194,7 @@ def model_arguments():
     parser.add_argument("--binary", default=".build/release/bored")
     parser.add_argument(
         "--tokenizer",
-        default=os.environ.get("BORED_REFERENCE", "../shared/models") + "/stories260K/hf")
+        default=os.environ.get("BORED_REFERENCE", ".build/reference-models") + "/stories260K/hf")
     parser.add_argument("--shape", default="110m", choices=SHAPES)
     return parser
 

@@ -296,7 +296,7 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--parts", default="text,rest,owner,large")
     parser.add_argument("--tokenizer", default=os.environ.get(
-        "BORED_REFERENCE", "../shared/models") + "/stories260K/hf")
+        "BORED_REFERENCE", ".build/reference-models") + "/stories260K/hf")
     parser.add_argument("--shape", default="110m")
     options = parser.parse_args()
     binary, chance = os.path.abspath(options.binary), random.Random(options.seed)
