@@ -23,7 +23,7 @@ from lab import PACKAGE, ROOT, hub_mirror
 from lab.core import Lab, command
 from lab.errors import Failure, expect
 from lab.isolation import isolated
-from lab.mainline import start_mainline
+from lab.mainline import add_addresses, start_mainline
 from lab.waiting import wait_for
 
 HUB = """import hub_mirror, signal, sys
@@ -81,7 +81,7 @@ class Swarm:
 
     def announce_falsely(self, swarm: str) -> None:
         hosts = [f"198.19.{224 + number % 16}.{10 + number}" for number in range(100)]
-        self.lab.shell("dht", "\n".join(f"ip address add {host}/32 dev eth0" for host in hosts))
+        add_addresses(self.lab, hosts)
         words = [swarm.partition(":")[2], *hosts]
         listed = self.lab.shell("dht", f"{PACKAGE}/false_announcements.py {' '.join(words)}")
         check("the DHT lists a hundred false nodes beside the curator's", int(listed) > 100)
@@ -277,8 +277,10 @@ def check_restart_and_leave(swarm: Swarm) -> None:
 def run(lab: Lab, is_full: bool) -> None:
     repository = hub_mirror.LARGE if is_full else hub_mirror.SMALL
     swarm = Swarm(lab, 20 if is_full else 3)
-    name = found(swarm, repository)
-    command(lab, "hub", "pull", repository)
+    with ThreadPoolExecutor() as pool:
+        pull = pool.submit(command, lab, "hub", "pull", repository)
+        name = found(swarm, repository)
+        pull.result()
     expected = swarm.ask("hub", "--alone", "--model", name)["text"]
     answer = swarm.ask("home", "--model", repository, "--join", "curated", "--wait", "60")
     check("a chain gives one computer's text", answer["text"] == expected and len(answer["chain"]) > 1)

@@ -10,6 +10,7 @@ Every response is compared with that of one process. Exits with 1 if a goal is m
 """
 
 import argparse
+import functools
 import itertools
 import json
 import random
@@ -95,6 +96,7 @@ class Run:
         return self.output.read_bytes()
 
 
+@functools.cache
 def import_model(bored: Path, inner_size: int) -> tuple[Path, int]:
     """Returns a data directory with the model, and the bytes of its layers."""
     store = Path(tempfile.mkdtemp())
@@ -135,10 +137,10 @@ class Mesh:
         return ["--peer", f"{self.hosts[0].address}:7777"]
 
     def start_chain(self) -> None:
-        for host in self.hosts[:STAGE_COUNT]:
-            self.node(host, layer_count=1)
+        nodes = [self.node(host, layer_count=1) for host in self.hosts[:STAGE_COUNT]]
         until("all layers", lambda: not self.run("health", *self.contact).process.wait())
-        time.sleep(2)
+        pairs = list(itertools.permutations(nodes, 2))
+        until("the nodes meet", lambda: all(other.id in node.log for node, other in pairs))
 
     def prompt(self, text: str, token_count: int, *words: str) -> Run:
         # A bias against the end token fixes the length.
