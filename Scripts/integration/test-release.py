@@ -18,11 +18,13 @@ import time
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-import hub_mirror
-from household_lab import Lab, expect, last_json, output_of, run_in_lab
-from hub_mirror import SMALL, VISION
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from lab import ROOT, hub_mirror
+from lab.commands import last_json, output_of
+from lab.errors import expect
+from lab.hub_mirror import SMALL, VISION
+from lab.isolation import isolated
 
-ROOT = Path(__file__).resolve().parents[1]
 ROOTS = ROOT / ".build/roots"
 # Python and uv, with libraries of their own that the system's loader does not search.
 TOOLS = ROOTS / "tools"
@@ -47,7 +49,8 @@ def create_system(name: str, root: Path) -> None:
 
 def prepare() -> None:
     expect(len(sys.argv) > 1, str(__doc__))
-    output_of(ROOT / "Scripts/setup/need.sh", "debootstrap", "busybox-static", "libjpeg-turbo-progs")
+    packages = ("debootstrap", "busybox-static", "libjpeg-turbo-progs")
+    output_of(ROOT / "Scripts/setup/need.sh", *packages)
     hub_mirror.download([SMALL, VISION])
     if not (TOOLS / "bin/uvx").exists():
         output_of(
@@ -135,8 +138,8 @@ def draw_circle(folder: Path) -> None:
     output_of("cjpeg", "-outfile", folder / "circle.jpg", folder / "circle.ppm")
 
 
-def test(lab: Lab) -> None:
-    release, share = Path(sys.argv[1]), lab.work / "share"
+def test(work: Path) -> None:
+    release, share = Path(sys.argv[1]), work / "share"
     share.mkdir()
     draw_circle(share)
     output_of(
@@ -153,7 +156,7 @@ def test(lab: Lab) -> None:
     with hub_mirror.serving("127.0.0.1", tls) as mirror:
         hub = mirror.url.replace("127.0.0.1", "hub")
         for name in sys.argv[2:] or SYSTEMS:
-            system = System(name, lab.work, mounts)
+            system = System(name, work, mounts)
             seconds = system.install("http://127.0.0.1")
             system.chat()
             system.trust(hub, share / "certificate")
@@ -167,4 +170,5 @@ def test(lab: Lab) -> None:
 
 
 if __name__ == "__main__":
-    run_in_lab(prepare, test)
+    with isolated(prepare=prepare, in_memory=True) as directory:
+        test(directory)
