@@ -2,6 +2,7 @@ import Checkpoints
 import Foundation
 import JSON
 import ModelFiles
+import TestFigures
 import Testing
 
 /// Compares random blocks of every quantized type with the gguf library's decoding
@@ -65,7 +66,7 @@ import Testing
         return try builder.open()
     }
 
-    @Test func `mean what another reader of GGUF makes of them, to the bit`() throws {
+    @Test(.slow) func `mean what another reader of GGUF makes of them, to the bit`() throws {
         for row in try rows() {
             #expect(digest(try checkpoint(row).floats("made")) == row.digest, "\(row.type)")
         }

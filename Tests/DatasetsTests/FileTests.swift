@@ -3,6 +3,7 @@ import Foundation
 import JSON
 import Primitives
 import Tables
+import TestFigures
 import Testing
 import Tokenizers
 import Training
@@ -116,7 +117,7 @@ struct FileTests {
         }
     }
 
-    @Test func `files and records past their limits are refused`() throws {
+    @Test(.slow) func `files and records past their limits are refused`() throws {
         let model = try TestModel()
         let file = [UInt8](repeating: 0x20, count: Limits.datasetByteCount + 1)
         #expect(model.refusal(of: file) == "data is larger than 256 MiB. Use a part of it.")
@@ -148,7 +149,7 @@ struct FileTests {
         if length == 2 { #expect(Set(dataset.lines) == [1, 3, 4, 6, 7, 9]) }
     }
 
-    @Test(arguments: ["bytes", "pieces"])
+    @Test(.slow, arguments: ["bytes", "pieces"])
     func `a long text has the tokens that it has in one piece`(tokenizer: String) throws {
         let model = try TestModel(tokenizer: tokenizer)
         let text = String(repeating: "[1] The lamp is on.\n\n", count: 3_500)

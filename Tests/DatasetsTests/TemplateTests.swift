@@ -2,6 +2,7 @@ import Datasets
 import Foundation
 import JSON
 import Primitives
+import TestFigures
 import Testing
 import Tokenizers
 import Training
@@ -73,7 +74,8 @@ struct TemplateTests {
         #expect(learned == (0..<count).map { "\($0)<|im_end|>" })
     }
 
-    @Test func `a template that rewrites every turn is rendered a limited number of times`() throws
+    @Test(.slow) func `a template that rewrites every turn is rendered a limited number of times`()
+        throws
     {
         let model = try TestModel(
             source: "{{ (messages | length + 1) // 2 }}{{ messages[-1].content if not "

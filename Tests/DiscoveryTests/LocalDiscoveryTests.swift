@@ -1,6 +1,7 @@
 import Discovery
 import Identity
 import Primitives
+import TestFigures
 import Testing
 
 /// A machine's addresses on one link, where each IPv4 subnet is a /24.
@@ -189,7 +190,7 @@ struct LocalDiscoveryTests {
         #expect(asker.takeFound().isEmpty && !asked.contains { $0.kind == .address4 })
     }
 
-    @Test func `hundreds of pointers that lead nowhere cause few queries`() throws {
+    @Test(.slow) func `hundreds of pointers that lead nowhere cause few queries`() throws {
         var asker = node(1)
         let pointers = (0..<500).map { number in
             DNSMessage.Record(

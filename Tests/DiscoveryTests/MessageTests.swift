@@ -1,6 +1,7 @@
 import Discovery
 import Identity
 import Primitives
+import TestFigures
 import TestVectors
 import Testing
 
@@ -81,7 +82,7 @@ struct MessageTests {
         #expect(found.map(\.address.host).joined(separator: " ") == dialed)
     }
 
-    @Test func `no cut or changed message does harm`() throws {
+    @Test(.slow) func `no cut or changed message does harm`() throws {
         var random = SeededRandom(seed: 3)
         for (writer, name) in [
             ("avahi", "answer"), ("avahi", "announcement"), ("avahi", "plain"),

@@ -1,6 +1,7 @@
 import Downloads
 import Glibc
 import Synchronization
+import TestFigures
 import TestServer
 import Testing
 
@@ -26,7 +27,7 @@ import Testing
         #expect(isWhole == true, "\(comment)")
     }
 
-    @Test func `a file comes in parts, and the token stays with the hub`() throws {
+    @Test(.slow) func `a file comes in parts, and the token stays with the hub`() throws {
         let server = try HubServer([Self.file: Self.large])
         let desk = try Desk(server.hub)
         desk.environment["HF_TOKEN"] = "secret"

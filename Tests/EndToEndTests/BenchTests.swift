@@ -1,4 +1,5 @@
 import Glibc
+import TestFigures
 import TestProcesses
 import Testing
 
@@ -27,7 +28,7 @@ import Testing
         return nil
     }
 
-    @Test func `the hot path allocates no more than it did`() throws {
+    @Test(.optimized) func `the hot path allocates no more than it did`() throws {
         let bench = try BuiltProgram("bored-bench")
         let run = try bench.run(["allocations"])
         #expect(run.code == 0, "\(run.output)")

@@ -1,4 +1,3 @@
-import Commands
 import Glibc
 import Identity
 import JSON
@@ -70,7 +69,7 @@ import Wire
         for (piece, entry) in zip(pieces, signed.manifest.pieces) {
             let stored = try (0..<entry.chunkCount).map { try store.readChunk($0, of: entry) ?? [] }
             // Compare first, because a diff of millions of bytes is not worth printing.
-            let isSame = stored.joined().elementsEqual(piece)
+            let isSame = stored.flatMap(\.self) == piece
             #expect(isSame)
             #expect(store.chunkDigests(of: entry)?.count == entry.chunkCount)
         }
@@ -131,13 +130,6 @@ import Wire
         // The original file name also identifies the model.
         let found = try mesh.run(["model", "info", "tiny"] + store)
         #expect(found.code == 0 && found.output.contains("one"), "\(found)")
-    }
-
-    @Test func `a bar is one line with a share of its length`() {
-        #expect(
-            ProgressBar.line(0.5, "1 of 2", width: 80) == "[##########..........]  50 %  1 of 2")
-        #expect(ProgressBar.line(2, "", width: 80).contains("] 100 %"))
-        #expect(ProgressBar.line(0, "a long text", width: 30).utf8.count == 29)
     }
 
     @Test func `a model that can't run is described all the same`() throws {

@@ -2,8 +2,8 @@ import Platform
 import TestProcesses
 import Testing
 
-/// Runs the setups in `Scripts/integration/network-setups.py` that exercise sockets, routing tables or router
-/// protocols, which tests in virtual time cannot cover.
+/// Runs the setups in `Scripts/integration/network-setups.py` that exercise sockets, routing tables
+/// or router protocols, which tests in virtual time cannot cover.
 @Suite(.routers)
 struct NetworkSetupTests {
     private static let script =

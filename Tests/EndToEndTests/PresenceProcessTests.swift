@@ -9,7 +9,8 @@ import Testing
 /// Whether commands can be run as other users.
 private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv", X_OK) == 0
 
-/// Tests real nodes as their owners return and leave. `Scripts/measure/test-reclaim.py` measures the cost.
+/// Tests real nodes as their owners return and leave. `Scripts/measure/test-reclaim.py` measures
+/// the cost.
 @Suite(.serialized, .built("bored")) struct PresenceProcessTests {
     @Test func `a paused node gives its layers back, says why, and takes them again`() throws {
         let mesh = try ProcessMesh(named: "pause")

@@ -5,7 +5,8 @@ import Store
 import TestProcesses
 import Testing
 
-/// Kills real stages mid-response to test failover. `Scripts/measure/test-recovery.py` does so at length.
+/// Kills real stages mid-response to test failover. `Scripts/measure/test-recovery.py` does so at
+/// length.
 @Suite(.serialized, .built("bored", isQuick: true)) struct RecoveryProcessTests {
     @Test func `a text goes on unchanged when a stage of its chain is killed`() throws {
         let mesh = try ProcessMesh(named: "recovery")

@@ -3,6 +3,7 @@ import Foundation
 import Pipelines
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 import Transformers
 
@@ -44,7 +45,7 @@ import Transformers
         }
     }
 
-    @Test(arguments: WeightFormat.allCases, [Float(1), 22.627417])
+    @Test(.slow, arguments: WeightFormat.allCases, [Float(1), 22.627417])
     func `an embedding travels as its model stores it, to the same bits`(
         format: WeightFormat, scale: Float
     ) throws {

@@ -3,6 +3,7 @@ import Pipelines
 import Platform
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 import Transformers
 
@@ -21,7 +22,7 @@ import Transformers
         #expect(try made.alone(made.settings()).likelihoods != expected)
     }
 
-    @Test(arguments: ImageModel.Kind.allCases)
+    @Test(.slow, arguments: ImageModel.Kind.allCases)
     func `text gives the bits and the messages of a text-only import`(kind: ImageModel.Kind) throws
     {
         var seeing = try ImageModel(kind)
@@ -60,7 +61,7 @@ import Transformers
     }
 
     /// One stage is killed, within the prompt or after it, and the owner of another comes back.
-    @Test(arguments: ImageModel.Kind.allCases)
+    @Test(.slow, arguments: ImageModel.Kind.allCases)
     func `a chain writes what one machine writes through failover and migration`(
         kind: ImageModel.Kind
     ) throws {
@@ -80,7 +81,7 @@ import Transformers
         }
     }
 
-    @Test(arguments: ImageModel.Kind.allCases)
+    @Test(.slow, arguments: ImageModel.Kind.allCases)
     func `the prefix cache serves the same image and no other`(kind: ImageModel.Kind) throws {
         var made = try ImageModel(kind)
         let chain = try EngineChain(
@@ -113,7 +114,7 @@ import Transformers
         }
     }
 
-    @Test func `an image that is too large for one message travels in halves`() throws {
+    @Test(.slow) func `an image that is too large for one message travels in halves`() throws {
         var made = try ImageModel(.allLayers, hiddenSize: 3_840)
         made.ids += made.ids
         made.images = [made.image(at: 5..<285)]

@@ -2,6 +2,7 @@ import Engine
 import Pipelines
 import Platform
 import Primitives
+import TestFigures
 import Testing
 import Transformers
 
@@ -120,7 +121,7 @@ import Transformers
 
     /// Randomly mixes shared prefixes, step sizes, single tokens, rejected drafts, and requests
     /// that open and close. Cached results must always equal computed ones.
-    @Test(arguments: 1...12 as ClosedRange<UInt64>, [false, true])
+    @Test(.slow, arguments: 1...12 as ClosedRange<UInt64>, [false, true])
     func `have the bits that they would have alone`(seed: UInt64, isRecurrent: Bool) throws {
         var random = SeededRandom(seed: seed)
         let isLast = seed % 2 == 0

@@ -3,6 +3,7 @@ import Glibc
 import Pipelines
 import Platform
 import Primitives
+import TestFigures
 import Testing
 import Transformers
 
@@ -18,7 +19,7 @@ import Transformers
         return told
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3, 4] as [UInt64])
     func `give the same bits in any company`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         let (stage, reference) = (try Stage(), try Stage())

@@ -4,6 +4,7 @@ import Groups
 import Platform
 import Primitives
 import Tensors
+import TestFigures
 import TestModels
 import Testing
 import Transformers
@@ -107,7 +108,7 @@ import Wire
         }
     }
 
-    @Test(arguments: WeightFormat.allCases)
+    @Test(.slow, arguments: WeightFormat.allCases)
     func `every weight format gives the same bits, for any size of input`(format: WeightFormat)
         throws
     {
@@ -121,7 +122,7 @@ import Wire
         #expect(!group.measurements.contains { $0.state == .faulty })
     }
 
-    @Test func `an exchange allocates nothing`() throws {
+    @Test(.optimized) func `an exchange allocates nothing`() throws {
         let network = Network(.q4K)
         let group = try LoopbackGroup(pieces: [network.piece], helperCount: 1, lossPerMillion: 0)
         #expect(network.run(group.kernels, passCount: 20).allocationCount == 0)

@@ -4,6 +4,7 @@ import Gateway
 import Grammars
 import JSON
 import Primitives
+import TestFigures
 import Testing
 
 /// A chat request that offers the tool `f` to a model, and the model's constraints and parser.
@@ -66,7 +67,7 @@ extension GrammarMatcher {
     private static let schemaCount =
         ProcessInfo.processInfo.environment["BORED_FUZZ_SCHEMAS"].flatMap { Int($0) } ?? 3
 
-    @Test(arguments: CallSpelling.all)
+    @Test(.slow, arguments: CallSpelling.all)
     func `random valid arguments come out as they went in`(spelling: CallSpelling) throws {
         let seed = spelling.testDescription.utf8.reduce(UInt64(46)) { $0 &* 31 &+ UInt64($1) }
         var random = SeededRandom(seed: seed)

@@ -1,6 +1,7 @@
 import Chats
 import Gateway
 import JSON
+import TestFigures
 import Testing
 
 /// Tests how the images in each API's requests reach the chat template.
@@ -156,7 +157,7 @@ import Testing
         }
     }
 
-    @Test func `only images may make a body larger than 16 MiB`() throws {
+    @Test(.slow) func `only images may make a body larger than 16 MiB`() throws {
         let filler = String(repeating: "A", count: 16 * 1_024 * 1_024)
         #expect(try call(url: Self.png + filler).request().images.count == 1)
         #expect(

@@ -1,6 +1,7 @@
 import Chats
 import Gateway
 import JSON
+import TestFigures
 import Testing
 
 /// Chat template excerpts that identify each model family's tool call format.
@@ -187,7 +188,7 @@ enum TestTemplate {
     }
 
     /// Splits the output at every position, and into single characters.
-    @Test(arguments: samples.indices) func aStreamHasTheSameCallsHoweverTheTextIsCut(
+    @Test(.slow, arguments: samples.indices) func aStreamHasTheSameCallsHoweverTheTextIsCut(
         _ index: Int
     ) throws {
         let sample = Self.samples[index]

@@ -9,6 +9,7 @@ import Primitives
 import Store
 import Synchronization
 import Tensors
+import TestFigures
 import TestProcesses
 import Testing
 import TextGeneration
@@ -18,7 +19,7 @@ import Wire
 
 /// Tests a service that runs the built-in model without a mesh.
 @Suite struct AnswerServiceTests {
-    @Test func manyAnswersAtOnceAreThoseOfOneAlone() throws {
+    @Test(.slow) func manyAnswersAtOnceAreThoseOfOneAlone() throws {
         let fixture = try ServiceFixture()
         defer { fixture.finish() }
         let questions = (0..<24).map { "Tell me about the number \($0)." }
@@ -54,7 +55,7 @@ import Wire
         #expect(whole.hasPrefix(events.text) && !events.text.contains(word))
     }
 
-    @Test func `who wants many answers at once leaves a place for others`() throws {
+    @Test(.slow) func `who wants many answers at once leaves a place for others`() throws {
         let fixture = try ServiceFixture()
         defer { fixture.finish() }
         let many = try fixture.ask("Tell me a story.", seed: 1, tokenCount: 60, answerCount: 128)
@@ -75,7 +76,7 @@ import Wire
         }
     }
 
-    @Test func whoIsCancelledHearsNoEnd() throws {
+    @Test(.slow) func whoIsCancelledHearsNoEnd() throws {
         let fixture = try ServiceFixture()
         defer { fixture.finish() }
         // Concurrent requests keep this one running long enough.

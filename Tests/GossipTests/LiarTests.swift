@@ -2,6 +2,7 @@ import Foundation
 import Gossip
 import Identity
 import Primitives
+import TestFigures
 import Testing
 import Wire
 
@@ -141,7 +142,9 @@ private final class Crowd {
 }
 
 @Suite struct `a neighbourhood between liars` {
-    @Test(arguments: 0..<40) func `stays within its limits and finds together again`(seed: Int) {
+    @Test(.slow, arguments: 0..<40) func `stays within its limits and finds together again`(
+        seed: Int
+    ) {
         let crowd = Crowd(seed: UInt64(seed))
         for _ in 0..<moveCount { crowd.turn() }
         let counters = crowd.members[0].core.counters

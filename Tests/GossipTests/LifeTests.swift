@@ -15,7 +15,7 @@ func swarm(_ count: Int, _ settings: NetSettings = NetSettings()) -> GossipNetwo
 }
 
 @Suite struct LifeTests {
-    @Test(arguments: [(2, 1), (5, 2), (12, 3), (40, 4), (64, 5)])
+    @Test(.slow, arguments: [(2, 1), (5, 2), (12, 3), (40, 4), (64, 5)])
     func `nodes that start together know each other within two seconds`(
         count: Int, seed: Int
     ) {
@@ -38,7 +38,7 @@ func swarm(_ count: Int, _ settings: NetSettings = NetSettings()) -> GossipNetwo
         #expect((time ?? .seconds(99)) <= .seconds(1))
     }
 
-    @Test(arguments: [5, 12, 40])
+    @Test(.slow, arguments: [5, 12, 40])
     func `a killed node is gone from every view within ten seconds`(count: Int) {
         let network = swarm(count, NetSettings(seed: 11))
         network.run(for: .seconds(10))
@@ -52,7 +52,7 @@ func swarm(_ count: Int, _ settings: NetSettings = NetSettings()) -> GossipNetwo
         #expect(network.isComplete(network.living))
     }
 
-    @Test func `a node on a metered line sends a tenth, and is missed within two minutes`() {
+    @Test(.slow) func `a node on a metered line sends a tenth, and is missed within two minutes`() {
         let network = swarm(12, NetSettings(seed: 17))
         network.run(for: .seconds(10))
         let metered = NodeRecord(
@@ -79,7 +79,7 @@ func swarm(_ count: Int, _ settings: NetSettings = NetSettings()) -> GossipNetwo
         #expect((time ?? .seconds(999)) <= .seconds(120))
     }
 
-    @Test func `five minutes of five percent loss take nobody for dead`() {
+    @Test(.slow) func `five minutes of five percent loss take nobody for dead`() {
         var settings = NetSettings(seed: 13)
         settings.lossPerMillion = 50_000
         let network = swarm(16, settings)

@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [12, 64])
+    @Test(.slow, arguments: [12, 64])
     func `patient nodes at rest say little, and take nobody for dead`(count: Int) {
         let network = swarm(count, seed: 61)
         network.run(for: .minutes(10))
@@ -37,7 +37,7 @@ import Testing
         #expect(network.isComplete(network.living))
     }
 
-    @Test(arguments: [(12, 10, 10), (12, 900, 20), (40, 900, 20)])
+    @Test(.slow, arguments: [(12, 10, 10), (12, 900, 20), (40, 900, 20)])
     func `a killed patient node is gone from every view soon, the sooner the less it was quiet`(
         count: Int, seconds: Int, limit: Int
     ) {
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    @Test func `nodes of the first release among patient ones miss nobody`() {
+    @Test(.slow) func `nodes of the first release among patient ones miss nobody`() {
         let network = swarm(14, oldCount: 3, seed: 67)
         network.run(for: .minutes(5))
         for index in network.living { network.nodes[index].events = [] }

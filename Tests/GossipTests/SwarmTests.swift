@@ -16,7 +16,7 @@ import Wire
         return settings
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(.slow, arguments: [1, 2] as [UInt64])
     func `views far smaller than the swarm keep its graph in one piece`(seed: UInt64) {
         let network = GossipNetwork(small(seed))
         var random = SeededRandom(seed: seed)
@@ -39,7 +39,7 @@ import Wire
         }
     }
 
-    @Test func `links are symmetric once the swarm has settled`() {
+    @Test(.slow) func `links are symmetric once the swarm has settled`() {
         let network = swarm(40, NetSettings(seed: 21))
         network.run(for: .seconds(20))
         var oneSided = 0
@@ -68,7 +68,7 @@ import Wire
         #expect((time ?? .seconds(99)) <= .seconds(30))
     }
 
-    @Test(arguments: [(9, 3), (9, 5), (9, 9), (18, 9), (3, 9), (1, 11), (9, 30)])
+    @Test(.slow, arguments: [(9, 3), (9, 5), (9, 9), (18, 9), (3, 9), (1, 11), (9, 30)])
     func `a crowd that joins a full swarm at once becomes one with it`(old: Int, new: Int) {
         var slowest = Interval.zero
         for seed in UInt64(1)...10 {
@@ -180,7 +180,7 @@ import Wire
         #expect(network.nodes[0].core.known.count == 5)
     }
 
-    @Test(arguments: [12, 64])
+    @Test(.slow, arguments: [12, 64])
     func `bytes at rest stay below the written budget`(count: Int) {
         let network = swarm(count, NetSettings(seed: 53))
         // Each node re-signs its state after 20 s, and then at intervals that double up to 5 min.

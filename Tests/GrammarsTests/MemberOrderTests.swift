@@ -1,6 +1,7 @@
 import Grammars
 import JSON
 import Primitives
+import TestFigures
 import Testing
 
 private func matcher(_ schema: String) throws -> GrammarMatcher {
@@ -46,7 +47,7 @@ private func matcher(_ schema: String) throws -> GrammarMatcher {
 
     /// The object has more properties than the matcher tracks positions, and passing through them
     /// makes the matcher discard its cached states.
-    @Test func `may number thousands`() throws {
+    @Test(.slow) func `may number thousands`() throws {
         let names = (0..<Limits.grammarPlaceCount + 100).map { "\"\($0 * 7_919 % 10_007)\"" }
         var matcher = try matcher(
             """

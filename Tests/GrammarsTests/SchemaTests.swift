@@ -1,6 +1,7 @@
 import Grammars
 import JSON
 import Primitives
+import TestFigures
 import Testing
 
 private func value(_ text: String) throws -> JSONValue {
@@ -37,7 +38,7 @@ private func shortened(_ text: String, for schema: JSONValue) -> String {
         }
     }
 
-    @Test func `gives only valid documents, whatever is chosen`() throws {
+    @Test(.slow) func `gives only valid documents, whatever is chosen`() throws {
         var random = SeededRandom(seed: 27)
         for example in vectors.cases {
             let schema = try value(example.schema)

@@ -38,10 +38,12 @@ private struct LargeVocabulary {
     private let vocabulary = LargeVocabulary.shared.vocabulary
     private let ids = LargeVocabulary.shared.ids
 
-    @Test(arguments: [
-        "pydantic: person", "pydantic: event", "tool: edit a file", "string of 0 to 2000",
-        "type object", "pattern ^\\S+@\\S+\\.\\S+$", "openai: interface", "many members",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "pydantic: person", "pydantic: event", "tool: edit a file", "string of 0 to 2000",
+            "type object", "pattern ^\\S+@\\S+\\.\\S+$", "openai: interface", "many members",
+        ])
     func `allow what the bytes of each token allow`(name: String) throws {
         let example = try #require(SchemaVectors.load().cases.first { $0.name == name })
         let start = ContinuousClock.now

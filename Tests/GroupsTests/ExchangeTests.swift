@@ -1,5 +1,6 @@
 import Groups
 import Primitives
+import TestFigures
 import TestVectors
 import Testing
 import Wire
@@ -10,7 +11,7 @@ import Wire
         speeds.map { .init(speed: $0 * 1e9) }
     }
 
-    @Test(arguments: [(1, 1.4), (3, 1.65), (7, 1.7)])
+    @Test(.slow, arguments: [(1, 1.4), (3, 1.65), (7, 1.7)])
     func `desktops on a cable are faster together`(count: Int, least: Double) {
         let group = SimulatedGroup(speed: 40e9, helpers: (0..<count).flatMap { _ in members(40) })
         group.run(layerCount: 64)
@@ -19,7 +20,7 @@ import Wire
         #expect(abs(Double(group.reports.last?.speedPercent ?? 0) / 100 / speedup - 1) < 0.15)
     }
 
-    @Test func `shares follow speed and memory`() throws {
+    @Test(.slow) func `shares follow speed and memory`() throws {
         let group = SimulatedGroup(speed: 2e9, helpers: members(6, 1))
         group.run(layerCount: 64)
         #expect(group.run(layerCount: 32) > 3.8)
@@ -33,7 +34,7 @@ import Wire
         #expect(limited.reports.allSatisfy { (1...250).contains($0.helpers[0].share) })
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    @Test(.slow, arguments: 1...20 as ClosedRange<UInt64>)
     func `no fault of a link or helper changes a result`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let helpers = (0...random.below(7)).flatMap { _ in members(Double(1 + random.below(8))) }
@@ -51,13 +52,13 @@ import Wire
         #expect(group.reports.contains { $0.helpers.contains { $0.state == .helping } })
     }
 
-    @Test func `one percent of loss leaves most of the gain`() {
+    @Test(.slow) func `one percent of loss leaves most of the gain`() {
         let group = SimulatedGroup(speed: 8e9, helpers: members(8))
         group.link.lossPerMillion = 10_000
         #expect(group.run(layerCount: 128) > 1.55)
     }
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `a dead helper costs no pause unless it is waited for, and may come back`(isForced: Bool) {
         let group = SimulatedGroup(speed: 8e9, helpers: members(8), isForced: isForced)
         group.run(layerCount: 16)
@@ -68,21 +69,21 @@ import Wire
         #expect(group.run(layerCount: 32) > 1.6)
     }
 
-    @Test func `on Wi-Fi, sharing stops and the helper is reported late`() {
+    @Test(.slow) func `on Wi-Fi, sharing stops and the helper is reported late`() {
         let wifi = SimulatedLink(latency: .milliseconds(2), jitter: .milliseconds(2))
         let group = SimulatedGroup(speed: 40e9, helpers: members(40), link: wifi)
         #expect(group.run(layerCount: 2_048) > 0.99)
         #expect(group.reports.last?.helpers.map(\.state) == [.late])
     }
 
-    @Test func `a firewall is told from a slow link`() {
+    @Test(.slow) func `a firewall is told from a slow link`() {
         let group = SimulatedGroup(speed: 40e9, helpers: members(40))
         group.link.lossPerMillion = 1_000_000
         group.run(layerCount: 2_048)
         #expect(group.reports.last?.helpers.map(\.state) == [.silent])
     }
 
-    @Test(arguments: [0, 100])
+    @Test(.slow, arguments: [0, 100])
     func `a helper with wrong results is caught and replaced`(honestCount: Int) {
         let group = SimulatedGroup(speed: 8e9, helpers: members(8, 8))
         group.run(layerCount: honestCount)

@@ -7,7 +7,7 @@ import Testing
 import Wire
 
 /// Tests a topic under which many nodes publish.
-struct HotTopicTests {
+@Suite(.slow) struct HotTopicTests {
     private let world = KademliaNetwork(count: 150, seed: 4)
     private let model = Digest(.zero)
     private var topic: NodeID { Topic.layers(of: model, block: 0) }

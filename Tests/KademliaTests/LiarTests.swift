@@ -2,6 +2,7 @@ import Foundation
 import Identity
 import Kademlia
 import Primitives
+import TestFigures
 import Testing
 import Wire
 
@@ -208,7 +209,9 @@ private final class Crowd {
 }
 
 @Suite struct `a table between liars` {
-    @Test(arguments: 0..<40) func `stays within its limits and finds what is there`(seed: Int) {
+    @Test(.slow, arguments: 0..<40) func `stays within its limits and finds what is there`(
+        seed: Int
+    ) {
         let crowd = Crowd(seed: UInt64(seed))
         for _ in 0..<moveCount { crowd.turn() }
         let counters = crowd.members[0].core.counters

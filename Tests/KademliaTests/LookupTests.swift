@@ -1,6 +1,7 @@
 import Identity
 import Kademlia
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -17,7 +18,7 @@ func nearest(_ target: NodeID, in world: KademliaNetwork, except own: Int) -> No
 }
 
 @Suite struct `Lookups` {
-    @Test(arguments: [(20, UInt64(1)), (80, UInt64(2))])
+    @Test(.slow, arguments: [(20, UInt64(1)), (80, UInt64(2))])
     func `a lookup finds the truly nearest node`(count: Int, seed: UInt64) {
         let world = KademliaNetwork(count: count, seed: seed)
         world.bootstrap(settling: .seconds(12))

@@ -107,7 +107,7 @@ import Wire
         return found
     }
 
-    @Test func `ids placed beside a topic hide its ads where no region keeps them`() {
+    @Test(.slow) func `ids placed beside a topic hide its ads where no region keeps them`() {
         let (without, with) = (
             foundUnderSiege(keepsRegions: false), foundUnderSiege(keepsRegions: true)
         )
@@ -142,7 +142,7 @@ import Wire
         }
     }
 
-    @Test func `a newcomer to a large swarm meets few strangers, and finds everybody`() {
+    @Test(.slow) func `a newcomer to a large swarm meets few strangers, and finds everybody`() {
         let world = KademliaNetwork(count: 200, seed: 31)
         world.bootstrap(settling: .seconds(15))
         world.add(NodeKeys.seeded(31_000_000, suite: .simulated))

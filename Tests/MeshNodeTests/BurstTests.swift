@@ -2,6 +2,7 @@ import Gossip
 import Identity
 import MeshNode
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -41,7 +42,7 @@ struct BurstTests {
         #expect(count > 1_000 && count <= Limits.nodeEffectCount / 2 + 1)
     }
 
-    @Test func `nodes that trade one neighbor for another log no loss`() {
+    @Test(.slow) func `nodes that trade one neighbor for another log no loss`() {
         let network = NodeNetwork()
         let peers = (1...24).map { network.add($0) }
         for peer in peers.dropFirst() {

@@ -7,7 +7,7 @@ import Testing
 /// What a visitor says about swarms that are too large for real nodes, against what is true of
 /// them.
 /// `BORED_CENSUS_SWARMS` sets how many swarms, `BORED_CENSUS_NODES` how many nodes each has.
-@Suite struct CensusTests {
+@Suite(.slow) struct CensusTests {
     private static func number(_ name: String, _ standard: Int) -> Int {
         ProcessInfo.processInfo.environment[name].flatMap { Int($0) } ?? standard
     }

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Trust
@@ -55,7 +56,7 @@ struct CheckTests {
         return (outcome, entry.failed[id], entry.done.count)
     }
 
-    @Test(arguments: [0, 1])
+    @Test(.slow, arguments: [0, 1])
     func `a single wrong step is outvoted, its stage is convicted and not asked again`(place: Int)
         throws
     {
@@ -137,7 +138,7 @@ struct CheckTests {
         #expect(ask(client).outcome == .confirmed(wrongChainCount: 0, doubted: []))
     }
 
-    @Test func `the first ten requests of newcomers are checked, and few after them`() {
+    @Test(.slow) func `the first ten requests of newcomers are checked, and few after them`() {
         let (entry, _) = village(holderCount: 2, layers: 4) { $0.check = .spot }
         let areChecked = (0..<110).map { _ in ask(entry).outcome != .unchecked }
         #expect(areChecked.prefix(10).allSatisfy { $0 })
@@ -161,7 +162,8 @@ struct CheckTests {
         #expect(first.openCacheCount == 1 && second.openCacheCount == 1)
     }
 
-    @Test func `prompters differ in whom of equal nodes they ask, and avoid who has failed them`() {
+    @Test(.slow)
+    func `prompters differ in whom of equal nodes they ask, and avoid who has failed them`() {
         let (_, holders) = village(holderCount: 3, layers: 4) { _ in }
         var chosen: Set<NodeID> = []
         for number in 60..<UInt8(72) {
@@ -185,7 +187,7 @@ struct CheckTests {
         #expect(ask(entry).end == .holdersNotAllowed([LayerRange(0, 1), LayerRange(3, 4)]))
     }
 
-    @Test func `a stage that accuses a living neighbour loses its own place`() throws {
+    @Test(.slow) func `a stage that accuses a living neighbour loses its own place`() throws {
         let (entry, holders) = village(holderCount: 6) { _ in }
         let id = network.open(entry)
         network.run(for: .seconds(1))

@@ -4,6 +4,7 @@ import MeshNode
 import Pieces
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -299,7 +300,7 @@ import Wire
         #expect(listerCount() == 0)
     }
 
-    @Test func `a model may need more members than are asked at once`() {
+    @Test(.slow) func `a model may need more members than are asked at once`() {
         let long = PieceModel(name: "long", layerCount: 18, wholeChunkCount: 4)
         let fleet = CircleTests(network: DiskNetwork([long]))
         for number in 0..<18 { fleet.node("car \(number)", layerCount: 1) }

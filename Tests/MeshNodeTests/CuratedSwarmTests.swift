@@ -4,6 +4,7 @@ import Pieces
 import Pipelines
 import Policies
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -151,7 +152,7 @@ import Wire
         #expect(client.knows(holder))
     }
 
-    @Test func `a full disk makes room when the holders of the embedding have left`() {
+    @Test(.slow) func `a full disk makes room when the holders of the embedding have left`() {
         let founders = (1...2).map { add($0) }
         publish(network.model)
         runWithHub()

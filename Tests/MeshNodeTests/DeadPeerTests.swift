@@ -1,11 +1,12 @@
 import MeshNode
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 
 /// What a node still sends to peers that are gone.
 struct DeadPeerTests {
-    @Test func `peers that are gone are tried ever more rarely`() {
+    @Test(.slow) func `peers that are gone are tried ever more rarely`() {
         let network = NodeNetwork()
         let survivor = network.add(1)
         let others = (2...4).map { network.add($0, meeting: [survivor.address]) }

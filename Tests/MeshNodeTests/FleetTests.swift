@@ -4,6 +4,7 @@ import MeshNode
 import Pipelines
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 import Trust
@@ -81,7 +82,8 @@ struct FleetTests {
         #expect(!network.run(for: .seconds(30)) { first.has(second) })
     }
 
-    @Test func `who is revoked is shut out everywhere within a second, by the fleet's key alone`() {
+    @Test(.slow)
+    func `who is revoked is shut out everywhere within a second, by the fleet's key alone`() {
         let first = add(1, door(1))
         let peers = [first] + (2...12).map { add($0, door($0), meeting: [first]) }
         network.run(for: .seconds(10))

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Primitives
 import Simulation
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -29,7 +30,7 @@ struct HomeTests {
         #expect(one.has(other) && !one.notes.contains(.lost(other.id)))
     }
 
-    @Test func `two homes whose routers change their ports speak through a relay`() {
+    @Test(.slow) func `two homes whose routers change their ports speak through a relay`() {
         let open = homes.addOpen(1)
         let others = (7...8).map { homes.addOpen($0, meeting: [open]) }
         let (one, _) = homes.addHome(2, .symmetric, meeting: [open])
@@ -81,7 +82,7 @@ struct HomeTests {
         #expect(network.run(for: .seconds(8)) { entry.done.count == 1 })
     }
 
-    @Test(arguments: [(30, 26_000), (60, 49_500), (180, 99_000)])
+    @Test(.slow, arguments: [(30, 26_000), (60, 49_500), (180, 99_000)])
     func `anchors get packets as seldom as the router was measured to allow`(
         lifeSeconds: Int, milliseconds: Int
     ) {
@@ -132,7 +133,7 @@ struct HomeTests {
         #expect(late.node.address(of: guest.id) == published)
     }
 
-    @Test func `one relay connects more pairs than a home has neighbours`() {
+    @Test(.slow) func `one relay connects more pairs than a home has neighbours`() {
         let open = homes.addOpen(1)
         let peers = (0..<20).map { homes.addHome(UInt8(20 + $0), .symmetric, meeting: [open]).0 }
         network.run(for: .seconds(15))
@@ -164,7 +165,7 @@ struct HomeTests {
     }
 
     /// Twenty homes of all kinds: who needs a relay has one, and every pair can speak.
-    @Test func `of twenty mixed homes every two can speak with each other`() {
+    @Test(.slow) func `of twenty mixed homes every two can speak with each other`() {
         let open = homes.addOpen(1)
         let hosts = [open] + (2...4).map { homes.addOpen($0, meeting: [open]) }
         let kinds: [SimulatedRouter.Kind] = [.cone, .cone, .symmetric, .firewall, .fullCone]

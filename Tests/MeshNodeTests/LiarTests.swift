@@ -5,6 +5,7 @@ import Pieces
 import Pipelines
 import Primitives
 import Sessions
+import TestFigures
 import Testing
 import Wire
 
@@ -268,7 +269,7 @@ private final class Siege {
         ]
     }
 
-    @Test(arguments: 0..<40) func `lives on, within its limits, and serves who is honest`(
+    @Test(.slow, arguments: 0..<40) func `lives on, within its limits, and serves who is honest`(
         seed: Int
     ) {
         let siege = Siege(seed: UInt64(seed))

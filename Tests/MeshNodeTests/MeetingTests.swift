@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Pieces
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -196,7 +197,7 @@ import Wire
         #expect(first.knows(second) && first.has(second))
     }
 
-    @Test func `neighbours that name more models than are kept hide none that is wanted`() {
+    @Test(.slow) func `neighbours that name more models than are kept hide none that is wanted`() {
         let network = NodeNetwork()
         let first = network.add(1)
         var models: [Digest] = []

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Primitives
 import Simulation
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -166,7 +167,7 @@ struct NATTraversalTests {
         #expect(client.has(home) && home.node.record.isHidden)
     }
 
-    @Test(arguments: [(10, 7), (30, 26), (120, 26)])
+    @Test(.slow, arguments: [(10, 7), (30, 26), (120, 26)])
     func `keep-alives become frequent only behind a NAT with a very short timeout`(
         timeoutSeconds: Int, keepAliveSeconds: Int
     ) {

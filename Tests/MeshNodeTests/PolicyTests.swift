@@ -6,6 +6,7 @@ import Pipelines
 import Policies
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -79,7 +80,7 @@ import Wire
     }
 
     /// `BORED_TEST_FLEET_SIZE` runs this test with another number of nodes.
-    @Test func `a policy reaches 99 percent of a fleet within a minute`() {
+    @Test(.slow) func `a policy reaches 99 percent of a fleet within a minute`() {
         let size = ProcessInfo.processInfo.environment["BORED_TEST_FLEET_SIZE"]
         let count = size.flatMap { Int($0) } ?? 100
         network.link = SimulatedLink(
@@ -99,7 +100,8 @@ import Wire
         }
     }
 
-    @Test func `a model change fails no prompt, and the former model goes once it is unused`() {
+    @Test(.slow)
+    func `a model change fails no prompt, and the former model goes once it is unused`() {
         for _ in 0..<3 { member() }
         let entry = member(layerCount: 0) { $0.circle.takesModels = false }
         publish(Rollout(current: rules(old)))

@@ -107,7 +107,7 @@ private final class Household {
     private let small = Household.small
     private static let seeds = Array(UInt64(1)...4)
 
-    @Test(arguments: seeds)
+    @Test(.slow, arguments: seeds)
     func `missing layers come before another model's second copies`(seed: UInt64) {
         let home = Household(mebibytes: 330, seed: seed)
         var wasComplete = false
@@ -122,7 +122,7 @@ private final class Household {
         #expect(home.answer([home.ask(large), home.ask(small)]) && home.moveCount == count)
     }
 
-    @Test(arguments: seeds)
+    @Test(.slow, arguments: seeds)
     func `the requested model replaces the other, and back`(seed: UInt64) {
         let home = Household(mebibytes: 230, seed: seed)
         home.network.run(for: .seconds(5))
@@ -132,6 +132,7 @@ private final class Household {
     }
 
     @Test(
+        .slow,
         arguments: zip(seeds, [0, 0, 1_000, 2_000]))
     func `requests for two models at once are answered in turn`(seed: UInt64, lag: Int) {
         let home = Household(mebibytes: 230, seed: seed)
@@ -168,7 +169,7 @@ private final class Household {
         #expect(shortage.lentByteCount == 450 << 20 && shortage.nodeCount == 3)
     }
 
-    @Test(arguments: seeds)
+    @Test(.slow, arguments: seeds)
     func `of three models the least recently used one gives way`(seed: UInt64) {
         let models = ["a", "b", "c"].map {
             Household.model($0, layerCount: 6, layerByteCount: 10 << 20)

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -43,7 +44,7 @@ import Wire
         #expect(entry.done.first?.rows == NodeNetwork.run(LayerRange(0, 4), rows))
     }
 
-    @Test(arguments: [30, 3_600])
+    @Test(.slow, arguments: [30, 3_600])
     func `a node that slept reads old datagrams, and is back`(seconds: Int) {
         let network = NodeNetwork()
         let (entry, holders) = village(network)

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -74,7 +75,7 @@ struct SlowLinkTests {
         network.schedule(after: .milliseconds(300) + time) { [network] in network.cut = [] }
     }
 
-    @Test(arguments: [(500, 0), (3_000, 0), (10_000, 20_000)])
+    @Test(.slow, arguments: [(500, 0), (3_000, 0), (10_000, 20_000)])
     func `a slow stage is not taken for dead, and its link is filled`(rate: Int, loss: Int) {
         let (entry, holders) = mesh(
             uplinks: [rate, rate, rate, rate], lossPerMillion: loss, roundTrip: 100)
@@ -85,7 +86,7 @@ struct SlowLinkTests {
         #expect(holders.map(\.openCacheCount).reduce(0, +) == 2)
     }
 
-    @Test(arguments: [0, 1, 2], [2, 20, 30])
+    @Test(.slow, arguments: [0, 1, 2], [2, 20, 30])
     func `a request outlasts an outage of its only chain, or of its entry`(
         place: Int, seconds: Int
     ) {
@@ -101,7 +102,8 @@ struct SlowLinkTests {
         #expect(run(id, at: entry, from: 320, steps: [1]) < .milliseconds(400))
     }
 
-    @Test func `an entry that is offline keeps its stages although others could replace them`() {
+    @Test(.slow)
+    func `an entry that is offline keeps its stages although others could replace them`() {
         let (entry, holders) = mesh(uplinks: [10_000, 10_000, 10_000, 10_000])
         let id = open(entry)
         interrupt(entry, for: .seconds(20))
@@ -138,7 +140,7 @@ struct SlowLinkTests {
         }
     }
 
-    @Test(arguments: [[1_000, 1_000, 20_000, 20_000], [20_000, 20_000, 1_000, 1_000]])
+    @Test(.slow, arguments: [[1_000, 1_000, 20_000, 20_000], [20_000, 20_000, 1_000, 1_000]])
     func `a long prompt avoids slow uplinks`(uplinks: [Int]) {
         let (entry, holders) = mesh(uplinks: uplinks)
         let id = open(entry, RequestLoad(promptTokenCount: 1_500, responseTokenCount: 100))
@@ -149,7 +151,7 @@ struct SlowLinkTests {
         #expect((48...200).contains(rowLimit))
     }
 
-    @Test(arguments: [(1_000, 6...6), (20_000, 48...200)])
+    @Test(.slow, arguments: [(1_000, 6...6), (20_000, 48...200)])
     func `steps grow when an uplink is faster than its record says`(
         rate: Int, rowLimit: ClosedRange<Int>
     ) {

@@ -4,6 +4,7 @@ import MeshNode
 import Pipelines
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -115,7 +116,7 @@ struct StrangerTests {
         #expect(node.node.counters.sent.pieces > sent)
     }
 
-    @Test
+    @Test(.slow)
     func `a flood of offers is not read to its end, nor written to the log, nor keeps others out`()
     {
         let node = network.add(1, layers: 4)

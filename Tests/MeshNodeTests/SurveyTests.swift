@@ -1,6 +1,7 @@
 import Identity
 import MeshNode
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -82,7 +83,7 @@ import Wire
         #expect(survey.isDone)
     }
 
-    @Test func `a survey finds the nodes beyond one neighborhood, although one has died`() {
+    @Test(.slow) func `a survey finds the nodes beyond one neighborhood, although one has died`() {
         let network = NodeNetwork()
         var nodes: [Peer] = []
         for number in UInt8(1)...20 {

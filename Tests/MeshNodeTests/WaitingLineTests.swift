@@ -1,6 +1,7 @@
 import MeshNode
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -27,7 +28,7 @@ import Wire
         return ([first, second], entries)
     }
 
-    @Test func `are all served, ten times as many as there are places`() {
+    @Test(.slow) func `are all served, ten times as many as there are places`() {
         let network = NodeNetwork()
         let (holders, entries) = village(network, entryCount: 40)
         for holder in holders { holder.cacheCountMaximum = 4 }
@@ -69,7 +70,7 @@ import Wire
         #expect(network.run(for: .seconds(5)) { entries[0].opened[request] != nil })
     }
 
-    @Test func `wait as long as their patience, however often they are refused`() {
+    @Test(.slow) func `wait as long as their patience, however often they are refused`() {
         let network = NodeNetwork()
         let (holders, entries) = village(network, entryCount: 1)
         holders[1].cacheCountMaximum = 0

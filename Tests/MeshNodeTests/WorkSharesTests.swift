@@ -47,7 +47,8 @@ import Wire
         return (peers.prefix(10).map(\.computeCount), times.sorted()[count / 2])
     }
 
-    @Test func `each of ten equal nodes gets at least half the mean, and no request is slower`()
+    @Test(.slow)
+    func `each of ten equal nodes gets at least half the mean, and no request is slower`()
         throws
     {
         let (paid, unpaid) = (try serve(1_000, isPaid: true), try serve(100, isPaid: false))

@@ -2,6 +2,7 @@ import Foundation
 import Identity
 import Pieces
 import Primitives
+import TestFigures
 import Testing
 import Wire
 
@@ -156,7 +157,7 @@ private struct Victim: ~Copyable {
 }
 
 @Suite struct `a node that trades pieces with liars` {
-    @Test(arguments: 0..<40) func `keeps only what is true and gets its pieces`(seed: Int) {
+    @Test(.slow, arguments: 0..<40) func `keeps only what is true and gets its pieces`(seed: Int) {
         var victim = Victim(seed: UInt64(seed))
         for _ in 0..<moveCount { victim.turn() }
         let counters = victim.core.counters

@@ -135,7 +135,7 @@ import Testing
         #expect(second?.visit == first?.visit && second?.time == first?.time)
     }
 
-    @Test(arguments: 1...24 as ClosedRange<UInt64>)
+    @Test(.slow, arguments: 1...24 as ClosedRange<UInt64>)
     func `lose little where their ways differ`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let (stages, requests) = (1 + random.below(4), 2 + random.below(7))

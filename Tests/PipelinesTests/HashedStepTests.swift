@@ -1,6 +1,7 @@
 import Identity
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -78,7 +79,7 @@ import Wire
         }
     }
 
-    @Test(arguments: [1, 2, 3], 0..<12)
+    @Test(.slow, arguments: [1, 2, 3], 0..<12)
     func `a stage that is lost while hashes go out is replaced`(stage: Int, moment: Int) {
         for isForgetful in [false, true] {
             let network = network()
@@ -97,7 +98,7 @@ import Wire
         }
     }
 
-    @Test(arguments: [1, 2, 3], 0..<12)
+    @Test(.slow, arguments: [1, 2, 3], 0..<12)
     func `a stage that leaves while hashes go out hands over`(stage: Int, moment: Int) {
         let network = network()
         network.members[2].kept?.removeAll()
@@ -107,7 +108,7 @@ import Wire
         #expect(network.isRight && network.rewindCount == 0)
     }
 
-    @Test(arguments: 0..<150 as Range<UInt64>)
+    @Test(.slow, arguments: 0..<150 as Range<UInt64>)
     func `whatever is known where, and however late it comes, the text is right`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let network = network()

@@ -2,6 +2,7 @@ import Foundation
 import Identity
 import Pipelines
 import Primitives
+import TestFigures
 import Testing
 import Wire
 
@@ -146,7 +147,8 @@ private struct Victim: ~Copyable {
 }
 
 @Suite struct `a node between liars` {
-    @Test(arguments: 0..<40) func `lives on, whatever they say in whatever order`(seed: Int) {
+    @Test(.slow, arguments: 0..<40) func `lives on, whatever they say in whatever order`(seed: Int)
+    {
         var victim = Victim(seed: UInt64(seed))
         for _ in 0..<moveCount { victim.turn() }
         let counters = victim.core.counters

@@ -1,6 +1,7 @@
 import Identity
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -35,7 +36,7 @@ import Wire
     }
 
     /// Rejected draft tokens may already have been on their way to the successor.
-    @Test(arguments: [1, 4], [0, 1, 20])
+    @Test(.slow, arguments: [1, 4], [0, 1, 20])
     func `a migration amid drafts that are overwritten leaves nothing of them`(
         drafts: Int, serve: Int
     ) {
@@ -201,7 +202,7 @@ import Wire
 
     /// The source, the successor or a neighbor dies just before or after the n-th message of the
     /// migration is sent.
-    @Test(arguments: [source, successor, source - 1, source + 1], [true, false])
+    @Test(.slow, arguments: [source, successor, source - 1, source + 1], [true, false])
     func `whoever dies at whichever message, the text is the same`(
         victim: Int, isSent: Bool
     ) {
@@ -258,7 +259,7 @@ import Wire
     }
 
     /// With and without draft tokens.
-    @Test(arguments: [UInt64](1...200)) func `no text waits for a drain at any moment`(
+    @Test(.slow, arguments: [UInt64](1...200)) func `no text waits for a drain at any moment`(
         seed: UInt64
     ) {
         var random = SeededRandom(seed: seed)
@@ -273,7 +274,8 @@ import Wire
     }
 
     /// A shell that already has the next step either runs it, abandons it, or never starts it.
-    @Test(arguments: [UInt64](1...200)) func `a prompt goes on through a drain at any moment`(
+    @Test(.slow, arguments: [UInt64](1...200))
+    func `a prompt goes on through a drain at any moment`(
         seed: UInt64
     ) {
         var random = SeededRandom(seed: seed)

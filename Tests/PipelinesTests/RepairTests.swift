@@ -1,6 +1,7 @@
 import Identity
 import Pipelines
 import Primitives
+import TestFigures
 import TestNetwork
 import Testing
 import Wire
@@ -267,7 +268,7 @@ import Wire
         #expect(network.rewindCount == 1)
     }
 
-    @Test(arguments: [UInt64](1...100))
+    @Test(.slow, arguments: [UInt64](1...100))
     func `whatever happens to stages, the text is right`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let stages = (0..<3).map { LayerRange(2 * $0, 2 * $0 + 2) }

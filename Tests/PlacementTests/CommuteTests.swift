@@ -20,7 +20,7 @@ import Wire
         }
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3, 4] as [UInt64])
     func `evening parking: each car that comes finds something worth holding`(seed: UInt64) {
         let network = PlacementNetwork(
             layerCount: 24, capacities: Array(repeating: 4, count: 40), seed: seed, isAwake: false)
@@ -37,7 +37,7 @@ import Wire
         #expect(network.moveCount - moves <= 4)
     }
 
-    @Test(arguments: [1, 2, 3, 4, 5, 6] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3, 4, 5, 6] as [UInt64])
     func `morning commute: half leave within half a minute, the rest covers every layer`(
         seed: UInt64
     ) {
@@ -58,7 +58,7 @@ import Wire
         #expect(uncoveredSteps * 25 <= 1_000)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3] as [UInt64])
     func `cars that come back take what lies on their disks, where that covers as well`(
         seed: UInt64
     ) {
@@ -80,7 +80,7 @@ import Wire
         #expect(after - before <= 40)
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3, 4] as [UInt64])
     func `nodes of very different memory and speed hold what fits them`(seed: UInt64) {
         let capacities = [32, 1, 1, 2, 16, 1, 3, 1, 8, 1, 2, 5, 1, 1, 4]
         let network = PlacementNetwork(layerCount: 32, capacities: capacities, seed: seed)
@@ -112,7 +112,7 @@ import Wire
         }
     }
 
-    @Test(arguments: [1, 2, 3, 4, 5, 6] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3, 4, 5, 6] as [UInt64])
     func `movers at the same moment uncover nothing, however the news crosses`(seed: UInt64) {
         // With room for 2.5 holders per layer, many windows overlap and many moves are worthwhile.
         var random = SeededRandom(seed: seed)
@@ -132,7 +132,7 @@ import Wire
         }
     }
 
-    @Test func `a model that nobody asks for fades to two holders, one in demand gains`() {
+    @Test(.slow) func `a model that nobody asks for fades to two holders, one in demand gains`() {
         for seed in [1, 2, 3] as [UInt64] {
             let network = PlacementNetwork(
                 layerCount: 6, capacities: Array(repeating: 6, count: 10), seed: seed,

@@ -27,7 +27,8 @@ import Wire
         #expect(network.moveCount == count)
     }
 
-    @Test(arguments: [[4, 4, 4], [9, 3, 2], [4, 4, 4, 4, 4]], 1...6 as ClosedRange<UInt64>)
+    @Test(
+        .slow, arguments: [[4, 4, 4], [9, 3, 2], [4, 4, 4, 4, 4]], 1...6 as ClosedRange<UInt64>)
     func `models that don't fit together take turns on request`(capacities: [Int], seed: UInt64) {
         let network = network(capacities, seed: seed)
         network.run(for: .seconds(5))

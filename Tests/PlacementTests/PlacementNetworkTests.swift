@@ -14,7 +14,7 @@ import Wire
         (10, [3, 3, 4]), (48, Array(repeating: 5, count: 60)),
     ]
 
-    @Test(arguments: shapes.indices, [1, 2, 3, 4, 5] as [UInt64])
+    @Test(.slow, arguments: shapes.indices, [1, 2, 3, 4, 5] as [UInt64])
     func `nodes that start together cover the model, and settle`(shape: Int, seed: UInt64) {
         let (layers, capacities) = Self.shapes[shape]
         let network = PlacementNetwork(layerCount: layers, capacities: capacities, seed: seed)
@@ -41,7 +41,7 @@ import Wire
         #expect(network.moveCount <= 24)
     }
 
-    @Test(arguments: [50, 150, 400])
+    @Test(.slow, arguments: [50, 150, 400])
     func `once each layer has two holders none falls below for others' sake`(delay: Int) {
         var moves = 0
         for seed in UInt64(1)...20 {

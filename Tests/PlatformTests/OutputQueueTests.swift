@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestFigures
 import Testing
 
 struct OutputQueueTests {
@@ -12,7 +13,7 @@ struct OutputQueueTests {
         return (ends[0], ends[1])
     }
 
-    @Test func `a pipe that others made non-blocking loses nothing`() throws {
+    @Test(.slow) func `a pipe that others made non-blocking loses nothing`() throws {
         let (reader, writer) = try makePipe()
         defer { close(reader) }
         #expect(fcntl(writer, F_SETFL, O_NONBLOCK) == 0)

@@ -1,6 +1,7 @@
 import Foundation
 import Presence
 import Primitives
+import TestFigures
 import Testing
 import Wire
 
@@ -54,7 +55,8 @@ private struct Liar {
 }
 
 @Suite struct `an owner whose sensors lie` {
-    @Test(arguments: 0..<40) func `gets a verdict that its reasons bear out, and rest in the end`(
+    @Test(.slow, arguments: 0..<40)
+    func `gets a verdict that its reasons bear out, and rest in the end`(
         seed: Int
     ) {
         var liar = Liar(seed: UInt64(seed))

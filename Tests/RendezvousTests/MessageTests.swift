@@ -3,6 +3,7 @@ import Identity
 import Policies
 import Primitives
 import Rendezvous
+import TestFigures
 import TestVectors
 import Testing
 
@@ -56,7 +57,7 @@ struct MessageTests {
         #expect(decoded.peers == [addresses[7]] && decoded.nodes.map(\.address) == [addresses[7]])
     }
 
-    @Test func `a damaged reply is refused, or yields only public addresses`() {
+    @Test(.slow) func `a damaged reply is refused, or yields only public addresses`() {
         let whole = reply
         let texts = ["d1:t-1:e", "d9223372036854775807:", String(repeating: "l", count: 1_200)]
         for bytes in texts.map({ Array($0.utf8) }) + whole.indices.map({ Array(whole[..<$0]) }) {

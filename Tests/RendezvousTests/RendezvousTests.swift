@@ -8,7 +8,7 @@ struct RendezvousTests {
     private let dht = VirtualDHT(seed: 1)
 
     /// The hash changes after 40 minutes.
-    @Test(arguments: UInt64(1)...12)
+    @Test(.slow, arguments: UInt64(1)...12)
     func `two homes meet, and meet again after both have moved`(seed: UInt64) {
         let dht = VirtualDHT(seed: seed)
         let first = dht.add()
@@ -35,7 +35,7 @@ struct RendezvousTests {
         #expect(dht.connects(first, restarted, within: .minutes(1)))
     }
 
-    @Test func `a hundred false announcements keep nobody out, and cause little traffic`() {
+    @Test(.slow) func `a hundred false announcements keep nobody out, and cause little traffic`() {
         dht.falsePeers = (0..<100).map { PeerAddress(198, 19, $0, 1, port: 7_777) }
         let first = dht.add()
         dht.run(for: .minutes(10))
@@ -53,7 +53,8 @@ struct RendezvousTests {
         #expect(dht.connects(first, dht.add(), within: .minutes(1)))
     }
 
-    @Test func `an idle node sends little, a metered one less, and one that is off nothing`() {
+    @Test(.slow) func `an idle node sends little, a metered one less, and one that is off nothing`()
+    {
         let (idle, lost, found, off) = (dht.add(), dht.add(), dht.add(), dht.add())
         idle.situation?.members = [lost.address]
         lost.situation?.isMetered = true

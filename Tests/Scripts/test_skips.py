@@ -54,6 +54,12 @@ class ListSkipsTests(unittest.TestCase):
         self.assertIn("    M.A\n", output)
         self.assertNotIn("inner", output)
 
+    def test_slow_tests_are_counted_by_module(self) -> None:
+        slow = [skipped(f"GossipTests.A{test}", "slow")
+                for test in ("", "/a()/F.swift:1:1", "/b()/F.swift:2:1")]
+        summary = "Left out 2 slow tests, which `make test RELEASE=1` runs:\n    Gossip 2\n"
+        self.assertEqual(list_skips(PASSED, *slow), (0, summary))
+
     def test_a_run_without_tests_fails_in_ci(self) -> None:
         self.assertEqual(list_skips()[0], 1)
 

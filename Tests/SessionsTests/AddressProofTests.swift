@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 
@@ -32,7 +33,7 @@ struct AddressProofTests {
     /// With an `addressCount` of 1, the peer is dialed at its real address and replies with a
     /// spoofed source. With 2, its record also lists the victim, so the second attempt goes there
     /// too.
-    @Test(arguments: [1, 2], [false, true])
+    @Test(.slow, arguments: [1, 2], [false, true])
     func `a response with a forged source brings no flood there`(
         addressCount: Int, acknowledges: Bool
     ) throws {

@@ -23,6 +23,7 @@ struct CongestionTests {
     }
 
     @Test(
+        .slow,
         arguments: [AccessLink.cable, .dsl, .mobile, .lossy, .cellEdge, .satellite],
         [Priority.activation, .bulk])
     func `an upload fills the link and keeps the queue short`(link: AccessLink, priority: Priority)
@@ -40,7 +41,7 @@ struct CongestionTests {
     }
 
     /// A small message just before the first flight spoils that round trip's delivery rate.
-    @Test(arguments: [0, 60, 200, 400, 1_000])
+    @Test(.slow, arguments: [0, 60, 200, 400, 1_000])
     func `a distant peer gets the whole link within nine round trips`(pause: Int) {
         var link = AccessLink.cable
         (link.upKilobits, link.roundTrip) = (8_000, ms(280))
@@ -55,7 +56,7 @@ struct CongestionTests {
     }
 
     /// A shaper lets the first flight pass faster than it does the rest.
-    @Test(arguments: [12_000, 16_000, 40_000], [250, 400])
+    @Test(.slow, arguments: [12_000, 16_000, 40_000], [250, 400])
     func `steps to a distant peer keep the queue short after a misleading start`(
         firstKilobits: Int, period: Int
     ) {
@@ -77,7 +78,7 @@ struct CongestionTests {
     }
 
     /// A stage that waits for a slower one sends each step into an empty queue.
-    @Test(arguments: [AccessLink.dsl, .cable], [80, 120, 250])
+    @Test(.slow, arguments: [AccessLink.dsl, .cable], [80, 120, 250])
     func `steps that almost fill the link keep the queue short`(link: AccessLink, period: Int) {
         let (sender, receivers) = network.home(behind: link)
         let step = network.noise(link.goodput * period / 1_000 * 9 / 10)
@@ -91,7 +92,7 @@ struct CongestionTests {
         #expect(receivers[0].messages.count >= 19_500 / period)
     }
 
-    @Test func `a peer without the extensions gets the whole link too`() {
+    @Test(.slow) func `a peer without the extensions gets the whole link too`() {
         let (sender, receivers) = network.home(behind: .mobile, flags: [])
         let upload = Upload(from: receivers[0], to: sender, .activation, in: network)
         swap(&sender.uplink, &receivers[0].uplink)
@@ -110,7 +111,7 @@ struct CongestionTests {
         #expect(measure([upload], at: sender, .dsl, seconds: 6).percents[0] >= 80)
     }
 
-    @Test func `a buffer shorter than the target queue causes little loss`() {
+    @Test(.slow) func `a buffer shorter than the target queue causes little loss`() {
         var link = AccessLink.cable
         link.queue = ms(2)
         let (sender, receivers) = network.home(behind: link)
@@ -119,7 +120,7 @@ struct CongestionTests {
         #expect(sender.core.counters.packetsLost * 15 < sender.core.counters.packetsSent)
     }
 
-    @Test(arguments: [AccessLink.cable, .wifi, .dsl], [Priority.activation, .bulk])
+    @Test(.slow, arguments: [AccessLink.cable, .wifi, .dsl], [Priority.activation, .bulk])
     func `the owner's TCP upload keeps its speed`(link: AccessLink, priority: Priority) {
         // The same packets are lost with and without the node, so that only the queue differs.
         let byteCounts = [false, true].map { isShared in
@@ -136,7 +137,7 @@ struct CongestionTests {
         #expect(byteCounts[1] * 100 >= byteCounts[0] * 80)
     }
 
-    @Test(arguments: [Priority.activation, .bulk])
+    @Test(.slow, arguments: [Priority.activation, .bulk])
     func `twelve sessions share one uplink and one short queue`(priority: Priority) {
         let (sender, receivers) = network.home(behind: .cable, receiverCount: 12)
         let uploads = receivers.map { receiver in
@@ -150,7 +151,7 @@ struct CongestionTests {
         #expect(queue < ms(15))
     }
 
-    @Test func `a download yields to activations for another peer, and then resumes`() {
+    @Test(.slow) func `a download yields to activations for another peer, and then resumes`() {
         let (sender, receivers) = network.home(behind: .wifi, receiverCount: 2)
         let download = Upload(from: sender, to: receivers[0], .bulk, in: network)
         network.run(for: .seconds(2))
@@ -180,7 +181,7 @@ struct CongestionTests {
         network.run(for: .seconds(2))
     }
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `only a fleet's node relays for its own computer at the link's rate`(isInFleet: Bool)
         throws
     {
@@ -202,7 +203,7 @@ struct CongestionTests {
         #expect(isInFleet ? percent >= 80 : percent <= 30, "\(percent)")
     }
 
-    @Test func `relaying yields to the relay's own activations, and then resumes`() throws {
+    @Test(.slow) func `relaying yields to the relay's own activations, and then resumes`() throws {
         let (relay, peers) = network.home(behind: .cable, receiverCount: 3)
         let (sender, receiver) = (peers[0], peers[1])
         try connect(sender, to: receiver, through: relay)
@@ -236,7 +237,7 @@ struct CongestionTests {
         #expect(sender.closed.isEmpty && receivers[0].messages.count == 8)
     }
 
-    @Test(arguments: [true, false])
+    @Test(.slow, arguments: [true, false])
     func `a session lasts through an outage only if a request needs it`(isNeeded: Bool) {
         let (sender, receivers) = network.home(behind: .mobile)
         network.areSessionsNeeded = isNeeded

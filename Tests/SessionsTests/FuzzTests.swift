@@ -2,6 +2,7 @@ import Foundation
 import Identity
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 
@@ -12,7 +13,7 @@ struct FuzzTests {
         ProcessInfo.processInfo.environment["BORED_FUZZ_CASES"].flatMap { Int($0) } ?? 100_000
     }
 
-    @Test func `garbage and mutated packets change nothing but counters`() {
+    @Test(.slow) func `garbage and mutated packets change nothing but counters`() {
         let network = SessionNetwork(seed: 11)
         let (a, b) = (network.add(1), network.add(2))
         var captured: [[UInt8]] = []

@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 
@@ -225,7 +226,7 @@ struct HandshakeTests {
         #expect(server.established.count == 40)
     }
 
-    @Test(arguments: [50, Int.max])
+    @Test(.slow, arguments: [50, Int.max])
     func `five hundred who come at one moment are all served, and none is dropped again`(
         handshakesBeforeCookies: Int
     ) {

@@ -2,6 +2,7 @@ import Foundation
 import Identity
 import Primitives
 import Sessions
+import TestFigures
 import Testing
 
 /// `BORED_LIAR_MOVES` sets how many moves each seed makes.
@@ -168,7 +169,8 @@ private struct Victim: ~Copyable {
 }
 
 @Suite struct `a node's sessions between liars` {
-    @Test(arguments: 0..<40) func `live on, whatever is said under the right keys`(seed: Int) {
+    @Test(.slow, arguments: 0..<40) func `live on, whatever is said under the right keys`(seed: Int)
+    {
         var victim = Victim(seed: UInt64(seed))
         for _ in 0..<moveCount { victim.turn() }
         victim.rest()

@@ -1,5 +1,6 @@
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 
@@ -20,7 +21,7 @@ struct MessageTests {
         #expect(a.core.establishedPeers == [b.id])
     }
 
-    @Test(arguments: [1, 63, 1_100, 1_152, 1_200, 65_536, Limits.messageByteCount])
+    @Test(.slow, arguments: [1, 63, 1_100, 1_152, 1_200, 65_536, Limits.messageByteCount])
     func `a message of any allowed size arrives whole`(byteCount: Int) {
         let network = SessionNetwork(seed: 2)
         let (a, b) = network.pair()
@@ -31,7 +32,7 @@ struct MessageTests {
         #expect(b.messages.map(\.from) == [a.id])
     }
 
-    @Test func `messages cross rough weather whole and exactly once`() {
+    @Test(.slow) func `messages cross rough weather whole and exactly once`() {
         for seed in UInt64(1)...10 {
             let network = SessionNetwork(seed: seed)
             network.link = SimulatedLink(

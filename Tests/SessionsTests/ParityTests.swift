@@ -32,14 +32,14 @@ struct ParityTests {
         return times.dropFirst(20).count { $0 > AccessLink.lossy.roundTrip }
     }
 
-    @Test func `at 2 % loss few tokens wait for a retransmission`() {
+    @Test(.slow) func `at 2 % loss few tokens wait for a retransmission`() {
         // 15 packets: one is lost in 26 % of the messages, and two of the 16 in 4 %.
         let count = lateCount(16_384, peer: [.linkAware])
         show("\(count) of 400 tokens were late")
         #expect(count < 30)
     }
 
-    @Test func `a peer without the extensions gets no parity`() {
+    @Test(.slow) func `a peer without the extensions gets no parity`() {
         #expect(lateCount(16_384, peer: []) > 70)
         #expect(network.nodes[0].core.counters.parityPacketsSent == 0)
     }
@@ -50,7 +50,7 @@ struct ParityTests {
         #expect(sender.core.counters.parityPacketsSent == 0)
     }
 
-    @Test func `messages of any length arrive intact under heavy loss`() {
+    @Test(.slow) func `messages of any length arrive intact under heavy loss`() {
         var link = AccessLink.cable
         link.lossPerMillion = 60_000
         let (sender, receivers) = network.home(behind: link)

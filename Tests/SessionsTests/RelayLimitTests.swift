@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Sessions
+import TestFigures
 import Testing
 
 /// Tests a relay that serves a whole swarm.
@@ -36,7 +37,7 @@ struct RelayLimitTests {
         #expect((1_800_000...2_500_000).contains(byteCount / 20))
     }
 
-    @Test mutating func `a full table evicts only idle circuits`() {
+    @Test(.slow) mutating func `a full table evicts only idle circuits`() {
         let (own, others) = (open(0..<1, to: 1_000..<1_300), open(1..<200, to: 1_000..<1_200))
         #expect(own.count == Limits.relayedChannelsPerPeer)
         #expect(own.count + others.count == Limits.relayedChannelCount)

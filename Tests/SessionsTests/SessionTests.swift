@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Sessions
+import TestFigures
 import TestNetwork
 import Testing
 
@@ -169,7 +170,7 @@ struct SessionTests {
         #expect(sentToVictim > 0 && sentToVictim <= 900)
     }
 
-    @Test func `keys are renewed under traffic and nothing is lost`() {
+    @Test(.slow) func `keys are renewed under traffic and nothing is lost`() {
         let network = SessionNetwork(seed: 1)
         network.link = SimulatedLink(
             latency: .milliseconds(5), jitter: .milliseconds(5), lossPerMillion: 20_000)

@@ -100,7 +100,7 @@ struct SpeedTests {
         #expect(arrived == mebibytes * 4)
     }
 
-    @Test func `small messages there and back`() {
+    @Test(.slow) func `small messages there and back`() {
         let wire = Wire()
         wire.connect()
         let message = SessionNetwork(seed: 2).noise(100)

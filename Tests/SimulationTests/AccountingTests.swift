@@ -7,7 +7,7 @@ import Testing
 import Wire
 
 /// Simulates swarms in which two gateways send requests and pay the stages.
-@Suite struct AccountingTests {
+@Suite(.slow) struct AccountingTests {
     /// Four seeds, or as many as `BORED_SEEDS` says.
     private static let seeds =
         1...(unsafe getenv("BORED_SEEDS").flatMap { unsafe UInt64(String(cString: $0)) } ?? 4)

@@ -7,7 +7,7 @@ import Testing
 
 /// Compares swarm estimates with the true values in simulated worlds. `BORED_CENSUS_WORLDS` sets
 /// the number of worlds, and `BORED_CENSUS_NODES` the number of nodes in each.
-@Suite struct CensusTests {
+@Suite(.slow) struct CensusTests {
     private static func number(_ name: String, _ standard: Int) -> Int {
         ProcessInfo.processInfo.environment[name].flatMap { Int($0) } ?? standard
     }

@@ -4,7 +4,7 @@ import TestFigures
 import Testing
 
 /// Runs a day of commuting in a small world, with each hour compressed to four seconds.
-@Suite struct CommuteTests {
+@Suite(.slow) struct CommuteTests {
     private func settings(seed: UInt64) -> CommuteSettings {
         var settings = CommuteSettings(nodeCount: 14, seed: seed)
         settings.hour = .seconds(4)

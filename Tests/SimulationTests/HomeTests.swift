@@ -28,7 +28,7 @@ import Testing
         return (report, size, "repeat with: \(command)")
     }
 
-    @Test(arguments: ["glm-4.5-air", "gpt-oss-120b"], [1, 2] as [UInt64])
+    @Test(.slow, arguments: ["glm-4.5-air", "gpt-oss-120b"], [1, 2] as [UInt64])
     func `four machines serve a model that needs their combined memory`(
         name: String, seed: UInt64
     ) throws {
@@ -37,7 +37,7 @@ import Testing
         #expect(report.shares.allSatisfy { $0.usedByteCount <= $0.lentByteCount }, command)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3] as [UInt64])
     func `redundant copies wait until the model can serve a request`(seed: UInt64) throws {
         let memory = Array(repeating: 21, count: 8)
         let (report, size, command) = try home("glm-4.5-air", gibibytes: memory, seed: seed)

@@ -4,7 +4,7 @@ import TestFigures
 import Testing
 
 /// Simulates global swarms in which most nodes are behind NAT.
-@Suite struct InternetTests {
+@Suite(.slow) struct InternetTests {
     @Test func `nodes behind NAT find and serve each other, even during a power outage`() {
         var settings = WorldSettings(nodeCount: 50, seed: 1)
         settings.promptInterval = .seconds(2)

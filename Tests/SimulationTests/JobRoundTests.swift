@@ -6,7 +6,7 @@ import Testing
 /// Simulates jobs whose rounds each have a new, large input. `BORED_TEST_ROUNDS` takes a list of
 /// `full` (20 workers and 5 MB), `metered` and `internet`.
 @Suite struct JobRoundTests {
-    @Test func `the client uploads two copies of each round's input`() {
+    @Test(.slow) func `the client uploads two copies of each round's input`() {
         let options = ProcessInfo.processInfo.environment["BORED_TEST_ROUNDS"] ?? ""
         var scenario = RoundScenario(workerCount: 20, seed: 1)
         if !options.contains("full") {

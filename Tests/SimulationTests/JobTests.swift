@@ -6,7 +6,7 @@ import Testing
 import Trust
 
 /// Simulates jobs on whole nodes. `BORED_TEST_WORKER_COUNT=1000` runs them at full size.
-@Suite struct JobTests {
+@Suite(.slow) struct JobTests {
     private let workerCount =
         ProcessInfo.processInfo.environment["BORED_TEST_WORKER_COUNT"].flatMap { Int($0) } ?? 20
 

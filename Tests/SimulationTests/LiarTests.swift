@@ -5,7 +5,7 @@ import Testing
 import Trust
 
 /// Simulates worlds in which a fifth of all nodes falsify a tenth of their steps.
-@Suite struct LiarTests {
+@Suite(.slow) struct LiarTests {
     private func report(_ check: TrustSettings.Check, seed: UInt64, isCalm: Bool = true)
         -> LiarReport
     {

@@ -5,7 +5,7 @@ import Testing
 
 /// Simulates a model that is far larger than any one neighborhood can hold.
 @Suite struct NearAndFarTests {
-    @Test(arguments: [5, 6, 7] as [UInt64])
+    @Test(.slow, arguments: [5, 6, 7] as [UInt64])
     func `nearby holders are found by gossip and distant ones in the DHT`(seed: UInt64) {
         var settings = WorldSettings(nodeCount: 48, seed: seed)
         settings.isCalm = true

@@ -4,7 +4,7 @@ import Simulation
 import TestFigures
 import Testing
 
-struct RareModelTests {
+@Suite(.slow) struct RareModelTests {
     /// `BORED_TEST_SWARM_SIZE=10000` runs a large swarm. The default one has neighborhoods so small
     /// that they cover little of it.
     @Test func `a model that one node has is found by its digest`() {

@@ -5,7 +5,7 @@ import Testing
 
 /// Measures the background traffic of complete nodes in an idle swarm.
 @Suite struct RestTests {
-    @Test func `background traffic is low, and lower still on metered connections`() {
+    @Test(.slow) func `background traffic is low, and lower still on metered connections`() {
         var settings = IdleSettings(nodeCount: 12, seed: 1)
         settings.measureFor = .minutes(30)
         let report = World.rest(settings)

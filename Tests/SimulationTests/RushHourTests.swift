@@ -4,7 +4,8 @@ import TestFigures
 import Testing
 
 struct RushHourTests {
-    @Test func `complete nodes among light ones serve at half load, and no DHT node is hot`() throws
+    @Test(.slow) func `complete nodes among light ones serve at half load, and no DHT node is hot`()
+        throws
     {
         var settings = WorldSettings(nodeCount: 40, seed: 1)
         (settings.roughFor, settings.lossPerMillion) = (.minutes(1), 10_000)

@@ -4,7 +4,7 @@ import TestFigures
 import Testing
 
 /// Checks that peers' views stay accurate when nodes leave, crash, freeze and return.
-@Suite struct TruthTests {
+@Suite(.slow) struct TruthTests {
     private func world(_ nodeCount: Int, seed: UInt64) -> World {
         var settings = WorldSettings(nodeCount: nodeCount, seed: seed)
         settings.isCalm = true

@@ -16,7 +16,7 @@ import Testing
         return (report, "repeat with: \(command); \(report.verdict)")
     }
 
-    @Test(arguments: [UInt64](1...4))
+    @Test(.slow, arguments: [UInt64](1...4))
     func `a world with loss, churn and partitions converges after the faults end`(seed: UInt64) {
         let (report, command) = run(16, seed: seed)
         #expect(report.verdict == .converged, command)
@@ -31,7 +31,7 @@ import Testing
         #expect(report.keptStepCount > 5, command)
     }
 
-    @Test func `a world converges with views much smaller than the swarm`() {
+    @Test(.slow) func `a world converges with views much smaller than the swarm`() {
         let (report, command) = run(32, seed: 3) { settings in
             settings.isCalm = true
             settings.activeViewCount = 4
@@ -40,7 +40,7 @@ import Testing
         #expect(report.verdict == .converged, command)
     }
 
-    @Test(arguments: [UInt64](1...4))
+    @Test(.slow, arguments: [UInt64](1...4))
     func `losing stages causes no wrong, hung or leaked requests`(seed: UInt64) {
         let (report, command) = run(16, seed: seed) { settings in
             settings.isCalm = true
@@ -54,7 +54,7 @@ import Testing
         #expect(report.promptsFailedCovered == 0, command)
     }
 
-    @Test(arguments: [UInt64](1...4))
+    @Test(.slow, arguments: [UInt64](1...4))
     func `rebalancing never drops a layer below two holders`(seed: UInt64) {
         var settings = WorldSettings(nodeCount: 12, seed: seed)
         settings.isCalm = true
@@ -68,7 +68,7 @@ import Testing
         #expect(loss == nil, "after \(loss?.milliseconds ?? 0) ms")
     }
 
-    @Test func `the same seed gives the same digest, and another seed a different one`() {
+    @Test(.slow) func `the same seed gives the same digest, and another seed a different one`() {
         let first = run(10, seed: 11).0
         let again = run(10, seed: 11).0
         let other = run(10, seed: 12).0

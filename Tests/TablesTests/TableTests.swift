@@ -1,6 +1,7 @@
 import JSON
 import Primitives
 import Tables
+import TestFigures
 import TestVectors
 import Testing
 
@@ -43,7 +44,7 @@ struct TableTests {
         #expect(try table.next()?.hidesOthers == isHeader)
     }
 
-    @Test(arguments: [1, 7, 1 << 16])
+    @Test(.slow, arguments: [1, 7, 1 << 16])
     func `Python's files give its rows, wherever the window ends`(partSize: Int) throws {
         let vectors = try VectorFiles.load(Vectors.self, "tables.json")
         for (name, text) in vectors.files {
@@ -113,7 +114,7 @@ struct TableTests {
         #expect(try read("a,a\n1,2\n", as: "x.csv") == ["1 Two columns are called 'a'.!"])
     }
 
-    @Test func `a row without an end is refused once it passes the limit`() throws {
+    @Test(.slow) func `a row without an end is refused once it passes the limit`() throws {
         let letters = [UInt8](repeating: 0x61, count: 1 << 20)
         var readCount = 0
         var table = try TableReader("x.csv", hints: TableReader.Hints()) {

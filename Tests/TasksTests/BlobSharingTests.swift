@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Tasks
+import TestFigures
 import Testing
 
 /// Tests how workers get a large input from each other.
@@ -65,7 +66,7 @@ import Testing
 
     enum Fault: CaseIterable { case slow, dead, unreachable, lying, unwilling }
 
-    @Test(arguments: Fault.allCases)
+    @Test(.slow, arguments: Fault.allCases)
     func `a bad source costs its two peers a few seconds, once`(fault: Fault) {
         let rig = rig(workerCount: 14)
         let source = rig.workers[0]

@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Tasks
+import TestFigures
 import Testing
 import Wire
 
@@ -114,7 +115,7 @@ import Wire
         #expect(job.isRight && rig.misbehaved == [rig.workers[0].id])
     }
 
-    @Test(arguments: 1...UInt64(20))
+    @Test(.slow, arguments: 1...UInt64(20))
     func `mutated messages from some peers neither trap nor spoil a job`(seed: UInt64) {
         let rig = TaskRig(workerCount: 4)
         var random = SeededRandom(seed: seed)

@@ -1,6 +1,7 @@
 import JSON
 import Primitives
 import Templates
+import TestFigures
 import Testing
 
 struct HostileTests {
@@ -8,36 +9,38 @@ struct HostileTests {
         if case .tooLarge = error { true } else { false }
     }
 
-    @Test(arguments: [
-        "{% for i in range(100000) %}{% for j in range(100000) %}{{ j }}{% endfor %}{% endfor %}",
-        "{{ 'x' * 1000000000 }}", "{{ [0] * 1000000000 }}", "{{ range(1000000000) }}",
-        "{% set ns = namespace(x='ab') %}{% for i in range(64) %}{% set ns.x = ns.x ~ ns.x %}"
-            + "{% endfor %}",
-        "{% set ns = namespace(x=[1]) %}{% for i in range(64) %}{% set ns.x = ns.x + ns.x %}"
-            + "{% endfor %}",
-        "{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}", "{{ '%1000000d' % 1 }}",
-        "{{ ('a' * 1000000).replace('a', 'b' * 1000) }}",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "{% for i in range(100000) %}{% for j in range(100000) %}{{ j }}{% endfor %}{% endfor %}",
+            "{{ 'x' * 1000000000 }}", "{{ [0] * 1000000000 }}", "{{ range(1000000000) }}",
+            "{% set ns = namespace(x='ab') %}{% for i in range(64) %}{% set ns.x = ns.x ~ ns.x %}"
+                + "{% endfor %}",
+            "{% set ns = namespace(x=[1]) %}{% for i in range(64) %}{% set ns.x = ns.x + ns.x %}"
+                + "{% endfor %}",
+            "{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}", "{{ '%1000000d' % 1 }}",
+            "{{ ('a' * 1000000).replace('a', 'b' * 1000) }}",
+        ])
     func `what never ends, and what grows without end, meets a limit`(source: String) {
         let error = error(source)
         #expect(isTooLarge(error), "\(error.map { "\($0)" } ?? "rendered")")
     }
 
     /// Appending to a string's view letter by letter would take minutes.
-    @Test(.timeLimit(.minutes(1)), arguments: ["t.title()", "t | title", "t.swapcase()"])
+    @Test(.slow, .timeLimit(.minutes(1)), arguments: ["t.title()", "t | title", "t.swapcase()"])
     func `changing the case of a long text takes time by its length`(expression: String) {
         let source = "{% set t = 'aB, c ' * 160000 %}{{ (" + expression + ") | length }}"
         #expect(error(source) == nil)
     }
 
-    @Test(arguments: ["title", "pprint", "capitalize", "urlencode", "wordcount"])
+    @Test(.slow, arguments: ["title", "pprint", "capitalize", "urlencode", "wordcount"])
     func `filters that look at each character cost more than others`(name: String) {
         let text = "{% set t = 'ab, c ' * 1500000 %}"
         #expect(error(text + "{% set x = t | upper | replace('a', 'b') | trim %}") == nil)
         #expect(isTooLarge(error(text + "{% set x = t | \(name) %}")))
     }
 
-    @Test func `deep nesting and long chains are refused, in the text and at work`() {
+    @Test(.slow) func `deep nesting and long chains are refused, in the text and at work`() {
         for (open, close) in [("(", ")"), ("[", "]"), ("not ", ""), ("-", ""), ("{1: ", "}")] {
             let inner = String(repeating: open, count: 20_000) + "1"
             let source = "{{ " + inner + String(repeating: close, count: 20_000) + " }}"

@@ -42,12 +42,14 @@ struct LimitTests {
         #expect(error(grown(statement, 100)) == nil)
     }
 
-    @Test(arguments: [
-        "set ns.t = namespace(t=ns.t)", "set ns.t = [namespace(t=ns.t)]", "set ns.t = [ns]",
-        "set ns.t = loop", "set u = ns.t %}{% set ns.t = loop",
-        "set u = ns.t %}{% macro m() %}{% endmacro %}{% set ns.t = m",
-        "set u = ns.t %}{% macro m() %}{% endmacro %}{% set ns.t = [m]",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "set ns.t = namespace(t=ns.t)", "set ns.t = [namespace(t=ns.t)]", "set ns.t = [ns]",
+            "set ns.t = loop", "set u = ns.t %}{% set ns.t = loop",
+            "set u = ns.t %}{% macro m() %}{% endmacro %}{% set ns.t = m",
+            "set u = ns.t %}{% macro m() %}{% endmacro %}{% set ns.t = [m]",
+        ])
     func `chains and circles of objects that change render and are freed`(statement: String) {
         #expect(error(grown(statement)) == nil)
     }
@@ -66,13 +68,15 @@ struct LimitTests {
         #expect(error(Self.start + "{% set ns.t = ns %}{{ ns == ns.t }}") == nil)
     }
 
-    @Test(arguments: [
-        "{{ ns.t }}", "{{ ns.t == ns.u }}", "{{ ns.t|tojson }}", "{{ ns.t ~ '' }}",
-        "{{ {ns.t: 1} }}", "{{ ns.t in [ns.u] }}", "{{ [ns.t, ns.u]|unique }}",
-        "{{ ns.t < ns.u }}", "{{ '%s' % [ns.t] }}",
-        "{{ [ns.t].count(ns.u) }}",
-        "{{ [ns.t, ns.u]|sort }}", "{{ {}.get(ns.t) }}",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "{{ ns.t }}", "{{ ns.t == ns.u }}", "{{ ns.t|tojson }}", "{{ ns.t ~ '' }}",
+            "{{ {ns.t: 1} }}", "{{ ns.t in [ns.u] }}", "{{ [ns.t, ns.u]|unique }}",
+            "{{ ns.t < ns.u }}", "{{ '%s' % [ns.t] }}",
+            "{{ [ns.t].count(ns.u) }}",
+            "{{ [ns.t, ns.u]|sort }}", "{{ {}.get(ns.t) }}",
+        ])
     func `a value with a hundred doublings inside is not walked to its end`(use: String) {
         let source = grown(
             "set ns.t = (ns.t, ns.t) %}{% set ns.u = (ns.u, ns.u)", 100, then: use)
@@ -81,19 +85,23 @@ struct LimitTests {
 
     // MARK: sizes
 
-    @Test(arguments: [
-        "range(100000)|join('x' * 16000000)", "('x' * 16000000)|length > 1",
-        "('x' * 16000000)|list", "('x' * 8000000)|replace('x', 'y' * 16000000)",
-        "('x' * 16000000).replace('', 'y' * 1000)", "('y' * 9000000).join(['a'] * 1000)",
-        "('y' * 9000000).join(['a', 'b', 'c'])", "['x' * 16000000] * 1000|string",
-        "(['x' * 16000000] * 1000)|tojson", "(['x' * 16000000] * 1000)|join",
-        "'x' * 9000000 ~ 'y' * 9000000", "'%s%s' % ('x' * 9000000, 'y' * 9000000)",
-        "'{0}{0}'.format('x' * 9000000)", "('x\n' * 90000)|indent('y' * 9000)",
-        "[[[1]]]|tojson(indent='y' * 9000000)", "[1, 2, 3]|tojson(separators=('y' * 9000000, ''))",
-        "('x,' * 2000000).split(',')", "('x ' * 2000000).split()", "('x\n' * 2000000).splitlines()",
-        "('x ' * 2000000).rsplit()", "dict(range(100000)|map('string')|batch(2))|string * 1000",
-        "['x' * 16000000, 'x' * 16000000]|sum(start='')",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "range(100000)|join('x' * 16000000)", "('x' * 16000000)|length > 1",
+            "('x' * 16000000)|list", "('x' * 8000000)|replace('x', 'y' * 16000000)",
+            "('x' * 16000000).replace('', 'y' * 1000)", "('y' * 9000000).join(['a'] * 1000)",
+            "('y' * 9000000).join(['a', 'b', 'c'])", "['x' * 16000000] * 1000|string",
+            "(['x' * 16000000] * 1000)|tojson", "(['x' * 16000000] * 1000)|join",
+            "'x' * 9000000 ~ 'y' * 9000000", "'%s%s' % ('x' * 9000000, 'y' * 9000000)",
+            "'{0}{0}'.format('x' * 9000000)", "('x\n' * 90000)|indent('y' * 9000)",
+            "[[[1]]]|tojson(indent='y' * 9000000)",
+            "[1, 2, 3]|tojson(separators=('y' * 9000000, ''))",
+            "('x,' * 2000000).split(',')", "('x ' * 2000000).split()",
+            "('x\n' * 2000000).splitlines()",
+            "('x ' * 2000000).rsplit()", "dict(range(100000)|map('string')|batch(2))|string * 1000",
+            "['x' * 16000000, 'x' * 16000000]|sum(start='')",
+        ])
     func `what would be too large is not made first`(expression: String) {
         let source = "{{ \(expression) }}"
         let time = cpuTime { #expect(error(source) != nil || source.contains("length")) }
@@ -102,16 +110,18 @@ struct LimitTests {
         #expect(time < .seconds(10), "\(time)")
     }
 
-    @Test(arguments: [
-        "ns.t[0]", "ns.t[-1]", "ns.t[1900000]", "ns.t[:1]", "ns.t|length",
-        "ns.t|first", "ns.t is sequence", "ns.t|list|length", "ns.u in ns.t",
-        "ns.t.find(ns.u)", "ns.t.startswith((ns.t, ns.t, ns.t))",
-        "ns.t == ns.v",
-        "ns.t < ns.v", "{ns.t: 1}", "range(100000)|length", "dict(ns.m, a=1)",
-        "dict(**ns.m)", "[1]|map('string', **ns.m)|list", "'%f' % 5e-324",
-        "ns.l == ns.k", "ns.l|tojson|length", "ns.l.index(-1)",
-        "ns.t|selectattr('a')|list", "[ns.l]|map(attribute=ns.t)|list",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "ns.t[0]", "ns.t[-1]", "ns.t[1900000]", "ns.t[:1]", "ns.t|length",
+            "ns.t|first", "ns.t is sequence", "ns.t|list|length", "ns.u in ns.t",
+            "ns.t.find(ns.u)", "ns.t.startswith((ns.t, ns.t, ns.t))",
+            "ns.t == ns.v",
+            "ns.t < ns.v", "{ns.t: 1}", "range(100000)|length", "dict(ns.m, a=1)",
+            "dict(**ns.m)", "[1]|map('string', **ns.m)|list", "'%f' % 5e-324",
+            "ns.l == ns.k", "ns.l|tojson|length", "ns.l.index(-1)",
+            "ns.t|selectattr('a')|list", "[ns.l]|map(attribute=ns.t)|list",
+        ])
     func `steps on large values are paid for by their size`(expression: String) {
         let source =
             "{% set ns = namespace(t='a' * 2000000, v='a' * 1999999 ~ 'b', u='a' * 900000 ~ 'b', "
@@ -139,7 +149,7 @@ struct LimitTests {
         #expect(text == (condition.contains("first") ? "1" : "5000"))
     }
 
-    @Test func `texts of a few megabytes are taken as before`() {
+    @Test(.slow) func `texts of a few megabytes are taken as before`() {
         let source =
             "{% set t = 'ab ' * 500000 %}{{ t|length }} {{ t[-1] ~ t[1] }} "
             + "{{ t.split()|length }} {{ t|trim|length }} {{ ('b' in t, t.count('b a')) }}"

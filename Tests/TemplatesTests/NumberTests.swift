@@ -1,6 +1,7 @@
 import JSON
 import Primitives
 import Templates
+import TestFigures
 import Testing
 
 /// Templates are untrusted, so no number in one may crash the process.
@@ -66,7 +67,7 @@ struct NumberTests {
         }
     }
 
-    @Test func `filters, methods, tests and operators take any one number`() {
+    @Test(.slow) func `filters, methods, tests and operators take any one number`() {
         var count = 0
         for value in Self.valueNames {
             for number in Self.numberNames {
@@ -87,7 +88,7 @@ struct NumberTests {
         #expect(count > 20_000)
     }
 
-    @Test(arguments: [UInt64(1), 2, 3])
+    @Test(.slow, arguments: [UInt64(1), 2, 3])
     func `calls with many numbers, slices and ranges render or fail`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         func any(_ all: [String]) -> String { all[random.below(all.count)] }
@@ -122,7 +123,7 @@ struct NumberTests {
         #expect((300..<5_700).contains(failedCount), "seed \(seed): \(failedCount)")
     }
 
-    @Test(arguments: [UInt64(1), 2])
+    @Test(.slow, arguments: [UInt64(1), 2])
     func `formats of any width and type take any number`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         func any(_ all: [String]) -> String { all[random.below(all.count)] }

@@ -1,6 +1,7 @@
 import Glibc
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 
 /// An attention fixture: keys, values and queries for a sequence, which can be run on any SIMD
@@ -107,7 +108,7 @@ private struct Scene {
 
 /// Tests the attention kernels.
 @Suite struct Attention {
-    @Test(arguments: [(4, 4, 32), (8, 2, 64), (6, 2, 40), (3, 1, 7)])
+    @Test(.slow, arguments: [(4, 4, 32), (8, 2, 64), (6, 2, 40), (3, 1, 7)])
     func `agrees with the textbook formula in double`(shape: (Int, Int, Int)) {
         func compare(
             valueSize: Int? = nil, window: Int? = nil, cap: Float? = nil, seesAll: Bool = false,

@@ -1,6 +1,7 @@
 import Primitives
 import Synchronization
 import Tensors
+import TestFigures
 import Testing
 
 @Suite struct `Matrix products` {
@@ -42,7 +43,7 @@ import Testing
 
     /// Uses enough outputs for both large and small parts, and enough rows to divide the work by
     /// rows.
-    @Test(arguments: [1, 2, 3, 64], [33, 500, 2_100])
+    @Test(.slow, arguments: [1, 2, 3, 64], [33, 500, 2_100])
     func `the pool's size and order change nothing`(members: Int, outputs: Int) {
         var random = SeededRandom(seed: 5)
         let weights = matrix(

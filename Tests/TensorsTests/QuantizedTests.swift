@@ -1,6 +1,7 @@
 import Foundation
 import Primitives
 import Tensors
+import TestFigures
 import TestModels
 import Testing
 
@@ -186,7 +187,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter(\.isQuantiz
         #expect(bits(result) == bits(scene.product(x)))
     }
 
-    @Test(arguments: quantized)
+    @Test(.slow, arguments: quantized)
     func `every level gives the bits of the scalar one on random shapes`(format: WeightFormat) {
         var random = SeededRandom(seed: 52)
         for _ in 0..<25 {
@@ -232,7 +233,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter(\.isQuantiz
         }
     }
 
-    @Test(arguments: quantized, [0x00, 0x7F, 0x80, 0xFF] as [UInt8])
+    @Test(.slow, arguments: quantized, [0x00, 0x7F, 0x80, 0xFF] as [UInt8])
     func `the largest whole numbers overflow no sum`(format: WeightFormat, byte: UInt8) {
         var random = SeededRandom(seed: 56)
         let scene = Scene(format, outputs: 40, blocks: 2, byte: byte, &random)

@@ -14,8 +14,8 @@ public enum ReferenceModels {
     /// The directory of the reference models: `BORED_REFERENCE`, or else the generated one.
     public static let folder = ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? generated
 
-    /// The directories of the models that `Scripts/reference/reference_models.py` creates, one for each
-    /// architecture. They are in `BORED_MADE_MODELS`, or else among the generated models.
+    /// The directories of the models that `Scripts/reference/reference_models.py` creates, one for
+    /// each architecture. They are in `BORED_MADE_MODELS`, or else among the generated models.
     public static let architectures: [String] = {
         let path =
             ProcessInfo.processInfo.environment["BORED_MADE_MODELS"] ?? generated + "/architectures"

@@ -1,5 +1,6 @@
 import Foundation
 import Primitives
+import TestFigures
 import TestModels
 import Testing
 import Tokenizers
@@ -127,7 +128,7 @@ struct CodingTests {
         }
     }
 
-    @Test(arguments: [UInt64(1), 2, 3, 4])
+    @Test(.slow, arguments: [UInt64(1), 2, 3, 4])
     func `changed bytes are refused or mean another tokenizer`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         var refusedCount = 0

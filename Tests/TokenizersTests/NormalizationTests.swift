@@ -1,4 +1,5 @@
 import Primitives
+import TestFigures
 import Testing
 import Tokenizers
 
@@ -31,7 +32,8 @@ struct NormalizationTests {
         #expect(try ids("AaC", steps) == [120, 97, 97, 99])
     }
 
-    @Test func `what Unicode's forms and marks for spaces make of a text is below the limit`()
+    @Test(.slow)
+    func `what Unicode's forms and marks for spaces make of a text is below the limit`()
         throws
     {
         // U+FDFA becomes 18 characters in NFKC, three of them spaces.

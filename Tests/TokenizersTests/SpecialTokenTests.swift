@@ -3,7 +3,7 @@ import TestFigures
 import Testing
 import Tokenizers
 
-struct SpecialTokenTests {
+@Suite(.slow) struct SpecialTokenTests {
     /// A vocabulary of the 256 bytes followed by special tokens, so plain text encodes to its
     /// bytes.
     private func model(

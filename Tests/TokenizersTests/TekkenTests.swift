@@ -1,6 +1,7 @@
 import Checkpoints
 import JSON
 import Primitives
+import TestFigures
 import Testing
 import Tokenizers
 
@@ -107,7 +108,7 @@ struct TekkenTests {
         #expect(message.contains("tekken.json") && message.contains(word), "\(message)")
     }
 
-    @Test(arguments: [UInt64(1), 2, 3])
+    @Test(.slow, arguments: [UInt64(1), 2, 3])
     func `changed files are refused or mean another tokenizer, and never crash`(
         seed: UInt64
     ) throws {

@@ -151,7 +151,7 @@ struct TokenizerTests {
         }
     }
 
-    @Test func `a hundred thousand equal characters take no quadratic time`() throws {
+    @Test(.slow) func `a hundred thousand equal characters take no quadratic time`() throws {
         for model in [SmallModels.bytePairs(), SmallModels.sentencePiece()] {
             let tokenizer = try Tokenizer(model)
             for unit in ["a", "ab", " ", "\n"] {

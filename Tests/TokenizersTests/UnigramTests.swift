@@ -2,6 +2,7 @@ import Checkpoints
 import Foundation
 import JSON
 import Primitives
+import TestFigures
 import Testing
 import Tokenizers
 
@@ -133,7 +134,7 @@ struct UnigramTests {
         }
     }
 
-    @Test(arguments: [UInt64(1), 2, 3])
+    @Test(.slow, arguments: [UInt64(1), 2, 3])
     func `a changed table of replacements replaces something else, and never crashes`(
         seed: UInt64
     ) throws {

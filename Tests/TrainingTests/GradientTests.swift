@@ -2,6 +2,7 @@ import Adapters
 import Primitives
 import Synchronization
 import Tensors
+import TestFigures
 import Testing
 import Training
 import Transformers
@@ -24,7 +25,7 @@ import Transformers
         }
     }
 
-    @Test(arguments: WeightFormat.allCases)
+    @Test(.slow, arguments: WeightFormat.allCases)
     func `every weight format gives the same bits on every target`(format: WeightFormat) throws {
         var parts = TrainingFixture.parts(hiddenSize: 256)
         (parts.layerCount, parts.attention.windowedLayers, parts.feedForward.size) = (

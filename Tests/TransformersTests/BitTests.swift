@@ -1,5 +1,6 @@
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 import Transformers
 
@@ -291,7 +292,7 @@ extension LocalModel {
 }
 
 @Suite struct `the bits of a forward pass` {
-    @Test(arguments: SmallShape.allCases) func `do not depend on how rows are grouped`(
+    @Test(.slow, arguments: SmallShape.allCases) func `do not depend on how rows are grouped`(
         small: SmallShape
     ) throws {
         let model = try small.model()
@@ -308,7 +309,7 @@ extension LocalModel {
         }
     }
 
-    @Test(arguments: SmallShape.allCases, ActivationFormat.allCases)
+    @Test(.slow, arguments: SmallShape.allCases, ActivationFormat.allCases)
     func `do not depend on how layers are split`(small: SmallShape, format: ActivationFormat) throws
     {
         let model = try small.model()
@@ -346,10 +347,12 @@ extension LocalModel {
         }
     }
 
-    @Test(arguments: [
-        SmallShape.largeHeads, .oddHeads, .sandwiched, .twoTerms, .latent, .borrowing, .sinks,
-        .mamba,
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            SmallShape.largeHeads, .oddHeads, .sandwiched, .twoTerms, .latent, .borrowing, .sinks,
+            .mamba,
+        ])
     func `are as stable with a q8 cache, and close to those of f16`(small: SmallShape) throws {
         let (model, q8) = (try small.model(), Precision(cache: .q8))
         let whole = model.rows(stepSizes: [75], precision: q8, kernels: Kernels(level: .scalar))
@@ -365,7 +368,7 @@ extension LocalModel {
         #expect(share > 0 && share < 0.03)
     }
 
-    @Test(arguments: SmallShape.allCases) func `do not depend on who computes which part`(
+    @Test(.slow, arguments: SmallShape.allCases) func `do not depend on who computes which part`(
         small: SmallShape
     ) throws {
         let model = try small.model()
@@ -373,7 +376,7 @@ extension LocalModel {
             model.rows(stepSizes: [70, 5], pool: ReversedFor()) == model.rows(stepSizes: [75]))
     }
 
-    @Test(arguments: SmallShape.allCases) func `are the same at every kernel level`(
+    @Test(.slow, arguments: SmallShape.allCases) func `are the same at every kernel level`(
         small: SmallShape
     ) throws {
         let model = try small.model()
@@ -386,7 +389,7 @@ extension LocalModel {
         #expect(levels.contains(.scalar))
     }
 
-    @Test(arguments: SmallShape.allCases) func `do not depend on which outputs are wanted`(
+    @Test(.slow, arguments: SmallShape.allCases) func `do not depend on which outputs are wanted`(
         small: SmallShape
     ) throws {
         let model = try small.model()
@@ -431,7 +434,8 @@ extension LocalModel {
     }
 
     /// After draft tokens are rejected, the accepted ones are either replayed or still cached.
-    @Test(arguments: SmallShape.allCases) func `come again when the last rows are taken back`(
+    @Test(.slow, arguments: SmallShape.allCases)
+    func `come again when the last rows are taken back`(
         small: SmallShape
     ) throws {
         let model = try small.model()
@@ -488,7 +492,7 @@ extension LocalModel {
         return Array(generation.answerIDs)
     }
 
-    @Test(arguments: SmallShape.allCases) func `is one text for all chunks and all levels`(
+    @Test(.slow, arguments: SmallShape.allCases) func `is one text for all chunks and all levels`(
         small: SmallShape
     ) throws {
         let model = try small.model()

@@ -1,6 +1,7 @@
 import Checkpoints
 import ModelFiles
 import Primitives
+import TestFigures
 import Testing
 import Transformers
 
@@ -49,7 +50,7 @@ struct CheckpointFuzzTests {
         }
     }
 
-    @Test(arguments: seeds) func `changed GGUF files are read or refused`(seed: UInt64) {
+    @Test(.slow, arguments: seeds) func `changed GGUF files are read or refused`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let original = GGUFBuilder.llama().bytes
         var readCount = 0
@@ -64,7 +65,9 @@ struct CheckpointFuzzTests {
         #expect(readCount > 0 && readCount < Self.caseCount, "seed \(seed)")
     }
 
-    @Test(arguments: seeds) func `changed safetensors files are read or refused`(seed: UInt64) {
+    @Test(.slow, arguments: seeds) func `changed safetensors files are read or refused`(
+        seed: UInt64
+    ) {
         var random = SeededRandom(seed: seed)
         let original = DirectoryBuilder().files()
         var readCount = 0

@@ -1,5 +1,6 @@
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 import Transformers
 
@@ -61,7 +62,7 @@ private func makeGeneration(
         return (told, generation.draftedCount, generation.heldDraftCount)
     }
 
-    @Test(arguments: SmallShape.allCases, [0, 1] as [Float])
+    @Test(.slow, arguments: SmallShape.allCases, [0, 1] as [Float])
     func `never changes the text`(small: SmallShape, temperature: Float) throws {
         let model = try small.model()
         let plain = try answer(model, nil, temperature: temperature).ids

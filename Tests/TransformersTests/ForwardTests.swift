@@ -66,7 +66,7 @@ enum JoinedLayers: CaseIterable {
     }
 
     @Test(
-        .enabled(if: isOptimized, "needs a release build: make test RELEASE=1"),
+        .optimized,
         arguments: JoinedLayers.allCases)
     func `allocate nothing for a token`(
         layers: JoinedLayers

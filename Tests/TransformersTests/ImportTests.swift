@@ -1,5 +1,6 @@
 import Checkpoints
 import Primitives
+import TestFigures
 import Testing
 import Transformers
 
@@ -71,7 +72,7 @@ import Transformers
         #expect(try message(TinyCheckpoint(taller: name)).contains(name))
     }
 
-    @Test(arguments: ["llama", "qwen3moe", "gemma2", "gemma3", "phi2", "phi3", "bert"])
+    @Test(.slow, arguments: ["llama", "qwen3moe", "gemma2", "gemma3", "phi2", "phi3", "bert"])
     func `never traps on mutated bytes of any architecture`(architecture: String) throws {
         let whole = TinyCheckpoint(architecture: architecture).bytes
         var random = SeededRandom(seed: 9)

@@ -1,6 +1,7 @@
 import CAllocations
 import Primitives
 import Tensors
+import TestFigures
 import Testing
 import Transformers
 
@@ -72,6 +73,7 @@ private struct Runner: ~Copyable {
 
     /// Recurrent layers are excluded, because their state migrates by a different path.
     @Test(
+        .slow,
         arguments: SmallShape.allCases.filter {
             ![
                 .deltaNet, .convolutions, .streams, .mamba, .kimiDelta, .compressed,
@@ -106,7 +108,7 @@ private struct Runner: ~Copyable {
 }
 
 @Suite struct `a batch` {
-    @Test(arguments: SmallShape.allCases, [1, 2, 3] as [UInt64])
+    @Test(.slow, arguments: SmallShape.allCases, [1, 2, 3] as [UInt64])
     func `changes no bit of anybody's rows`(small: SmallShape, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         var runner = Runner(try small.model())
@@ -140,7 +142,9 @@ private struct Runner: ~Copyable {
 }
 
 @Suite struct `a decode step` {
-    @Test(arguments: SmallShape.allCases) func `allocates nothing`(small: SmallShape) throws {
+    @Test(.optimized, arguments: SmallShape.allCases) func `allocates nothing`(small: SmallShape)
+        throws
+    {
         var runner = Runner(try small.model())
         let shape = runner.model.shape
         let states = (0..<3).map { _ in

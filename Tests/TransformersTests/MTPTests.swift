@@ -3,6 +3,7 @@ import Foundation
 import ModelFiles
 import Primitives
 import Tensors
+import TestFigures
 import TestModels
 import TestVectors
 import Testing
@@ -84,6 +85,7 @@ import Transformers
     }
 
     @Test(
+        .slow,
         arguments: [
             SmallShape.deltaNet, .latentTwoTerms, .sinks, .sparse, .streams, .streamsTwoTerms,
             .mamba,

@@ -1,4 +1,5 @@
 import Primitives
+import TestFigures
 import Testing
 import Transformers
 
@@ -55,7 +56,7 @@ extension UncheckedShape {
         }
     }
 
-    @Test(arguments: SmallShape.ofSecondVersion + SmallShape.ofFourthVersion)
+    @Test(.slow, arguments: SmallShape.ofSecondVersion + SmallShape.ofFourthVersion)
     func `has a later version where earlier nodes lack a part`(
         small: SmallShape
     ) throws {
@@ -150,7 +151,9 @@ extension UncheckedShape {
         }
     }
 
-    @Test(arguments: [UInt64(1), 2, 3]) func `never traps on mutated bytes`(seed: UInt64) throws {
+    @Test(.slow, arguments: [UInt64(1), 2, 3]) func `never traps on mutated bytes`(seed: UInt64)
+        throws
+    {
         var random = SeededRandom(seed: seed)
         let bytes = try makeShape(layerCount: 11) { $0.makeUnusual(layerCount: 11) }.encoded
         var acceptedCount = 0

@@ -1,5 +1,6 @@
 import Checkpoints
 import Primitives
+import TestFigures
 import TestVectors
 import Testing
 import Transformers
@@ -79,7 +80,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         #expect(ExactMath.exponential(-.infinity) == 0)
     }
 
-    @Test func `chooses the ids of the vectors`() throws {
+    @Test(.slow) func `chooses the ids of the vectors`() throws {
         let tables = vectors.logits.map { line in line.split(separator: " ").map { float($0) } }
         #expect(vectors.draws.count == 560)
         for vector in vectors.draws {
@@ -162,7 +163,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         #expect(counts.allSatisfy { abs($0 - 1_000) < 184 })
     }
 
-    @Test func `follows the probabilities`() throws {
+    @Test(.slow) func `follows the probabilities`() throws {
         // e^0 : e^-1 : e^-2 = 0.665 : 0.245 : 0.090
         var sampler = Sampler(try SamplingSettings(temperature: 1, seed: 5))
         var counts = [0, 0, 0]
@@ -203,7 +204,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         return nucleus[nucleus.count - 1]
     }
 
-    @Test(arguments: UInt64(0)..<12)
+    @Test(.slow, arguments: UInt64(0)..<12)
     func `draws what a sort of the whole vocabulary gives`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         // Logits with a wide range, a narrow range, nearly equal values, and few distinct values

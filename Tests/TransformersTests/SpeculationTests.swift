@@ -1,3 +1,4 @@
+import TestFigures
 import TestVectors
 import Testing
 import Transformers
@@ -64,7 +65,7 @@ import Transformers
         #expect(try TimedChain.alone.run(records.greedy).speedup > 1.3)
     }
 
-    @Test(arguments: [TimedChain.internet, .wifi, .alone], [5, 50, 99])
+    @Test(.slow, arguments: [TimedChain.internet, .wifi, .alone], [5, 50, 99])
     func `a useless drafter costs at most 3%, however confident`(chain: TimedChain, percent: Int)
         throws
     {

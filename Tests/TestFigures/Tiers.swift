@@ -15,6 +15,9 @@ extension Trait where Self == ConditionTrait {
     /// release build always runs it.
     public static var slow: Self { .enabled(if: runsSlowTests, "slow") }
 
+    /// Marks a test that holds only in a release build. A debug build allocates for every closure.
+    public static var optimized: Self { .enabled(if: isOptimized, "slow") }
+
     /// Marks a slow test that also has a requirement, which the comment names.
     public static func slow(
         requiring isMet: @autoclosure @escaping @Sendable () -> Bool, _ comment: Comment
