@@ -25,7 +25,8 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-arm64 ci-reference
-.PHONY: service-files release test-release ci-install
+.PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
+.PHONY: compare-builds
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -39,7 +40,7 @@ help:
 	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
-	@echo "              test-release docs containers kubernetes clean"
+	@echo "              test-release compare-builds docs containers kubernetes clean"
 
 deps:
 	@Scripts/setup/deps.sh
@@ -231,15 +232,29 @@ kubernetes: program
 python:
 	@Scripts/setup/python.sh
 
-ci: lint python build-tests reference-models jobs
+compare-builds: program
+	@$(BUILD_DEBUG) --product bored
+	Scripts/checks/compare-builds.sh .build/dev/debug/bored $(BORED)
+
+# The three parts also run alone. They run in turn, because some of the labs measure time.
+ci:
+	$(MAKE) ci-lint
+	$(MAKE) ci-tests
+	$(MAKE) -o program -o build-tests ci-labs
+
+ci-lint: lint python
 	Scripts/checks/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
+
+ci-tests: python build-tests reference-models jobs
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test RELEASE=1
-	$(MAKE) -j 4 ci-links ci-household ci-arm64 ci-install ci-curated $(if $(FIXED_REFERENCE),ci-reference)
 
-# The last checks of `make ci` run side by side. The first two mostly wait, and the one that measures
-# time gets the CPU first.
+# These run side by side. The first three mostly wait, and the one that measures time gets the CPU
+# first.
+ci-labs: python program jobs $(if $(FIXED_REFERENCE),build-tests)
+	$(MAKE) -j 4 ci-links ci-household ci-curated ci-arm64 ci-install \
+		$(if $(FIXED_REFERENCE),ci-reference) ci-tools
 ci-links:
 	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
 ci-household:
@@ -252,6 +267,9 @@ ci-arm64:
 ci-install:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored
+ci-tools:
+	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored
+	nice python3 -B Tests/Scripts/test_incremental.py
 ci-reference:
 	BORED_REFERENCE=$(FIXED_REFERENCE) nice $(MAKE) -o build-tests test-reference
 

@@ -7,7 +7,10 @@ on:
 permissions:
   contents: read
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
   release:
+    needs: ci
     runs-on: ubuntu-24.04
     container: swift:6.3.1-bookworm
     timeout-minutes: 90
