@@ -210,10 +210,10 @@ fuzz: build jobs
 	$(BIN)/bored-bench fuzz 1000000
 
 lint:
-	$(SWIFT) format lint --strict --recursive $(SOURCES)
+	$(SWIFT) format lint --parallel --strict --recursive $(SOURCES)
 
 format:
-	$(SWIFT) format --in-place --recursive $(SOURCES)
+	$(SWIFT) format --parallel --in-place --recursive $(SOURCES)
 
 tidy: build-tests
 	$(BIN)/bored-tidy --objects $(BIN)

@@ -5,6 +5,7 @@ import Primitives
 import Runtime
 import Store
 import Tensors
+import TestFigures
 import TestModels
 import TestProcesses
 import Testing
@@ -34,7 +35,8 @@ import Testing
         #expect(health.field("nodeCountEstimate") == "3", "\(health.output)")
     }
 
-    @Test func `twelve nodes cover a model, and a newcomer joins without their first contact`()
+    @Test(.slow)
+    func `twelve nodes cover a model, and a newcomer joins without their first contact`()
         throws
     {
         let mesh = try ProcessMesh(named: "twelve")

@@ -4,13 +4,14 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestFigures
 import TestProcesses
 import Testing
 import Tokenizers
 
 /// Tests `bored serve` on a mesh of real processes.
 @Suite(.serialized, .built("bored", isQuick: true)) struct ServeProcessTests {
-    @Test func `twenty streams go on unchanged when a stage is killed`() throws {
+    @Test(.slow) func `twenty streams go on unchanged when a stage is killed`() throws {
         let mesh = try ServedMesh(nodeCount: 4, layerCount: 3)
         let asked = (0..<20).map { number in mesh.ask(seed: number % 4, tokenCount: 300) }
         try asked.read { $0.allSatisfy { !$0.text.isEmpty } }
@@ -23,7 +24,8 @@ import Tokenizers
         }
     }
 
-    @Test func `of 200 requests at once each gets its text or is told to come back`() throws {
+    @Test(.slow) func `of 200 requests at once each gets its text or is told to come back`() throws
+    {
         let mesh = try ServedMesh(nodeCount: 2, layerCount: 6)
         let expected = try (0..<4).map { try mesh.expectedText(seed: $0, tokenCount: 12) }
         let asked = (0..<200).map { number in mesh.ask(seed: number % 4, tokenCount: 12) }

@@ -12,7 +12,8 @@ struct HostileTests {
     @Test(
         .slow,
         arguments: [
-            "{% for i in range(100000) %}{% for j in range(100000) %}{{ j }}{% endfor %}{% endfor %}",
+            "{% for i in range(100000) %}{% for j in range(100000) %}{{ j }}"
+                + "{% endfor %}{% endfor %}",
             "{{ 'x' * 1000000000 }}", "{{ [0] * 1000000000 }}", "{{ range(1000000000) }}",
             "{% set ns = namespace(x='ab') %}{% for i in range(64) %}{% set ns.x = ns.x ~ ns.x %}"
                 + "{% endfor %}",
