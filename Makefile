@@ -26,7 +26,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: reference-models test-reference test-package test-household kubernetes
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-arm64 ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
-.PHONY: compare-builds
+.PHONY: archives compare-builds
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -44,25 +44,30 @@ help:
 
 deps:
 	@Scripts/setup/deps.sh
+
+# The libraries that a release build links statically.
+archives: deps
 	@Packaging/archives.sh "$(CURDIR)/.build/archives"
 
-build: deps
+build: archives
 	$(BUILD_RELEASE)
 
-build-tests: deps
+build-tests: archives
 	BORED_TESTS=all $(BUILD_RELEASE) --explicit-target-dependency-import-check error
 
-demo: deps
+demo check test: $(if $(filter 1,$(RELEASE)),archives,deps)
+
+demo:
 	@$(BUILD) --product bored
 	$(BUILT)/bored demo
 
 # Ends by saying what it left out. With CI=true, a test that lacks a tool or a file fails the run.
-test: deps
+test:
 	@BORED_TESTS=all $(BUILD)
 	Scripts/checks/run-tests.sh $(BUILT)
 
 # Builds only what one module's tests need. TEST selects tests by name, even slow ones.
-check: deps
+check:
 	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of:" \
 		$(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)); exit 64; }
 	@BORED_TESTS=$(MODULE) $(BUILD)
@@ -101,7 +106,7 @@ JOBS_RUNTIME ?= .build/jobs
 
 ifndef BORED
 BORED = .build/release/bored
-program: deps
+program: archives
 	$(BUILD_RELEASE) --product bored
 else
 program:

@@ -64,7 +64,7 @@ class IncrementalBuildTests(unittest.TestCase):
         self.check_a_new_field("swift run bored")
 
     def test_the_release_build_follows_a_field(self):
-        self.check_a_new_field("make -s -o deps demo RELEASE=1")
+        self.check_a_new_field("make -s -o archives demo RELEASE=1")
 
 
 if __name__ == "__main__":

@@ -19,11 +19,3 @@ public struct Indirect<Value: Sendable>: Sendable {
         set { storage = Storage(newValue) }
     }
 }
-
-extension Indirect: Equatable where Value: Equatable {
-    public static func == (a: Self, b: Self) -> Bool { a.wrappedValue == b.wrappedValue }
-}
-
-extension Indirect: Hashable where Value: Hashable {
-    public func hash(into hasher: inout Hasher) { hasher.combine(wrappedValue) }
-}
