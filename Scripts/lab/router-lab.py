@@ -521,11 +521,14 @@ class Proof:
     def sent(sender: socket.socket, address: tuple[str, int], receiver: socket.socket
              ) -> tuple[str, int] | None:
         """Who the receiver says that it was; nil where nothing came."""
-        sender.sendto(b"who am I?", address)
-        if not select.select([receiver], [], [], ANSWER_SECONDS)[0]:
-            return None
-        seen = receiver.recvfrom(100)[1]
-        return seen[0], seen[1]
+        # An earlier probe may arrive late, after waiting for neighbor discovery.
+        probe = os.urandom(16)
+        sender.sendto(probe, address)
+        while select.select([receiver], [], [], ANSWER_SECONDS)[0]:
+            received, seen = receiver.recvfrom(100)
+            if received == probe:
+                return seen[0], seen[1]
+        return None
 
     def ask(self, sender: socket.socket, witness: socket.socket) -> tuple[str, int]:
         # The first packets of a network that has just been made may get lost.

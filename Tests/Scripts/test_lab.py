@@ -3,6 +3,7 @@
     test_lab.py BORED
 """
 
+import importlib
 import os
 import re
 import select
@@ -138,6 +139,13 @@ class LabTests(unittest.TestCase):
 
         until("a later packet arrives", is_drained, PATIENCE_SECONDS)
         self.assertAlmostEqual(len(set(numbers) - {0xFF}), 75, delta=15)
+
+    def test_a_late_probe_of_a_router_is_not_taken_for_the_next(self) -> None:
+        computer = self.lab.add_computer("a")
+        earlier, sender, witness = (self.udp_socket(computer) for _ in range(3))
+        earlier.sendto(b"late", witness.getsockname())
+        proof = importlib.import_module("lab.router-lab").Proof
+        self.assertEqual(proof.sent(sender, witness.getsockname(), witness), sender.getsockname())
 
     def test_nothing_is_left_after_a_failure_or_a_signal(self) -> None:
         for number, code in ((0, 1), (signal.SIGINT, 130), (signal.SIGTERM, 143)):
