@@ -23,11 +23,18 @@ struct Rule {
     /// Compiles a lint rule's regular expression. Traps if it is invalid, since all patterns are
     /// literals in this program.
     init(_ pattern: String, _ reason: String) {
-        guard let expression = try? NSRegularExpression(pattern: pattern) else {
+        guard
+            let expression = try? NSRegularExpression(pattern: pattern, options: .anchorsMatchLines)
+        else {
             fatalError("not a regular expression: \(pattern)")
         }
         self.expression = expression
         self.reason = reason
+    }
+
+    /// Whether any line of a file may break the rule. This is much faster than a search of each.
+    func concerns(_ text: String) -> Bool {
+        expression.firstMatch(in: text, range: NSRange(0..<text.utf16.count)) != nil
     }
 
     /// The first part of `text` that matches the lint rule's forbidden pattern, or nil.

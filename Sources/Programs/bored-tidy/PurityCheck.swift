@@ -48,11 +48,15 @@ func checkPurity(_ folder: String) -> [Finding] {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: build)) ?? []
         let objects = names.filter { $0.hasSuffix(".o") }.sorted()
         objectCount += objects.count
-        for object in objects {
-            let path = build + "/" + object
-            for line in output(of: tool, ["-u", path]).split(separator: "\n") {
-                let symbol = String(line.split(separator: " ").last ?? "")
-                findings += judge(symbol).map { Finding(path: path, line: 1, message: $0) }
+        // Each line is `PATH: U SYMBOL`.
+        let listing = output(of: tool, ["-u", "-A"] + objects.map { build + "/" + $0 })
+        let uses = Dictionary(grouping: listing.split(separator: "\n")) {
+            String($0.split(separator: " ").last ?? "")
+        }
+        for (symbol, lines) in uses {
+            for message in judge(symbol) {
+                let paths = lines.map { String($0.prefix { $0 != ":" }) }
+                findings += paths.map { Finding(path: $0, line: 1, message: message) }
             }
         }
     }

@@ -101,6 +101,8 @@ func checkWords(_ source: Source) -> [Finding] {
     guard source.isSwift, source.module != "bored-tidy" else { return [] }
     var rules = bannedEverywhere
     if let module = source.module, cores.contains(module) { rules += bannedInCores }
+    let code = source.code.joined(separator: "\n")
+    rules.removeAll { !$0.concerns(code) }
     var findings: [Finding] = []
     for (index, line) in source.code.enumerated() {
         for rule in rules {
@@ -161,10 +163,11 @@ private let leftovers: [Rule] = {
 
 /// Reports markers of unfinished work, and paths specific to one machine.
 func checkLeftovers(_ path: String, _ text: String) -> [Finding] {
+    let rules = leftovers.filter { $0.concerns(text) }
     var findings: [Finding] = []
     for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
     {
-        for rule in leftovers {
+        for rule in rules {
             guard let word = rule.violation(in: String(line)) else { continue }
             let message = "'\(word)' is not for a repository"
             findings.append(Finding(path: path, line: index + 1, message: message))

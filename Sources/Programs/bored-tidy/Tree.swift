@@ -102,9 +102,7 @@ private struct Blanker {
     }
 
     private func sees(_ word: String) -> Bool {
-        let word = Array(word)
-        return index + word.count <= text.count
-            && text[index..<index + word.count].elementsEqual(word)
+        text[index...].starts(with: word)
     }
 
     private mutating func keep() {
