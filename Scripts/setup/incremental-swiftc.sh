@@ -4,7 +4,7 @@
 # usage: SWIFT_EXEC=$PWD/Scripts/setup/incremental-swiftc.sh swift build
 #
 # The compiler recompiles the files that name a changed type, but misses some that depend only on
-# its size, such as one that reads a later field of a class. So if any declaration has changed, in
+# its size, such as one that measures a struct around it. So if any declaration has changed, in
 # this module or in one that it imports, the files that the compiler left alone are compiled too.
 # A .swiftmodule file holds a module's declarations, and is rewritten only when they change.
 set -euo pipefail
