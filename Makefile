@@ -24,9 +24,9 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
-.PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-arm64 ci-reference
+.PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
-.PHONY: archives compare-builds
+.PHONY: archives compare-builds ci-background ci-arm64 ci-tidy
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -241,24 +241,33 @@ compare-builds: program
 	@$(BUILD_DEBUG) --product bored
 	Scripts/checks/compare-builds.sh .build/dev/debug/bored $(BORED)
 
-# The three parts also run alone. They run in turn, because some of the labs measure time.
-ci:
-	$(MAKE) ci-lint
-	$(MAKE) ci-tests
+# The parts also run alone. Those that need no build get the CPU time that the build leaves over.
+# The others run in turn, because some of the labs measure time.
+ci: deps
+	$(MAKE) -j 2 ci-tidy ci-background
+	$(MAKE) -o ci-tidy ci-tests
 	$(MAKE) -o program -o build-tests ci-labs
+# Nothing here may have a timeout, because it can be starved for as long as the build takes.
+ci-background: python
+	nice -n 19 $(MAKE) ci-lint ci-arm64
 
 ci-lint: lint python
 	Scripts/checks/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
 
-ci-tests: python build-tests reference-models jobs
+ci-arm64:
+	Scripts/checks/fail-on-skip.sh Scripts/checks/check-arm64.sh
+
+ci-tidy: build-tests
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
+
+ci-tests: python ci-tidy reference-models jobs
 	$(MAKE) test RELEASE=1
 
 # These run side by side. The first three mostly wait, and the one that measures time gets the CPU
 # first.
 ci-labs: python program jobs $(if $(FIXED_REFERENCE),build-tests)
-	$(MAKE) -j 4 ci-links ci-household ci-curated ci-arm64 ci-install \
+	$(MAKE) -j 4 ci-links ci-household ci-curated ci-install \
 		$(if $(FIXED_REFERENCE),ci-reference) ci-tools
 ci-links:
 	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
@@ -267,8 +276,6 @@ ci-household:
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-household.py $(BIN)/bored
 ci-curated:
 	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
-ci-arm64:
-	nice -n 15 Scripts/checks/fail-on-skip.sh Scripts/checks/check-arm64.sh
 ci-install:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored
