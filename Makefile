@@ -26,7 +26,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: reference-models test-reference test-package test-household kubernetes
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
-.PHONY: archives compare-builds ci-background ci-arm64 ci-tidy
+.PHONY: archives compare-builds timestamps ci-background ci-tidy
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -38,15 +38,20 @@ help:
 	@echo "make release  build the installer, archives, packages and wheels in .build/dist"
 	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
 	@echo "make ci       run everything that a change has to pass"
+	@echo "make format   format the Swift code"
+	@echo "make clean    delete what was compiled, but no download, package or key"
 	@echo "also          deps reference-models test-reference python install-services"
-	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
-	@echo "              test-release compare-builds docs containers kubernetes clean"
+	@echo "              uninstall test-package test-household bench fuzz lint tidy"
+	@echo "              test-release compare-builds docs containers kubernetes"
 
 deps:
 	@Scripts/setup/deps.sh
 
+timestamps:
+	@Scripts/setup/touch-restored.sh
+
 # The libraries that a release build links statically.
-archives: deps
+archives: deps timestamps
 	@Packaging/archives.sh "$(CURDIR)/.build/archives"
 
 build: archives
@@ -55,7 +60,7 @@ build: archives
 build-tests: archives
 	BORED_TESTS=all $(BUILD_RELEASE) --explicit-target-dependency-import-check error
 
-demo check test: $(if $(filter 1,$(RELEASE)),archives,deps)
+demo check test: timestamps $(if $(filter 1,$(RELEASE)),archives,deps)
 
 demo:
 	@$(BUILD) --product bored
@@ -63,15 +68,17 @@ demo:
 
 # Ends by saying what it left out. With CI=true, a test that lacks a tool or a file fails the run.
 test:
+	$(if $(findstring command,$(origin MODULE) $(origin TEST)), \
+		$(error To select tests, use make check MODULE=NAME [TEST=NAME]))
 	@BORED_TESTS=all $(BUILD)
 	Scripts/checks/run-tests.sh $(BUILT)
 
 # Builds only what one module's tests need. TEST selects tests by name, even slow ones.
 check:
-	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of:" \
+	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of those with tests:" \
 		$(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)); exit 64; }
 	@BORED_TESTS=$(MODULE) $(BUILD)
-	@$(if $(value TEST),BORED_SLOW_TESTS=1) Scripts/checks/run-tests.sh $(BUILT) \
+	@$(if $(value TEST),BORED_SLOW_TESTS=1 BORED_TEST_OUTPUT=1) Scripts/checks/run-tests.sh $(BUILT) \
 		$(if $(value TEST),--filter "$$TEST")
 
 # The tests that compare results with other implementations' for the models in BORED_REFERENCE.
@@ -115,10 +122,11 @@ endif
 install: program install-files
 
 # Checks that the destination is writable. Building never needs sudo.
-ALLOWED = @folder=$(ROOT); until [ -e "$$folder" ]; do folder=$$(dirname "$$folder"); done; \
+ALLOWED = $(if $(word 2,$(ROOT)/),$(error DESTDIR and PREFIX must not contain spaces)) \
+	@folder=$(ROOT); until [ -e "$$folder" ]; do folder=$$(dirname "$$folder"); done; \
 	[ -w "$$folder" ] && { [ ! -e $(ROOT)/bin ] || [ -w $(ROOT)/bin ]; } \
 		|| { echo "$(ROOT) is not yours to write. Type: sudo make \
-$(@:service-files=install-services) PREFIX=$(PREFIX)"; exit 1; }
+$(@:service-files=install-services) PREFIX=$(PREFIX)$(DESTDIR:%= DESTDIR=%)"; exit 1; }
 
 # The program generates its own man pages and completions. HOST_BORED stands in for one that was
 # cross-compiled.
@@ -131,6 +139,7 @@ install-files:
 	$(HOST_BORED) help --completions bash > $(word 1,$(COMPLETIONS))
 	$(HOST_BORED) help --completions zsh > $(word 2,$(COMPLETIONS))
 	$(HOST_BORED) help --completions fish > $(word 3,$(COMPLETIONS))
+	chmod 644 $(MANUAL)/bored.1 $(MANUAL)/bored-*.1 $(COMPLETIONS)
 
 # Copies files of Packaging to a directory, and adapts the paths in them to PREFIX.
 copy = umask 022; for file in $(1); do \
@@ -178,7 +187,7 @@ uninstall:
 package: program
 	Packaging/deb.sh $(BORED) $(PACKAGES)
 
-release:
+release: timestamps
 	Packaging/release/release.sh
 
 # Tries the files of `make release` in fresh systems, and the arm64 program under QEMU. Needs root.
@@ -285,6 +294,6 @@ ci-tools:
 ci-reference:
 	BORED_REFERENCE=$(FIXED_REFERENCE) nice $(MAKE) -o build-tests test-reference
 
+# `swift package clean` would empty .build, which also holds the key that signs releases.
 clean:
-	$(SWIFT) package clean
-	rm -rf .build/dev
+	rm -rf $(addprefix .build/,dev *-linux-gnu debug release *.yaml build.db portable/*/swift)

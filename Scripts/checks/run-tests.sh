@@ -7,7 +7,9 @@
 # So the tests run as several processes, scheduled by what they need. Those that only compute run
 # one module at a time. Beside them, each suite with real processes takes one of a few slots.
 set -euo pipefail
-tests=$(realpath "$1")/bored-tests
+# Under a second name, the program survives a `make check` that links another meanwhile.
+tests=$(realpath "$1")/bored-tests.$$
+ln -f "${tests%.*}" "$tests" 2> /dev/null || cp "${tests%.*}" "$tests"
 shift
 slot_count=${BORED_TEST_SLOTS:-$((2 * $(nproc)))}
 waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
@@ -22,7 +24,7 @@ limit=20m
 # That takes a third of the simulator's time.
 export SWT_SWIFT_ERROR_BACKTRACING_ENABLED=${SWT_SWIFT_ERROR_BACKTRACING_ENABLED:-0}
 work=$(mktemp -d)
-trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -r "$work"' EXIT
+trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -r "$work" "$tests"' EXIT
 
 # Runs the tests that the options select, and records the result under a name.
 run() {
@@ -32,11 +34,15 @@ run() {
     { time env --default-signal=INT,QUIT timeout --foreground --verbose "$limit" "$tests" \
         --quiet --event-stream-version 0 --event-stream-output-path "$work/$name.events" "$@" \
         > "$work/$name.log" 2>&1 < /dev/null || status=$?; } 2> "$work/$name.time"
-    if [ $status != 0 ] || ! grep -Eq '"test(Ended|Skipped)"' "$work/$name.events"; then
+    if [ "$name" = selection ] && ! grep -qs '"testID"' "$work/$name.events"; then
+        grep -v 'Test run\|^↳' "$work/$name.log" || true
+        echo "No test matches: $*. A filter is a case-sensitive regular expression."
+        exit 1
+    elif [ $status != 0 ] || ! grep -Eq '"test(Ended|Skipped)"' "$work/$name.events"; then
         echo "$name" >> "$work/failed"
         cat "$work/$name.log"
         echo "FAILED: $name, with exit code $status"
-    elif [ -n "${BORED_FIGURES:-}" ]; then
+    elif [ -n "${BORED_FIGURES:-}${BORED_TEST_OUTPUT:-}" ]; then
         cat "$work/$name.log"
     fi
 }
@@ -65,7 +71,7 @@ else
         grep -E "$waiting" "$work/names" | grep -Ev "$long") &
     wait
     echo "The slowest tests took, in seconds (elapsed, CPU):"
-    (cd "$work" && awk '{ printf "%8.1f %6.1f  %s\n", $1, $2 + $3, FILENAME }' ./*.time) \
+    (cd "$work" && awk 'NF == 3 { printf "%8.1f %6.1f  %s\n", $1, $2 + $3, FILENAME }' ./*.time) \
         | sed 's|\./\(.*\)\.time$|\1|' | sort -rn | sed -n "${BORED_FIGURES:+p;d;}1,5p"
 fi
 
@@ -78,6 +84,9 @@ fi
 count() { cat "$work"/*.events | grep "\"kind\":\"$1\"" | grep -c '"testID":"[^"]*\.swift:' || true; }
 if [ -e "$work/failed" ]; then
     echo "Tests failed in: $(sort "$work/failed" | paste -sd ' ')"
+elif [ "$(count testEnded)" = 0 ]; then
+    echo "No test ran. To run one module's slow tests too, add TEST=. to make check."
+    status=1
 else
     echo "$(count testEnded) passed, 0 failed"
 fi

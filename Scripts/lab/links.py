@@ -34,6 +34,10 @@ class Link:
     loss: float = 0
     queue: float = 0.25
 
+    def __post_init__(self) -> None:
+        if not 0 <= self.loss <= 1:
+            raise ValueError(f"loss is a fraction from 0 to 1, not {self.loss}")
+
 
 class Direction:
     """The uplink or downlink of a host: a drop-tail queue, a rate, a delay and random loss."""

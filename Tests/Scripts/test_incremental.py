@@ -60,11 +60,22 @@ class IncrementalBuildTests(unittest.TestCase):
         compiled = {path.name for path, time in times.items() if path.stat().st_mtime_ns != time}
         self.assertEqual(compiled, {"Inner.swift.o"})
 
+    def test_a_file_that_is_restored_with_its_old_time_is_compiled(self):
+        for fields, sizes in (("a = 0", "[8, 8, 8]"), ("a = 0, b = 0", "[16, 16, 16]")):
+            self.write("Base/Low/Inner", SOURCES["Base/Low/Inner"].replace("a = 0", fields))
+            os.utime(self.root / "Sources/Base/Low/Inner.swift", (1e9, 1e9))
+            self.assertEqual(self.last_line("make -s -o deps demo"), sizes)
+
     def test_a_plain_debug_build_follows_a_field(self):
         self.check_a_new_field("swift run bored")
 
     def test_the_release_build_follows_a_field(self):
         self.check_a_new_field("make -s -o archives demo RELEASE=1")
+        key = self.root / ".build/signing.key"
+        key.touch()
+        self.last_line("make clean")
+        self.assertTrue(key.exists())
+        self.assertEqual(list(self.root.rglob("*.o")), [])
 
 
 if __name__ == "__main__":

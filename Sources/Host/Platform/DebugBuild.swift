@@ -11,7 +11,7 @@ public enum DebugBuild {
 
     public static let warning =
         "This is a debug build of BoredMesh, which is several times slower. For real models, use "
-        + "a release build: make package, make build or swift build -c release."
+        + "a release build: make package or make build."
 
     /// Prints the warning to standard error, once per process. Does nothing in a release build.
     public static func warn() {
