@@ -26,7 +26,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: reference-models test-reference test-package test-household kubernetes
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
-.PHONY: archives compare-builds timestamps ci-background ci-tidy
+.PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -250,15 +250,19 @@ compare-builds: program
 	@$(BUILD_DEBUG) --product bored
 	Scripts/checks/compare-builds.sh .build/dev/debug/bored $(BORED)
 
-# The parts also run alone. Those that need no build get the CPU time that the build leaves over.
-# The others run in turn, because some of the labs measure time.
+# ci-lint, ci-arm64, ci-labs and ci-tests also run alone. Here they overlap, because the program's
+# build often leaves a core idle, and the labs mostly wait.
 ci: deps
-	$(MAKE) -j 2 ci-tidy ci-background
-	$(MAKE) -o ci-tidy ci-tests
-	$(MAKE) -o program -o build-tests ci-labs
-# Nothing here may have a timeout, because it can be starved for as long as the build takes.
-ci-background: python
-	nice -n 19 $(MAKE) ci-lint ci-arm64
+	$(MAKE) -j 2 program ci-idle-checks
+	$(MAKE) -o program ci-labs BESIDE_LABS=ci-idle-build
+	$(MAKE) ci-tests
+
+# What runs like this can be starved for minutes, so it must have no timeout.
+IDLE = nice -n 19 chrt --idle 0
+ci-idle-checks: python
+	$(IDLE) $(MAKE) ci-lint ci-arm64
+ci-idle-build:
+	$(IDLE) $(MAKE) build-tests
 
 ci-lint: lint python
 	Scripts/checks/check-python.sh
@@ -267,17 +271,17 @@ ci-lint: lint python
 ci-arm64:
 	Scripts/checks/fail-on-skip.sh Scripts/checks/check-arm64.sh
 
-ci-tidy: build-tests
-	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
-
-ci-tests: python ci-tidy reference-models jobs
+ci-tests: python build-tests reference-models jobs
+	$(MAKE) -j 2 ci-tidy $(if $(FIXED_REFERENCE),ci-reference)
 	$(MAKE) test RELEASE=1
+ci-tidy:
+	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
+ci-reference:
+	BORED_REFERENCE=$(FIXED_REFERENCE) $(MAKE) -o build-tests test-reference
 
-# These run side by side. The first three mostly wait, and the one that measures time gets the CPU
-# first.
-ci-labs: python program jobs $(if $(FIXED_REFERENCE),build-tests)
-	$(MAKE) -j 4 ci-links ci-household ci-curated ci-install \
-		$(if $(FIXED_REFERENCE),ci-reference) ci-tools
+# These run side by side, and the one that measures time gets the CPU first.
+ci-labs: python program jobs
+	$(MAKE) -j 5 $(BESIDE_LABS) ci-links ci-household ci-curated ci-install ci-tools
 ci-links:
 	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
 ci-household:
@@ -291,8 +295,6 @@ ci-install:
 ci-tools:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored
 	nice python3 -B Tests/Scripts/test_incremental.py
-ci-reference:
-	BORED_REFERENCE=$(FIXED_REFERENCE) nice $(MAKE) -o build-tests test-reference
 
 # `swift package clean` would empty .build, which also holds the key that signs releases.
 clean:
