@@ -108,6 +108,8 @@ import Testing
         let run = try TestProcess.shell(
             """
             yes '{"text":"\(ProcessMesh.passages(1)[0])"}' | head -n 400000 > "$1/many.jsonl"
+            # The first use imports the model, with as many buffers as its threads happen to fill.
+            "$0" prompt Hi --alone --max-tokens 1 --data "$1" > /dev/null
             ulimit -d 65536
             "$0" train boredling --examples "$1/many.jsonl" --dry-run --data "$1"
             """, [mesh.program, mesh.clientData])
