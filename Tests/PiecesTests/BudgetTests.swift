@@ -91,6 +91,18 @@ import Wire
         #expect(network.isComplete(other, at: 2))
     }
 
+    @Test func `a download waits for a disk that is behind, however long that takes`() {
+        let network = PieceNetwork(2)
+        network.offer(sample, by: 0)
+        network.act(1) { core, now, outgoing in core.setDiskBehind(true, at: now, into: &outgoing) }
+        network.fetch(sample, by: 1, from: [0], known: true)
+        network.run(for: .minutes(10))
+        #expect(network.order.isEmpty && network.failures(at: 1).isEmpty)
+        network.act(1) { $0.setDiskBehind(false, at: $1, into: &$2) }
+        network.settle()
+        #expect(network.isComplete(sample, at: 1))
+    }
+
     @Test func `while requests run, pieces take two slots and give two`() {
         let network = PieceNetwork(3)
         network.offer(sample, by: 0)

@@ -187,7 +187,7 @@ import Wire
         #expect(network.failures(at: 0) == [.overLimit])
     }
 
-    @Test func `the order of chunks follows from the seed`() {
+    @Test func `chunks are requested in the file's order`() {
         func order() -> [String] {
             let network = PieceNetwork(3)
             network.offer(sample, by: 0)
@@ -200,7 +200,7 @@ import Wire
         #expect(first == order())
         #expect(first.count == 9)
         let inOrder = first.compactMap { $0.split(separator: ":").last.flatMap { Int($0) } }
-        #expect(inOrder != Array(0..<9), "chunks are asked for in an order of chance")
+        #expect(inOrder == Array(0..<9))
     }
 }
 

@@ -99,6 +99,8 @@ void bored_thread_background(void) {
 
 void bored_memory_return(void) { malloc_trim(0); }
 
+void bored_start_writeback(int fd) { sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE); }
+
 int bored_reopen_direct(int fd) {
     char path[32];
     snprintf(path, sizeof path, "/proc/self/fd/%d", fd);

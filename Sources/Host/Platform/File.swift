@@ -1,3 +1,4 @@
+import CLinux
 package import Glibc
 
 /// An open file, which is closed with this value.
@@ -96,6 +97,9 @@ package struct File: ~Copyable, Sendable {
     package func resize(_ byteCount: Int) throws(SystemError) {
         guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
     }
+
+    /// Starts flushing the data written so far, so that `synchronize` has little to wait for.
+    package func startWriteback() { bored_start_writeback(number) }
 
     /// Flushes all data written to the file to disk (fsync).
     package func synchronize() throws(SystemError) {

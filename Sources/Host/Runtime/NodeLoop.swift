@@ -70,6 +70,7 @@ public struct NodeLoop: ~Copyable {
     /// socket, so that the next policy can still arrive.
     var fleetDailyByteLimit: UInt64?
     private var toldPieceBudget = Int.max
+    private var isDiskBehind = false
     /// The node's events that the event loop has yet to return to its caller.
     private var pendingEvents: [NodeEvent] = []
     /// Whether SIGTERM or SIGINT has arrived.
@@ -374,6 +375,7 @@ enum DiskAnswer: Sendable {
     case pieceStored(Digest, Int, isWhole: Bool)
     case vouchers(VoucherPage, for: NodeID)
     case inventory(Inventory)
+    case caughtUp
 }
 
 /// Performs a node's effects by starting jobs on the disk and compute threads.
@@ -417,6 +419,7 @@ extension NodeLoop {
             disk.submit { [store] in _ = try? store?.begin(piece, chunkDigests: digests) }
         case .storeChunk(let piece, let index, let bytes):
             disk.submit { [store] in _ = try? store?.store(bytes, chunk: index, of: piece) }
+            waitForDiskIfBehind()
         case .completePiece(let model, let index, let piece):
             let isMissing = DiskAnswer.pieceStored(model, index, isWhole: false)
             submit(disk, otherwise: .disk(isMissing)) { [store] answers in
@@ -440,6 +443,14 @@ extension NodeLoop {
             if case .manifestFound(let signed) = event { warnOfOrigin(of: signed) }
             pendingEvents.append(event)
         }
+    }
+
+    /// Suspends downloads before the disk thread's queue overflows, which would lose chunks.
+    private mutating func waitForDiskIfBehind() {
+        guard !isDiskBehind, disk.waitingCount >= RuntimeSettings.diskBacklogCount else { return }
+        isDiskBehind = true
+        boxedNode.value.setDiskBehind(true, at: SystemClock.now(), into: &outbox)
+        disk.require { [answers] in answers.post(.disk(.caughtUp)) }
     }
 
     /// Tells the user that a model's name now refers to a manifest that came from the mesh.
@@ -673,6 +684,9 @@ extension NodeLoop {
         case .storedModel(let query, let model, let pieces):
             let found = model.map { ($0.signed, pieces, $0.isKept) }
             boxedNode.value.answer(query, with: found, at: now, into: &outbox)
+        case .caughtUp:
+            isDiskBehind = false
+            boxedNode.value.setDiskBehind(false, at: now, into: &outbox)
         case .inventory(let inventory):
             boxedNode.value.setInventory(inventory, at: now, into: &outbox)
         case .manifestFound(let manifest):

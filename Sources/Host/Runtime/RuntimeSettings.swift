@@ -6,6 +6,9 @@ public enum RuntimeSettings {
     static let datagramBatchesPerTurn = 4
     /// A timer that is this late shows that the event loop was stalled by other work.
     static let stallTime = Interval.milliseconds(10)
+    /// The length of the disk thread's queue at which downloads wait for it. The rest is for the
+    /// chunks that were already requested, and for other jobs.
+    static let diskBacklogCount = Limits.computeJobCount / 2
     /// How long a node that is shutting down waits for its stages to migrate.
     static let leaveMigrationTime = Interval.seconds(3)
     /// How long a running forward pass may continue after the machine's owner returns.

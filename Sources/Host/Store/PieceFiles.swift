@@ -155,6 +155,8 @@ struct PartialPiece: ~Copyable, Sendable {
         try file.write(bytes, at: index * Limits.chunkByteCount)
         isPresent[index] = true
         missingCount -= 1
+        // Otherwise the link would idle while a whole layer is flushed at the end.
+        if missingCount.isMultiple(of: 32) { file.startWriteback() }
     }
 
     func synchronize() throws(SystemError) { try file.synchronize() }

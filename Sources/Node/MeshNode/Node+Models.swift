@@ -203,6 +203,14 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Suspends downloads while the driver has too many chunks left to write, or resumes them.
+    public mutating func setDiskBehind(
+        _ isBehind: Bool, at now: Instant, into outbox: inout Outbox
+    ) {
+        pieceCore.setDiskBehind(isBehind, at: now, into: &outgoing)
+        settle(at: now, into: &outbox)
+    }
+
     /// Gives the node a chunk of a model piece that the driver read from disk for a peer, or nil if
     /// reading failed. This completes a `readChunk` effect.
     public mutating func chunkRead(

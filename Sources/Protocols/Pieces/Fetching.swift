@@ -58,8 +58,8 @@ extension PieceCore {
             emit(.pieceComplete(root: piece.root))
             return
         }
-        // Use a random order, so that nodes downloading together do not queue for the same chunk.
-        pending.shuffle(using: &random)
+        // Chunks are taken from the end, and so in the file's order, which spares hard disks seeks.
+        pending.reverse()
         var fetch = Fetch(piece: piece, pending: pending, missingCount: pending.count)
         if let known = knownChunkDigests, piece.matches(chunkDigests: known) {
             fetch.digests = known
@@ -125,9 +125,10 @@ extension PieceCore {
         }
     }
 
-    /// Whether the concurrency limit and the data allowance permit one more download request for a
-    /// model chunk.
+    /// Whether the disk, the concurrency limit and the data allowance permit one more download
+    /// request for a model chunk.
     private var mayAsk: Bool {
+        guard !isDiskBehind else { return false }
         let limit = isYielding ? PieceSettings.yieldingRequestCount : Limits.pieceRequestCount
         return requests.count < limit && budget.hasRoom(beside: requests.count + reads.count)
     }

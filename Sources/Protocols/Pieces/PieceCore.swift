@@ -6,7 +6,6 @@ internal import Wire
 /// pieces chunk by chunk, using any peer that has them (see Protocol.md).
 public struct PieceCore: ~Copyable, MessageCore {
     let suite: CryptoSuite
-    var random: SeededRandom
     var manifests = OrderedTable<Digest, SignedManifest>()
     /// The digests of the model manifests that this node overheard from peers without requesting
     /// them, oldest first.
@@ -29,6 +28,7 @@ public struct PieceCore: ~Copyable, MessageCore {
     /// Set while this node runs inference requests. Model piece transfers are then throttled to
     /// keep the link free for activations.
     public var isYielding = false
+    var isDiskBehind = false
     var events = Ring<PieceEvent>(capacity: Limits.pieceEventCount)
     var nextRequest: UInt32
     var nextToken: UInt64 = 1
@@ -40,7 +40,7 @@ public struct PieceCore: ~Copyable, MessageCore {
 
     public init(suite: CryptoSuite, seed: UInt64) {
         self.suite = suite
-        random = SeededRandom(seed: seed)
+        var random = SeededRandom(seed: seed)
         nextRequest = UInt32(truncatingIfNeeded: random.next())
     }
 
@@ -82,6 +82,16 @@ public struct PieceCore: ~Copyable, MessageCore {
         byteCount: Int?, at now: Instant, into outgoing: inout MessageQueue
     ) {
         budget.remaining = byteCount
+        pump(at: now, into: &outgoing)
+    }
+
+    // MARK: backpressure
+
+    /// Stops requesting chunks while the driver has too many left to write, or resumes.
+    public mutating func setDiskBehind(
+        _ isBehind: Bool, at now: Instant, into outgoing: inout MessageQueue
+    ) {
+        isDiskBehind = isBehind
         pump(at: now, into: &outgoing)
     }
 

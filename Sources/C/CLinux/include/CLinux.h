@@ -154,6 +154,9 @@ void bored_event_count_advance(bored_event_count *count);
 void bored_event_count_wait(
     bored_event_count *count, uint32_t seen, int spins, uint64_t nanoseconds);
 
+// Starts writing a file's dirty pages to disk. A later fsync reports any error.
+void bored_start_writeback(int fd);
+
 // Opens an open file again for reads that bypass the page cache. Returns a descriptor or -errno.
 int bored_reopen_direct(int fd);
 
