@@ -42,6 +42,8 @@ final class PlacementNetwork: EventSimulation {
     private let delay: Interval
     /// Memory that each node lends.
     private let memories: [UInt64]
+    /// For the nodes that start from now on.
+    var settings = PlacementSettings()
     /// How long a load takes.
     var loadTime = (Interval.milliseconds(50), Interval.milliseconds(400))
 
@@ -94,7 +96,7 @@ final class PlacementNetwork: EventSimulation {
     func park(_ index: Int) {
         let house = houses[index]
         house.core = PlacementCore(
-            own: ids[index], settings: PlacementSettings(), seed: random.next(), at: now)
+            own: ids[index], settings: settings, seed: random.next(), at: now)
         house.isAlive = true
         house.core.setBudget(memoryByteCount: memories[index], layerLimit: nil)
         if let domain = house.domain { house.core.setDomain(domain) }
@@ -102,6 +104,10 @@ final class PlacementNetwork: EventSimulation {
             house.core.want(model, at: now)
             house.core.setOnDisk(
                 model.model, layers: (0..<model.layerCount).map { house.disk[number].contains($0) })
+            let others = houses.filter { $0 !== house && settings.isHome }
+            let stored = Set(others.flatMap { $0.disk[number] })
+            house.core.setStoredElsewhere(
+                model.model, layers: (0..<model.layerCount).map(stored.contains))
         }
         announce(index, slowest: .seconds(1))
         for other in houses.indices where other != index && houses[other].isAlive {

@@ -270,11 +270,12 @@ extension Node {
     }
 
     /// Tells the nodes that serve a request's model alongside others that it is waiting for layers,
-    /// so that they free memory for it.
+    /// so that they free memory for it. A household's nodes also stop waiting for an absent one.
     private mutating func askForMemory(_ missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard let layers = missing.first, let request = router.takeMemoryTurn(of: id, at: now)
         else { return }
-        for node in planner(for: request, at: now).sharingNodes() {
+        let isHome = settings.circle.isHome
+        for node in planner(for: request, at: now).sharingNodes(includesAll: isHome) {
             pipelines.client.askToHold(layers, of: request.model, by: node, into: &outgoing)
         }
     }

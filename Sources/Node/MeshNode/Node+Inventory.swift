@@ -14,6 +14,7 @@ extension Node {
     /// Restores what an earlier run knew of the circle's other nodes.
     public mutating func restore(_ saved: InventoryTable, at now: Instant) {
         stock.table = saved
+        updateStoredLayers()
         for inventory in saved.inventories {
             circle.recall(CircleMember(id: inventory.node, name: inventory.name), at: now)
         }
@@ -159,6 +160,7 @@ extension Node {
         }
         let old = before.first { $0.node == peer }
         if old?.copies != inventories.first?.copies || old?.name != inventories.first?.name {
+            updateStoredLayers()
             saveInventories()
         }
     }

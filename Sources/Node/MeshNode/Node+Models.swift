@@ -254,7 +254,9 @@ extension Node {
         case .serve(let manifest):
             if presence == .idle { placement.want(settings.wanted(manifest), at: now) }
             updatePins()
-        case .layersOnDisk(let model, let layers): placement.setOnDisk(model, layers: layers)
+        case .layersOnDisk(let model, let layers):
+            placement.setOnDisk(model, layers: layers)
+            updateStoredLayers()
         case .layersUnavailable(let model): placement.loadFailed(model: model, at: now)
         case .loadFinished(let model, let layers, let layerMicroseconds):
             if let layerMicroseconds {

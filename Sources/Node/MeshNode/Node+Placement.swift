@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 internal import Identity
 internal import Kademlia
@@ -38,6 +39,19 @@ extension Node {
         // Which pieces may be evicted depends on the neighbors that hold them.
         updateDiskRooms(at: now)
         placement.neighborsChanged(neighbors, at: now)
+    }
+
+    /// Tells layer placement which layers the household's other computers last had on disk.
+    mutating func updateStoredLayers() {
+        guard settings.circle.isHome else { return }
+        for holding in catalog.servedEntries.map(\.holding) {
+            let copies = stock.table.inventories.compactMap { $0.copy(of: holding.model) }
+                .filter { $0.layerCount == holding.layerCount }
+            let layers = (0..<holding.layerCount).map { layer in
+                copies.contains { $0.hasPiece[layer + 1] }
+            }
+            placement.setStoredElsewhere(holding.model, layers: layers)
+        }
     }
 
     /// Releases a model's layers, and lets placement start over.

@@ -107,7 +107,7 @@ public struct Node: ~Copyable, Core {
             puzzleBitCount: settings.puzzleBitCount, initialSequence: settings.firstSequence,
             seed: random.next())
         placement = PlacementCore(
-            own: keys.id, settings: settings.placement, seed: random.next(), at: now)
+            own: keys.id, settings: settings.completedPlacement, seed: random.next(), at: now)
         placement.setDomain(FailureDomain(of: record))
         placement.setBudget(
             memoryByteCount: settings.memoryByteCount, layerLimit: settings.layerLimit)

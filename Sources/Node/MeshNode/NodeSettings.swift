@@ -104,6 +104,12 @@ public struct NodeSettings: Sendable {
         ]
     }
 
+    var completedPlacement: PlacementSettings {
+        var completed = placement
+        completed.isHome = circle.isHome
+        return completed
+    }
+
     /// The memory that each of a model's layers takes on this node.
     public func layerByteCounts(of manifest: ModelManifest) -> [UInt64] {
         let sizes = manifest.layerPieces.map(\.byteCount)

@@ -23,16 +23,16 @@ extension PlacementCore {
         {
             let current = placements.values[index]
             let isCompeting = isCompeting(current)
-            var next = decide(current, coverage, fittingWindows(for: current), at: now)
+            var next = nextWindow(current, coverage, at: now)
             if next == nil, isCompeting, makeRoom(for: current, coverage, at: now) {
-                next = decide(current, coverage, fittingWindows(for: current), at: now)
+                next = nextWindow(current, coverage, at: now)
             }
             if let next {
                 choose(next, of: placement.model.model, coverage, at: now)
                 noteGaps(index, coverage, at: now)
             } else if placement.isUrged {
                 placements.update(at: index) { $0.isUrged = false }
-            } else if placement.ready == placement.chosen, !isCompeting {
+            } else if placement.ready == placement.chosen, !isCompeting, !staysPut(current) {
                 trade(for: placements.values[index], coverage, at: now)
             }
         }
@@ -58,9 +58,9 @@ extension PlacementCore {
             || now.since(gapSince) < settings.brokenTime || !lacksRoom(placement)
     }
 
-    /// The range of a model's layers that this node should hold next, or nil to keep its current
-    /// choice.
-    private func decide(
+    /// The window that serves a model's coverage and speed best, or nil if moving there is not
+    /// worthwhile.
+    func decide(
         _ placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange], at now: Instant
     ) -> LayerRange? {
         let choices = windows.filter { $0 != placement.failed }

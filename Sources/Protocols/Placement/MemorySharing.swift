@@ -8,7 +8,7 @@ extension PlacementCore {
     /// Records that a request is waiting for layers of a model, which may then replace other models
     /// in this node's memory. The requester must repeat this within `requestTime`.
     public mutating func noteRequest(for model: Digest, at now: Instant) {
-        guard placements.count > 1 else { return }
+        guard placements.count > 1 || settings.isHome else { return }
         // All nodes hear of a request at once, so random delays make them take turns.
         let dueAt = now + random.interval(.zero, settings.checkLowest)
         placements.update(model) { [settings] placement in
@@ -106,7 +106,7 @@ extension PlacementCore {
     }
 
     /// The idle neighbors that help to host a model.
-    private func servers(of model: WantedModel) -> [Neighbor] {
+    func servers(of model: WantedModel) -> [Neighbor] {
         neighbors.filter { $0.presence == .idle && $0.serves(model.model) }
     }
 

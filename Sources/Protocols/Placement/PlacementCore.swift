@@ -6,7 +6,8 @@ internal import Wire
 /// (after Petals, Borzunov 2023, section 3.2; see Protocol.md).
 ///
 /// `LayerChoice.swift` makes the choices, `LayerMove.swift` carries them out, and
-/// `MemorySharing.swift` divides the memory among models.
+/// `MemorySharing.swift` divides the memory among models. `StoredLayers.swift` has the exceptions
+/// for a household.
 public struct PlacementCore: ~Copyable {
     private let place = InMemory()
     public let id: NodeID
@@ -186,6 +187,7 @@ public struct PlacementCore: ~Copyable {
     public mutating func neighborsChanged(_ neighbors: [Neighbor], at now: Instant) {
         self.neighbors = neighbors.filter { $0.id != id }
         noteNeighborsUse(at: now)
+        noteServers(at: now)
         for index in placements.keys.indices {
             let placement = placements.values[index]
             guard placement.chosen != nil else { continue }
@@ -356,6 +358,9 @@ struct ModelPlacement: Sendable {
     /// possible.
     var failed: LayerRange?
     var isOnDisk: [Bool]
+    var isStoredElsewhere: [Bool]
+    /// In a household, the other nodes that serve the model, and when they last changed.
+    var servers = (ids: [NodeID](), since: Instant.origin)
     /// The disk space available for downloading a model's layers, or nil if there is no quota.
     var disk: DiskRoom?
     var farLayers: [Bool] = []
@@ -382,6 +387,7 @@ struct ModelPlacement: Sendable {
         self.model = model
         self.dueAt = dueAt
         isOnDisk = Array(repeating: false, count: model.layerCount)
+        isStoredElsewhere = isOnDisk
     }
 
     /// The memory that a model takes on this node: the larger of its loaded and its chosen layers.

@@ -47,6 +47,17 @@ public struct PlacementSettings: Sendable {
     public var retryTime = Interval.seconds(2)
     public var retryLimit = Interval.seconds(60)
 
+    // MARK: households
+
+    /// Whether the node is in one household's fleet, and so keeps to the layers on its disk for
+    /// models of at least the size that follows.
+    public var isHome = false
+    public var largeModelByteCount: UInt64 = 256 << 20
+    /// How long others leave a node that has just arrived to choose its layers.
+    public var arrivalTime = Interval.seconds(4)
+    /// How long a computer may be away before others download its layers, unless a request waits.
+    public var returnTime = Interval.minutes(10)
+
     // MARK: several models
 
     /// How long a model counts as requested after a client last reported that it lacks layers.

@@ -57,7 +57,7 @@ public struct PeerPermissions: Sendable {
             // An imported model may be the only copy. Outside a fleet, nobody can be revoked.
             let isAllowed = isHome || !hasPolicy && (isInFleet || !isImported)
             return mayAddModels && isAllowed ? nil : .forbidden
-        case .pause: return peer.isInCircle && isHome ? nil : .forbidden
+        case .pause: return peer.isInCircle && isHome && !isClient ? nil : .forbidden
         case .storePiece:
             guard mayAddModels else { return .forbidden }
             // A download takes little CPU time, so someone who uses the computer won't notice it.

@@ -190,6 +190,7 @@ extension Settings {
         if let curatedSwarm { return try addCatalog(of: curatedSwarm, to: &loop) }
         loop.node.circle.key = try circleKey()
         guard let membership = try membership() else { return }
+        loop.node.circle.isHome = isHome
         try checkingMembership { try membership.apply(to: &loop, for: bearer) }
         loop.openLedger = LedgerWriter.open
         loop.directory = try dataDirectory()

@@ -269,14 +269,16 @@ package struct ChainPlanner: Sendable {
 
     /// The idle nodes that serve a request's model alongside others, and so could free memory for
     /// it. Those that offer the most memory come first.
-    package func sharingNodes() -> [NodeID] {
+    ///
+    /// - Parameter includesAll: Whether to include those that serve no other model.
+    package func sharingNodes(includesAll: Bool = false) -> [NodeID] {
         let nodes = holders.idleStates.compactMap { state -> Neighbor? in
-            guard state.holdings.count > 1, let peer = links[state.id], let record = peer.record,
+            guard includesAll || state.holdings.count > 1, let peer = links[state.id], let record = peer.record,
                 record.computes(request.load.precision), peer.isInRegion
             else { return nil }
             return Neighbor(state, record)
         }
-        return nodes.filter { $0.servesOthers(beside: request.model) }
+        return nodes.filter { includesAll || $0.servesOthers(beside: request.model) }
             .sorted { ($1.memoryByteCount, $0.id) < ($0.memoryByteCount, $1.id) }
             .prefix(NodeSettings.memoryAskCount).map(\.id)
     }
