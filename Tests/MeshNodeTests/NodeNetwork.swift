@@ -68,8 +68,8 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
     /// Every datagram that was sent.
     private(set) var log: [Packet] = []
 
-    init(hiddenSize: Int = 4) {
-        model = Self.model(hiddenSize: hiddenSize)
+    init(hiddenSize: Int = 4, pieceByteCount: UInt64 = 4_096) {
+        model = Self.model(hiddenSize: hiddenSize, pieceByteCount: pieceByteCount)
         super.init(seed: 1, start: .origin + .seconds(100))
         filter = { [unowned self] packet in
             log.append(packet)
@@ -79,10 +79,10 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
 
     let model: SignedManifest
 
-    private static func model(hiddenSize: Int) -> SignedManifest {
+    private static func model(hiddenSize: Int, pieceByteCount: UInt64) -> SignedManifest {
         let pieces = (0...NodeNetwork.layerCount).map { index in
             PieceEntry(
-                byteCount: 4_096,
+                byteCount: pieceByteCount,
                 root: PieceEntry.root(of: [Digest.of([UInt8(index)], for: .chunk)]))
         }
         let manifest = ModelManifest(

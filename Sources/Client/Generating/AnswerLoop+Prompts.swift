@@ -137,6 +137,7 @@ extension AnswerLoop {
                 let added = try RunningAnswer(
                     model, prompt, timeout: settings.session.timeout)
                 added.generation.allowedPeers = residence?.allowedPeers
+                added.generation.localNode = residence?.localNode
                 added.generation.preferredChain = recentChains.take(
                     of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                 added.generation.customer = request.customer

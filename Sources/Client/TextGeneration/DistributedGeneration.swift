@@ -85,6 +85,8 @@ public final class DistributedGeneration {
     private let localLayers: LocalLayers
     /// The only peers that may run layers of the response, or nil for any. Set before `begin`.
     public var allowedPeers: [NodeID]?
+    /// The node that runs on this computer, if any. Set before `begin`.
+    public var localNode: NodeID?
     /// The chain that may have the start of the prompt in its prefix cache. Set before `begin`.
     public var preferredChain: [StageAssignment] = []
     /// The customer that a response is billed to, and whose prefix cache it uses. Set before
@@ -203,7 +205,7 @@ public final class DistributedGeneration {
             precision: precision, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
         (load.customer, load.preferredChain) = (customer, preferredChain)
-        load.imageValueCount = imageValueCount
+        (load.imageValueCount, load.localNode) = (imageValueCount, localNode)
         restartPrivateSequence(on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }

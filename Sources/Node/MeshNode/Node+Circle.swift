@@ -202,9 +202,4 @@ extension Node {
         pieceCore.findManifest(.name(name), from: peers, at: now, into: &outgoing)
     }
 
-    private func canLoadAllLayers(of model: Digest) -> Bool {
-        guard let entry = catalog[model] else { return false }
-        return entry.window(around: 0, byteLimit: settings.memoryByteCount)?.count
-            == entry.manifest.manifest.layerCount
     }
-}

@@ -5,6 +5,7 @@ public import Groups
 internal import Identity
 internal import Pieces
 internal import Pipelines
+internal import Placement
 internal import Policies
 public import Primitives
 internal import Sessions
@@ -206,6 +207,9 @@ extension Node {
         guard limit >= Share.whole / 32 else { return .withheld(.lacksMemory) }
         let missing = wanted.pieces.filter { catalog[model]?.pieces[$0] != .complete }
         guard !missing.isEmpty else { return .given(shareLimit: limit, address: address) }
+        guard limit >= Share.whole / GroupSettings.downloadShareDivisor else {
+            return .withheld(.lacksMemory)
+        }
         guard mayFetch, catalog.hasRoom(for: missing.map { manifest.pieces[$0] })
         else { return .withheld(.lacksWeights) }
         prepareDownload(of: model, for: leader, at: now)
@@ -256,14 +260,16 @@ extension Node {
     {
         let loaded = catalog[stored]?.loaded?.pieceIndices ?? []
         guard !wanted.pieces.allSatisfy(loaded.contains) else { return Share.whole }
-        var used = catalog.entries.reduce(0) { $0 + $1.loadedByteCount }
+        // Layers that are still on their way have taken their memory too.
+        var used = max(
+            catalog.entries.reduce(0) { $0 + $1.loadedByteCount }, placement.byteCountTaken())
         for (_, weights, limit) in groups.helped where weights.model != wanted.model {
             let pieces = pieceCore.manifest(weights.model)?.manifest.pieces[weights.pieces] ?? []
             used += pieces.reduce(0) { $0 + $1.byteCount } / UInt64(Share.whole) * UInt64(limit)
         }
         let needed = (0...manifest.layerCount).filter { !loaded.contains($0) }
             .reduce(0) { $0 + manifest.pieces[$1].byteCount }
-        let spare = settings.memoryByteCount - min(settings.memoryByteCount, used)
+        let spare = duties.memoryByteCount - min(duties.memoryByteCount, used)
         return Int(min(1, Double(spare) / Double(needed)) * Double(Share.whole))
     }
 }

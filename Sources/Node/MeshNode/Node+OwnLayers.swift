@@ -1,4 +1,6 @@
+internal import Gossip
 internal import Pipelines
+internal import Placement
 public import Primitives
 internal import Wire
 
@@ -22,13 +24,63 @@ extension Node {
         guard let request = router[id], settings.runsOwnLayers || request.isLocal else {
             return false
         }
-        if router.takeOwnLayersTurn(of: id, at: now), let layer = missing.first?.lower {
+        if router.takeOwnLayersTurn(of: id, at: now), let first = missing.first,
+            let last = missing.last,
+            let (layer, byteCount) = room(for: LayerRange(first.lower, last.upper), of: request)
+        {
             let events = catalog.loadOwnLayers(
-                around: layer, of: request.model,
-                memoryByteCount: request.isLocal ? .max : settings.memoryByteCount)
+                around: layer, of: request.model, memoryByteCount: byteCount)
             apply(events, at: now)
         }
         return catalog[request.model]?.isLoading == true
+    }
+
+    func canLoadAllLayers(of model: Digest) -> Bool {
+        guard let entry = catalog[model] else { return false }
+        return entry.window(around: 0, byteLimit: settings.memoryByteCount)?.count
+            == entry.manifest.manifest.layerCount
+    }
+
+    /// Where a client starts loading layers for a request, and how many bytes of them. Beside a
+    /// node, it takes a part of a model only if that completes the chain and the computer has room
+    /// for both. The layers that both map count once.
+    private func room(for missing: LayerRange, of request: RoutedRequest)
+        -> (layer: Int, byteCount: UInt64)?
+    {
+        guard !request.isLocal else { return (missing.lower, .max) }
+        guard let node = request.load.localNode, !canLoadAllLayers(of: request.model),
+            let entry = catalog[request.model]
+        else { return (missing.lower, settings.memoryByteCount) }
+        let loaded = entry.loaded ?? missing
+        let layers = LayerRange(min(loaded.lower, missing.lower), max(loaded.upper, missing.upper))
+        let state = gossip.known[node]?.signed.state
+        let held = state?.holding(of: request.model)?.layers
+        let planned = state?.pending.first { $0.model == request.model }?.layers
+        let used = UInt64(state?.memoryUsedMebibytes ?? 0) << 20
+        let added = entry.byteCount(of: [held, planned, layers]) - entry.byteCount(of: [held])
+        guard entry.isComplete(layers), used + added <= settings.ownLayersByteCount else {
+            return nil
+        }
+        return (layers.lower, entry.byteCount(of: [layers]))
+    }
+
+    /// Unloads the layers with which a client has stood in for nodes that now hold the whole model.
+    /// A model that runs well on this computer alone stays.
+    mutating func endStandingIn(at now: Instant) {
+        guard settings.runsOwnLayers else { return }
+        for entry in catalog.entries where entry.loaded != nil {
+            let own = entry.holding
+            guard
+                own.layers.count < own.layerCount
+                    || entry.loadedByteCount > settings.ownLayersByteCount,
+                !router.ids.contains(where: { router[$0]?.model == own.model })
+            else { continue }
+            let peers = holders(of: own.model, at: now).candidates.filter {
+                gossip.known[$0.id] != nil
+            }
+            guard peers.covers([LayerRange(0, own.layerCount)]) else { continue }
+            giveBackOwnLayers(of: own.model, at: now)
+        }
     }
 
     /// A node state that lists the layers of a model that a client has loaded for itself. A client

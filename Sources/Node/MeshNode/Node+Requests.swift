@@ -30,6 +30,7 @@ extension Node {
         load: RequestLoad = RequestLoad(), patience: Interval,
         isLocal: Bool = false, allowed: [NodeID]? = nil, at now: Instant, into outbox: inout Outbox
     ) -> RequestID {
+        if !isLocal { endStandingIn(at: now) }
         let id = pipelines.client.newRequest()
         if router.isFull {
             emit(event: .requestFailed(id, .tooMany))

@@ -51,6 +51,7 @@ extension Node {
             apply(deposits.expire(at: now), at: now)
             tendPolicyModels(at: now)
             restorePins(at: now)
+            endStandingIn(at: now)
             tendCuratedEnds(at: now)
             reviewInventories(at: now)
             adoptAgreedAddress(at: now)

@@ -104,6 +104,10 @@ public struct NodeSettings: Sendable {
         ]
     }
 
+    /// The size of the layers that a client's computer runs well. Layers that nearly fill its
+    /// memory are read from disk for every token.
+    public var ownLayersByteCount: UInt64 { memoryByteCount / 4 * 3 }
+
     var completedPlacement: PlacementSettings {
         var completed = placement
         completed.isHome = circle.isHome

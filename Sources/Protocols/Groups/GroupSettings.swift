@@ -20,6 +20,9 @@ public enum GroupSettings {
     public static let pieceByteMinimum: UInt64 = 8 << 20
     static let exchangeByteMinimum = 256 << 10
 
+    /// A helper downloads all of a leader's weights, so it does so only if it has the memory for
+    /// 1/n of them, where n is this value.
+    public static let downloadShareDivisor = 8
     /// How often a leader that has work looks for helpers, and repeats a question that was
     /// declined or not answered.
     static let reviewInterval = Interval.seconds(2)

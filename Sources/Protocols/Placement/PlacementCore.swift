@@ -37,8 +37,8 @@ public struct PlacementCore: ~Copyable {
         placements[model]?.byteCount(of: layers)
     }
 
-    /// The memory that the layers of all models but one take on this node.
-    public func byteCountTaken(besides model: Digest) -> UInt64 {
+    /// The memory that the layers of all models, or of all but one, take on this node.
+    public func byteCountTaken(besides model: Digest? = nil) -> UInt64 {
         zip(placements.keys, placements.values).reduce(0) {
             $0 + ($1.0 == model ? 0 : $1.1.takenByteCount)
         }

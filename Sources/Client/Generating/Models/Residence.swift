@@ -19,9 +19,8 @@ struct Residence: Sendable {
         pieces = settings.store.statuses(of: model)
         localNode = settings.findNode()?.id
         let byteCount = model.layerPieces.reduce(0) { $0 + $1.byteCount }
-        // Layers that nearly fill the memory would be read from disk for every token.
         let canRunHere =
-            settings.loop.node.runsOwnLayers && byteCount <= MachineMemory.byteCount / 4 * 3
+            settings.loop.node.runsOwnLayers && byteCount <= settings.loop.node.ownLayersByteCount
             && pieces[1...model.layerCount].allSatisfy { $0 == .complete }
         audience = settings.audience(of: .prompt(canRunHere: canRunHere))
     }

@@ -70,6 +70,13 @@ struct ModelEntry: Sendable {
         loaded?.pieceIndices.reduce(0) { $0 + piece($1).byteCount } ?? 0
     }
 
+    /// The size of the layers that are in any of some ranges.
+    func byteCount(of ranges: [LayerRange?]) -> UInt64 {
+        (0..<manifest.manifest.layerCount)
+            .filter { layer in ranges.contains { $0?.contains(layer) == true } }
+            .reduce(0) { $0 + piece($1 + 1).byteCount }
+    }
+
     /// The bytes of a model's pieces that count toward the disk quota for downloads. A piece counts
     /// in full as soon as its download begins.
     var downloadedByteCount: UInt64 {

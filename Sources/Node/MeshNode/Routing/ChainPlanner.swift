@@ -273,7 +273,8 @@ package struct ChainPlanner: Sendable {
     /// - Parameter includesAll: Whether to include those that serve no other model.
     package func sharingNodes(includesAll: Bool = false) -> [NodeID] {
         let nodes = holders.idleStates.compactMap { state -> Neighbor? in
-            guard includesAll || state.holdings.count > 1, let peer = links[state.id], let record = peer.record,
+            guard includesAll || state.holdings.count > 1, let peer = links[state.id],
+                let record = peer.record,
                 record.computes(request.load.precision), peer.isInRegion
             else { return nil }
             return Neighbor(state, record)
@@ -288,7 +289,7 @@ package struct ChainPlanner: Sendable {
 
 extension [ChainCandidate] {
     /// Whether each of the given layers is held by at least one of these candidate nodes.
-    fileprivate func covers(_ layers: [LayerRange]) -> Bool {
+    func covers(_ layers: [LayerRange]) -> Bool {
         layers.flatMap(\.range).allSatisfy { layer in
             contains { $0.holding.layers.contains(layer) }
         }

@@ -14,6 +14,8 @@ public struct RequestLoad: Hashable, Sendable {
     public var imageValueCount = 0
     /// The stages that may have the start of the prompt in their prefix caches.
     public var preferredChain: [StageAssignment] = []
+    /// The node on the client's computer, whose layers take the same memory as the client's.
+    public var localNode: NodeID?
 
     public init(
         precision: Precision = .full, promptTokenCount: Int = 0, responseTokenCount: Int = 1
