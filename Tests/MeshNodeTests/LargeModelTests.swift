@@ -72,4 +72,46 @@ import Wire
         #expect(Set(client.opened[second]?.map(\.node) ?? []) == [desk.id, attic.id])
         #expect(client.unloaded == [network.digest])
     }
+
+    /// Opens a request on both computers, lets something happen to the second, and sends a step.
+    private func step(isHome: Bool = true, after change: (_ attic: Peer) -> Void)
+        -> (client: Peer, desk: Peer)
+    {
+        let desk = node(1)
+        let attic = node(2, meeting: desk)
+        network.run(for: .seconds(10))
+        let client = client(on: desk, isHome: isHome)
+        let request = open(client, on: desk)
+        change(attic)
+        network.with(client) {
+            _ = $0.step(
+                request, position: 0, rowCount: 1, resultCount: 1, rows: rows, at: network.now,
+                into: &$1)
+        }
+        return (client, desk)
+    }
+
+    @Test(.slow, arguments: [true, false]) func `outlasts a reboot`(isOrderly: Bool) {
+        let (client, desk) = step { attic in
+            if isOrderly { network.with(attic) { $0.leave(at: network.now, into: &$1) } }
+            network.remove(attic)
+        }
+        network.run(for: .minutes(9))
+        #expect(client.failed.isEmpty && client.waiting.count == 1)
+        _ = node(2, meeting: desk, boot: 2)
+        network.run(for: .seconds(10))
+        #expect(client.done.map(\.rows) == [NodeNetwork.run(LayerRange(0, 4), rows)])
+    }
+
+    @Test(.slow, arguments: [(true, 11), (false, 1)])
+    func `gives up on a computer that stays off`(isHome: Bool, minutes: Int) {
+        let (client, _) = step(isHome: isHome, after: network.remove)
+        #expect(network.run(for: .minutes(minutes)) { !client.failed.isEmpty })
+    }
+
+    @Test(.slow) func `waits for a step of five minutes`() {
+        let (client, _) = step { $0.computeTime = .minutes(5) }
+        network.run(for: .seconds(305))
+        #expect(client.done.count == 1 && network.nodes.map(\.computeCount) == [1, 1, 0])
+    }
 }

@@ -34,6 +34,7 @@ final class Peer: NetworkNode<PeerAddress> {
     /// How far its clock is ahead of the others'.
     fileprivate var clockLead = Interval.zero
     var computeCount = 0
+    var computeTime = Interval.zero
     /// The step whose result it falsifies.
     var falseStepIndex: Int?
     var evidence: [Evidence] = []
@@ -183,8 +184,7 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
                 output = Array(output.suffix(4 * offer.hiddenSize * step.resultCount))
             }
             if step.index == peer.falseStepIndex { output[0] ^= 1 }
-            peer.node.finish(
-                .computed(step, output: output, microseconds: 10), at: now, into: &outbox)
+            finish(.computed(step, output: output, microseconds: 10), at: peer)
         case .storeManifest(let manifest):
             peer.stored.append(manifest)
             peer.node.manifestStored(
@@ -204,6 +204,16 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
         case .event(.keepSeeds(let records)): peer.seeds = records
         case .event(.note(let note)): peer.notes.append(note)
         default: break
+        }
+    }
+
+    private func finish(_ result: StageResult, at peer: Peer) {
+        if peer.computeTime == .zero {
+            peer.node.finish(result, at: now + peer.clockLead, into: &outbox)
+        } else {
+            schedule(after: peer.computeTime) { [unowned self] in
+                _ = with(peer) { $0.finish(result, at: self.now + peer.clockLead, into: &$1) }
+            }
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 internal import Identity
 internal import Kademlia
@@ -53,6 +54,8 @@ extension Node {
                 hiddenSize: manifest.hiddenSize, imageValueCount: request.load.imageValueCount,
                 positionLimit: request.positionLimit,
                 precision: request.load.precision, isLocal: request.isLocal,
+                layerPatience: settings.circle.isHome
+                    ? manifest.layerTime(at: NodeSettings.slowDiskRate) : .zero,
                 customer: request.load.customer, at: now, into: &outgoing)
         case .missing(let missing):
             guard let twin = servedTwin(of: manifest, for: request, at: now) else {
@@ -175,6 +178,11 @@ extension Node {
         var stall = RequestRouter.Stall()
         stall.isLoadingHere = loadOwnLayers(missing, for: id, at: now)
         stall.isCircleLoading = isCircleLoading(missing, of: request.model)
+        if stall.isCircleLoading, let manifest = pieceCore.manifest(request.model)?.manifest {
+            stall.copyTime =
+                manifest.layerTime(at: NodeSettings.assumedUplinkRate) * manifest.layerCount
+        }
+        stall.isMemberAway = pipelines.client.chain(of: id).contains { isAway($0.node, at: now) }
         stall.hasOpened = pipelines.client.hasOpened(id)
         stall.hasSilentStages = !pipelines.client.silentStages(of: id).isEmpty
         stall.areHoldersBusy =
@@ -278,5 +286,13 @@ extension Node {
         for node in planner(for: request, at: now).sharingNodes(includesAll: isHome) {
             pipelines.client.askToHold(layers, of: request.model, by: node, into: &outgoing)
         }
+    }
+}
+
+extension ModelManifest {
+    /// How long the largest layer takes at a rate in bytes per second, but at most a day.
+    fileprivate func layerTime(at rate: Int) -> Interval {
+        let byteCount = layerPieces.map(\.byteCount).max() ?? 0
+        return .seconds(min(86_400, Int(clamping: byteCount) / rate))
     }
 }

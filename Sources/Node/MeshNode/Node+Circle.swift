@@ -130,6 +130,14 @@ extension Node {
             && circle.member(state.id)?.servesDuring.contains(state.presence) == true
     }
 
+    /// Whether one of a household's computers is off, silent or not serving.
+    func isAway(_ node: NodeID, at now: Instant) -> Bool {
+        guard settings.circle.isHome, node != id else { return false }
+        guard let signed = gossip.known[node]?.signed else { return true }
+        return signed.state.presence != .idle && !isServingCircle(signed.state)
+            || isSuspected(signed.record, at: now)
+    }
+
     // MARK: requests
 
     /// Whether the loaded layers of pinned models leave too little memory for another model.
@@ -202,4 +210,4 @@ extension Node {
         pieceCore.findManifest(.name(name), from: peers, at: now, into: &outgoing)
     }
 
-    }
+}

@@ -72,8 +72,14 @@ extension NodeSettings {
     static let stageSilenceTime = Interval.seconds(2)
     /// How long a request waits for the circle nodes that should suffice, before it asks them all.
     static let circleEscalationTime = Interval.seconds(8)
-    /// The longest that a request waits while its circle is downloading layers.
+    /// The longest that a request waits while its circle is downloading layers, plus the time to
+    /// send the model at `assumedUplinkRate`.
     static let circleLoadingTime = Interval.hours(1)
+    /// How long a running request waits for a household's computer that nobody can replace.
+    static let rebootTime = Interval.minutes(10)
+    /// A household's stage is not stuck before it could have read its weights at this rate, in
+    /// bytes per second, which is that of a busy hard disk.
+    static let slowDiskRate = 20_000_000
     static let wantedLayersHolderCount = 16
     static let suspicionAnswerTime = Interval.milliseconds(60)
     /// Liveness probes of spare nodes when a step is overdue: how many per stage and in total, the

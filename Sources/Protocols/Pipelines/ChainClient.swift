@@ -510,6 +510,8 @@ struct ClientRequest: Sendable {
     /// Whether the entry itself must run all layers of the request, so that no other node could
     /// replace a slow stage.
     var isLocal = false
+    /// The extra time for each of its layers before a stage that answers queries counts as stuck.
+    var layerPatience = Interval.zero
     /// The number of the stage to which the entry currently sends a request's steps.
     var toldFirst: Int?
     /// The number of the first stage in which the entry is caching token embeddings, so that it

@@ -16,10 +16,12 @@ extension ChainClient {
     ///   - positionLimit: The maximum number of token positions in the request.
     ///   - imageValueCount: The floats that each token carries after the model's `hiddenSize`, to
     ///     tell layers about images.
+    ///   - layerPatience: The extra time for each of its layers before a stage counts as stuck.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
         imageValueCount: Int = 0, positionLimit: Int, precision: Precision = .full,
-        isLocal: Bool = false, customer: CustomerID = .owner, at now: Instant,
+        isLocal: Bool = false, layerPatience: Interval = .zero, customer: CustomerID = .owner,
+        at now: Instant,
         into outgoing: inout MessageQueue
     ) {
         precondition(!chain.isEmpty && chain.count <= Limits.chainStageCount)
@@ -32,7 +34,7 @@ extension ChainClient {
             unpacker: RowUnpacker(grantedByteCount: nil, hasImageValues: imageValueCount > 0),
             askAt: now,
             idleDeadline: now + PipelineSettings.requestIdleTimeout)
-        request.isLocal = isLocal
+        (request.isLocal, request.layerPatience) = (isLocal, layerPatience)
         request.customer = customer
         assign(0..<0, of: &request, with: chain, at: now, into: &outgoing)
         request.toldFirst = request.stages[0].seat

@@ -345,10 +345,11 @@ extension ClientRequest {
     /// long.
     func stuckPlaces(at now: Instant) -> [Int] {
         guard !isLocal else { return [] }
+        func extra(_ place: Int) -> Interval { layerPatience * stages[place].layers.count }
         var stuck = stages.indices.filter { place in
             let stage = stages[place]
             guard stage.standing != .offered else {
-                return stage.offeredAt + PipelineSettings.openTimeout <= now
+                return stage.offeredAt + PipelineSettings.openTimeout + extra(place) <= now
             }
             return stage.askedAt.map { $0 + PipelineSettings.stuckTimeout <= now } ?? false
         }
@@ -357,7 +358,8 @@ extension ClientRequest {
             stage.isServing && stage.progress.nextStepIndex <= oldest.index
         }
         if let place, !stuck.contains(place),
-            max(stages[place].progressAt, oldest.sentAt) + PipelineSettings.stuckTimeout <= now
+            max(stages[place].progressAt, oldest.sentAt) + PipelineSettings.stuckTimeout
+                + extra(place) <= now
         {
             stuck.append(place)
         }

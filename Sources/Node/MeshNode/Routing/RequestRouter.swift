@@ -22,6 +22,10 @@ package struct RequestRouter: Sendable {
         /// Whether nodes of this node's circle are downloading or loading the layers that a request
         /// lacks.
         package var isCircleLoading = false
+        /// How long the model would take to cross a slow link.
+        package var copyTime = Interval.zero
+        /// Whether one of the request's stages is on a household's computer that is off or paused.
+        package var isMemberAway = false
 
         package init() {}
     }
@@ -160,7 +164,12 @@ package struct RequestRouter: Sendable {
         }
         // An owner who has set a timeout gets no extension, as in an outage.
         if stall.isCircleLoading, outagePatience > .zero {
-            let limit = (request.circleAskedAt ?? now) + NodeSettings.circleLoadingTime
+            let limit =
+                (request.circleAskedAt ?? now) + NodeSettings.circleLoadingTime + stall.copyTime
+            request.patienceEnd = max(request.patienceEnd, min(now + request.patience, limit))
+        }
+        if stall.isMemberAway, stall.hasOpened, outagePatience > .zero {
+            let limit = request.disturbedAt + NodeSettings.rebootTime
             request.patienceEnd = max(request.patienceEnd, min(now + request.patience, limit))
         }
         guard request.patienceEnd > now || stall.isLoadingHere else { return [.giveUp] }

@@ -37,6 +37,7 @@ package struct RoutedRequest: Sendable {
     var outage = Outage()
     /// Whether any stage of a request was lost or refused to join since the last completed step.
     var isDisturbed = false
+    var disturbedAt = Instant.origin
     /// When nodes first refused a request for lack of capacity. `turnCount` counts the retries
     /// since.
     var lineSince: Instant?
@@ -141,6 +142,7 @@ package struct RoutedRequest: Sendable {
     ) {
         // Patience begins with the first loss after a step that came back.
         if !isDisturbed, hasOpened { patienceEnd = now + patience }
+        if !isDisturbed { disturbedAt = now }
         isDisturbed = true
         needsStages = true
         nextSearch = now
