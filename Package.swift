@@ -229,7 +229,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Trust",
                 "Circle", "Tasks", "MeshNode", "Mailboxes", "Platform", "Networking", "Store",
-                "Runtime",
+                "Runtime", "Presence",
             ]),
         module(
             "Client/TextGeneration",

@@ -82,4 +82,16 @@ import Wire
         #expect(states == ["not loaded"])
         #expect(fleet.progress(of: big.model) == "laptop 25% of 4.0 MiB")
     }
+
+    @Test mutating func `a copy's time left follows its rate, and stands still with it`() {
+        var (part, forecast, lines) = (big, CopyForecast(), [String?]())
+        for (second, mebibytes) in [(0, 1), (10, 2), (60, 2)] {
+            (part.fetchedByteCount, part.wantedByteCount) = (UInt64(mebibytes) << 20, 4 << 20)
+            fleet.members[1].inventory.copies = [part]
+            let now = Instant.origin + .seconds(second)
+            lines.append(forecast.progress(of: big.model, in: fleet, at: now))
+        }
+        let half = "laptop 50% of 4.0 MiB, 20 s left"
+        #expect(lines == ["laptop 25% of 4.0 MiB", half, half])
+    }
 }

@@ -47,7 +47,8 @@ extension AnswerLoop {
                 fleetWatch.waiting[id] = nil
                 continue
             }
-            guard let progress = fleet.progress(of: model.digest) else { continue }
+            guard let progress = request.copyForecast.progress(of: model.digest, in: fleet, at: now)
+            else { continue }
             let line = "copying \(model.traits.name): \(progress)"
             let gap = fleet.missingSource(of: model)
             let notice = gap.map { "\(line); \($0.reason)" } ?? line

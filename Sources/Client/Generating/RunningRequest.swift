@@ -1,6 +1,7 @@
 import Chats
 import Images
 import MeshNode
+import MeshSession
 import Pipelines
 import Primitives
 import TextGeneration
@@ -31,6 +32,7 @@ final class RunningRequest: @unchecked Sendable {
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.
     var localNode: NodeID?
+    var copyForecast = CopyForecast()
     /// A request's prompts while their images are being encoded, and the positions of each image's
     /// tokens, which are the same in all of them.
     var unencoded: (prompts: [TokenPrompt], positions: [[Int]], residence: Residence?)?

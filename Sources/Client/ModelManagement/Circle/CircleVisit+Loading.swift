@@ -47,6 +47,7 @@ extension CircleVisit {
             node.openRequest(
                 model: model.digest, positionLimit: 1, patience: timeout, at: now, into: &outbox)
         }
+        var forecast = CopyForecast()
         while true {
             for event in try turn() {
                 switch event {
@@ -70,7 +71,7 @@ extension CircleVisit {
             }
             progress(
                 line.map { model.layerCount - $0.missing.count } ?? 0,
-                fleet.progress(of: model.digest))
+                forecast.progress(of: model.digest, in: fleet, at: SystemClock.now()))
         }
     }
 
