@@ -27,6 +27,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
 .PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
+.PHONY: test-large-model ci-large-model
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -42,7 +43,7 @@ help:
 	@echo "make clean    delete what was compiled, but no download, package or key"
 	@echo "also          deps reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint tidy"
-	@echo "              test-release compare-builds docs containers kubernetes"
+	@echo "              test-large-model test-release compare-builds docs containers kubernetes"
 
 deps:
 	@Scripts/setup/deps.sh
@@ -217,6 +218,9 @@ test-package: program
 test-household: build
 	Scripts/integration/test-household.py $(BIN)/bored
 
+test-large-model: program
+	Scripts/integration/test-large-model.py $(BORED) full
+
 bench: build
 	$(BIN)/bored-bench
 
@@ -281,7 +285,8 @@ ci-reference:
 
 # These run side by side, and the one that measures time gets the CPU first.
 ci-labs: python program jobs
-	$(MAKE) -j 5 $(BESIDE_LABS) ci-links ci-household ci-curated ci-install ci-tools
+	$(MAKE) -j 5 $(BESIDE_LABS) ci-links ci-household ci-curated ci-install ci-large-model \
+		ci-tools
 ci-links:
 	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
 ci-household:
@@ -289,6 +294,8 @@ ci-household:
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-household.py $(BIN)/bored
 ci-curated:
 	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
+ci-large-model:
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-large-model.py $(BIN)/bored
 ci-install:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored

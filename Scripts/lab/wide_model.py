@@ -59,15 +59,18 @@ def write(path: Path, layer_count: int, inner_size: int) -> None:
             shapes |= {f"blk.{layer}.{name}": shape for name in names.split()}
     fields = metadata(layer_count, inner_size)
     header = b"GGUF" + struct.pack("<IQQ", 3, len(shapes), len(fields)) + b"".join(fields)
-    data, noise = bytearray(), random.Random(1)
+    offset, noise = 0, random.Random(1)
     for name, shape in shapes.items():
         is_matrix = len(shape) == 2
         header += string(f"{name}.weight")
-        header += struct.pack(f"<I{len(shape)}QIQ", len(shape), *shape, is_matrix, len(data))
-        if is_matrix:
-            halves = bytearray(noise.randbytes(2 * shape[0] * shape[1]))
-            halves[1::2] = halves[1::2].translate(SMALL)
-            data += halves
-        else:
-            data += struct.pack("<f", 1) * HIDDEN_SIZE
-    path.write_bytes(header + bytes(-len(header) % 32) + data)
+        header += struct.pack(f"<I{len(shape)}QIQ", len(shape), *shape, is_matrix, offset)
+        offset += 2 * shape[0] * shape[1] if is_matrix else 4 * HIDDEN_SIZE
+    with path.open("wb") as file:
+        file.write(header + bytes(-len(header) % 32))
+        for shape in shapes.values():
+            if len(shape) == 2:
+                halves = bytearray(noise.randbytes(2 * shape[0] * shape[1]))
+                halves[1::2] = halves[1::2].translate(SMALL)
+                file.write(halves)
+            else:
+                file.write(struct.pack("<f", 1) * HIDDEN_SIZE)
