@@ -16,8 +16,6 @@ waiting='^(EndToEnd|Sandbox|Downloads|HTTP|Runtime|Networking|Gateway)Tests\b'
 # This one compiles every OpenCL kernel into the driver's cache, before the others that wait. Among
 # them, a compilation can get so little CPU time that the driver counts as hung.
 compiling=EndToEndTests.DeviceLayerTests
-# This one runs in virtual time, so it can make do with the CPU time that the others leave.
-patient=SimulationTests
 # These take longest, so they start first.
 long='\.(Device.*|Home|ManyHomes|NetworkSetup|Router|Trust.*)Tests$|^GatewayTests'
 # A module or suite that takes this long has hung.
@@ -33,8 +31,7 @@ run() {
     local name=$1 TIMEFORMAT='%1R %1U %1S' status=0
     shift
     # A shell starts background jobs with SIGINT ignored, but some tests send it.
-    { time nice -n "${niceness:-0}" env --default-signal=INT,QUIT \
-        timeout --foreground --verbose "$limit" "$tests" \
+    { time env --default-signal=INT,QUIT timeout --foreground --verbose "$limit" "$tests" \
         --quiet --event-stream-version 0 --event-stream-output-path "$work/$name.events" "$@" \
         > "$work/$name.log" 2>&1 < /dev/null || status=$?; } 2> "$work/$name.time"
     if [ "$name" = selection ] && ! grep -qs '"testID"' "$work/$name.events"; then
@@ -66,8 +63,7 @@ if [ $# -gt 0 ]; then
 else
     "$tests" --list-tests | sed -E 's/^(EndToEndTests\.[^/]*|[^.]*).*/\1/' | sort -u \
         > "$work/all"
-    grep -Fvx -e "$compiling" -e "$patient" "$work/all" > "$work/names" || true
-    niceness=19 limit=60m run_all 1 < <(grep -Fx "$patient" "$work/all") &
+    grep -Fvx "$compiling" "$work/all" > "$work/names"
     run_all 1 < <(grep -Ev "$waiting" "$work/names") &
     run_all 1 < <(grep -Fx "$compiling" "$work/all") &
     wait $!
