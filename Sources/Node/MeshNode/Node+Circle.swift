@@ -209,5 +209,4 @@ extension Node {
         guard !peers.isEmpty, let name = pieceCore.manifest(model)?.manifest.name else { return }
         pieceCore.findManifest(.name(name), from: peers, at: now, into: &outgoing)
     }
-
 }

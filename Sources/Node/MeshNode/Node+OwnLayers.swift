@@ -24,7 +24,11 @@ extension Node {
         guard let request = router[id], settings.runsOwnLayers || request.isLocal else {
             return false
         }
-        if router.takeOwnLayersTurn(of: id, at: now), let first = missing.first,
+        // A paused node's share is known only once the other computers have loaded theirs.
+        let isRetry =
+            request.loadsHere && request.ownLayersAt == .never && missing != request.missing
+            && request.load.localNode.map { isAway($0, at: now) } == true
+        if router.takeOwnLayersTurn(of: id, at: now) || isRetry, let first = missing.first,
             let last = missing.last,
             let (layer, byteCount) = room(for: LayerRange(first.lower, last.upper), of: request)
         {
