@@ -27,7 +27,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
 .PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
-.PHONY: test-large-model ci-large-model
+.PHONY: test-large-model ci-large-model ci-arm64
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"

@@ -76,6 +76,7 @@ class Home:
     def boot(self, machine: str) -> None:
         self.lab.computers[machine].start()
         self.start_node(machine)
+        self.lab.nodes[machine].await_event("ready     big", PATIENCE)
 
     def await_all(self) -> None:
         until("all have met", lambda: all(len(self.lab.reached(each)) == 3 for each in MACHINES))
