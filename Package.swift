@@ -133,7 +133,7 @@ let package = Package(
             "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "Tasks", "Accounting", "Trust", "MeshNode", "Pieces",
+                "Tasks", "Accounting", "Trust", "MeshNode", "Pieces", "Circle",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O
@@ -214,7 +214,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Accounting", "Sessions", "Policies",
-                "Tasks", "Workloads", "CLinux", "Groups", "Exchanges",
+                "Tasks", "Workloads", "CLinux", "Groups", "Exchanges", "Placement",
             ]),
         module(
             "Host/Devices",
@@ -272,7 +272,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "Circle", "MeshNode",
                 "Tensors", "Checkpoints", "Transformers", "Adapters", "Platform", "Store",
                 "Runtime", "Downloads", "MeshSession", "ModelMeasurement", "Groups", "Policies",
-                "Mailboxes",
+                "Mailboxes", "Placement",
             ]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
@@ -288,7 +288,7 @@ let package = Package(
                 "Transformers", "Chats", "Mailboxes", "Platform", "Store", "Sensors", "Customers",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
-                "Circle", "Networking",
+                "Circle", "Networking", "Placement",
             ]),
         module(
             "Frontends/Commands",
@@ -301,7 +301,7 @@ let package = Package(
                 "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
-                "ModelMeasurement", "ModelManagement", "Groups", "Tables",
+                "ModelMeasurement", "ModelManagement", "Groups", "Tables", "Placement",
             ]),
 
         // MARK: Libraries: the API for other Swift packages

@@ -148,6 +148,36 @@ def circle_message(reader: Reader, secret: bytes, sender: bytes, recipient: byte
             return "deleteModel", reader.list(33, lambda r: (r.take(32), r.take(32), amounts(r, 1)))
         case 0x79:
             return "setPause", reader.u8() == 1
+    return layer_message(number, reader)
+
+
+def layer_range(reader: Reader) -> range:
+    lower, upper = reader.varint(1024), reader.varint(1024)
+    check(lower <= upper, "layers out of order")
+    return range(lower, upper)
+
+
+def owner_holding(reader: Reader) -> object:
+    return reader.take(32), layer_range(reader), reader.varint(1024), reader.u8(), reader.u8()
+
+
+def layer_message(number: int, reader: Reader) -> object:
+    match number:
+        case 0x7A:
+            return "askCapacity", reader.take(32)
+        case 0x7B:
+            head = reader.take(32), amounts(reader, 6), reader.varint(1024), layer_range(reader)
+            count = reader.varint(1024)
+            bits = int.from_bytes(reader.take((count + 7) // 8), "little")
+            return "capacity", *head, [layer for layer in range(count) if bits >> layer & 1]
+        case 0x7C:
+            model, layers, purpose = reader.take(32), layer_range(reader), reader.u8()
+            check(purpose <= 3, "an unknown purpose")
+            return "holdLayers", model, layers, purpose
+        case 0x7D:
+            return "ownerLayers", reader.list(9, owner_holding)
+        case 0x7E:
+            return "keepModel", reader.take(32), reader.varint(2**30)
     raise WireError("an unknown kind")
 
 
@@ -167,6 +197,11 @@ def check_circle() -> None:
         "inventories": ([(one, "desk", [1_800_000_000, 1_800_000_060, 1 << 40], 1, [copy, head])],),
         "deleteModel": ([(other, model, [1_800_000_000_123])],),
         "setPause": (True,),
+        "askCapacity": (model,),
+        "capacity": (model, [10**10, 8, 7, 3, 9, 300], 1024, range(2, 9), [2, 8]),
+        "holdLayers": (model, range(2, 200), 2),
+        "ownerLayers": ([(model, range(2, 9), 9, 0, 1)],),
+        "keepModel": (model, 300),
     }
     with checklist("circle.json") as vectors:
         for name, fields in expected.items():

@@ -29,7 +29,7 @@ class Node:
     def await_event(self, event: str, seconds: float = 30) -> None:
         def is_logged() -> bool:
             expect(self.process.poll() is None, f"{self.log_path.stem}'s node ended:\n{self.log}")
-            return f" {event} " in self.log
+            return f" {event} " in self.log.replace("\n", " ")
 
         until(f"'{event}' in {self.log_path.name}", is_logged, seconds, interval=0.02)
 

@@ -88,7 +88,18 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         (inventory.name, inventory.freeByteCount) = ("desk", 1 << 40)
         inventory.copies = [copy, head]
         (inventory.takenAt, inventory.seenAt) = (1_800_000_000, 1_800_000_060)
+        var capacity = Capacity(for: model)
+        (capacity.weightsPerSecond, capacity.memoryByteCount, capacity.freeByteCount) = (
+            10_000_000_000, 8, 7
+        )
+        (capacity.cacheByteCount, capacity.usableByteCount, capacity.diskByteCount) = (3, 9, 300)
+        (capacity.share, capacity.isStored) = (LayerRange(2, 9), (0..<9).map { $0 % 6 == 2 })
+        let holding = Holding(model: model, layers: capacity.share, layerCount: 9, hasEnds: false)
         let messages: [String: CircleMessage] = [
+            "askCapacity": .layers(.askCapacity(model)), "capacity": .layers(.capacity(capacity)),
+            "holdLayers": .layers(.holdLayers(LayerRange(2, 200), of: model, .now)),
+            "ownerLayers": .layers(.ownerLayers([OwnerHolding(holding, .ready)])),
+            "keepModel": .layers(.keepModel(model, seconds: 300)),
             "askInventory": .askInventory, "inventories": .inventories([inventory]),
             "deleteModel": .deleteModel([Deletion(of: model, on: recipient, stamp: copy.stamp)]),
             "setPause": .setPause(true),

@@ -91,6 +91,19 @@ import Transformers
         }
     }
 
+    @Test(
+        arguments: [
+            ("90", 90), (#""1h30m""#, 5_400), (#""1.5s""#, 2), (#""0""#, 0), ("-1", .max),
+            (#""-1m""#, .max), (#""""#, nil), (#""soon""#, nil),
+        ] as [(String, Int?)])
+    func `keep_alive is a number or a duration`(value: String, seconds: Int?) throws {
+        let call = TestCall("/api/generate", #"{"model":"small","keep_alive":\#(value)}"#).call
+        guard case .load(let request, _) = try Gateway.action(for: call) else {
+            throw TestFailure(text: "nothing is loaded")
+        }
+        #expect(request.keepSeconds == seconds)
+    }
+
     @Test func `models are listed and shown`() throws {
         let tags = try TestCall("/api/tags", method: "GET").reply(for: [.test()])
         #expect(tags.at("models.0.name")?.string == "small")
@@ -223,9 +236,10 @@ extension TestCall {
 
     /// The response when `models` are available.
     func reply(for models: [ModelTraits]) throws -> JSONValue {
-        guard case .models(_, let reply) = try Gateway.action(for: call) else {
-            throw TestFailure(text: "no models are asked for")
+        switch try Gateway.action(for: call) {
+        case .models(_, let reply), .load(_, let reply):
+            return try JSONValue(parsing: reply(models).body)
+        default: throw TestFailure(text: "no models are asked for")
         }
-        return try JSONValue(parsing: reply(models).body)
     }
 }

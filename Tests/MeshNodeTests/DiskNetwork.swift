@@ -114,9 +114,10 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
     }
 
     @discardableResult
-    func add(_ change: (inout NodeSettings) -> Void = { _ in }) -> Int {
+    func add(on host: Int? = nil, _ change: (inout NodeSettings) -> Void = { _ in }) -> Int {
         let index = nodes.count
-        let address = PeerAddress.numbered(index)
+        var address = PeerAddress.numbered(host ?? index)
+        if host != nil { address.port += UInt16(index) }
         var settings = NodeSettings(swarm: SwarmKey(name: "network"), firstSequence: 1)
         settings.suite = .simulated
         settings.puzzleBitCount = 0
@@ -214,7 +215,9 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
             host.node.finish(
                 .cacheOpened(offer.request, refusal: refusal, hasCachedRows: false), at: now,
                 into: &outbox)
-        case .event(.requestOpened(let request, let seats)): host.opened[request] = seats
+        case .event(.requestOpened(let request, let seats)),
+            .event(.requestRepaired(let request, let seats)):
+            host.opened[request] = seats
         case .event(.requestFailed(let request, let end)): host.ended[request] = end
         case .removePiece(let piece), .discardDeposit(let piece): host.disk.remove(piece.root)
         case .keepSharedModels(let models): host.sharedModels = models
@@ -223,6 +226,9 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
                 (signed, signed.manifest.pieces.map { status(of: $0, at: host) }, true)
             }
             host.node.answer(query, with: found, at: now, into: &outbox)
+        case .findOwnerModel(let model, let layers):
+            let found = host.manifests.first { $0.manifest.digest == model }
+            host.node.ownerModelFound(found, of: model, layers: layers, at: now, into: &outbox)
         case .policy(.findManifest(let model)):
             guard let found = host.manifests.first(where: { $0.manifest.digest == model }) else {
                 return

@@ -59,16 +59,6 @@ import Wire
         #expect(Set(client.opened[request]?.map(\.node) ?? []) == [desk.id, attic.id])
     }
 
-    @Test func `runs the share of a paused node in its client`() {
-        let desk = node(1)
-        network.with(desk) { $0.setPresence(.paused, at: network.now, into: &$1) }
-        let client = client(on: desk)
-        let request = open(client, on: desk)
-        let attic = node(2, meeting: desk)
-        network.run(for: .seconds(3))
-        #expect(Set(client.opened[request]?.map(\.node) ?? []) == [client.id, attic.id])
-    }
-
     @Test func `leaves a client that it barely fits once nodes hold it`() {
         let desk = node(1)
         let client = client(on: desk, layerCount: 4)

@@ -33,6 +33,11 @@ BODIES = {
     "inventories": varint(1) + INVENTORY,
     "deleteModel": varint(1) + RECIPIENT + MODEL + varint(1_800_000_000_123),
     "setPause": b"\1",
+    "askCapacity": MODEL,
+    "capacity": MODEL + b"".join(map(varint, (10**10, 8, 7, 3, 9, 300, 1024, 2, 9, 9))) + b"\4\1",
+    "holdLayers": MODEL + varint(2) + varint(200) + b"\2",
+    "ownerLayers": varint(1) + MODEL + varint(2) + varint(9) + varint(9) + b"\0" + b"\1",
+    "keepModel": MODEL + varint(300),
 }
 VECTORS = {
     name: (bytes([0x70 + index]) + PROOF + body).hex()

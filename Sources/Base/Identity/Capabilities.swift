@@ -17,6 +17,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     /// The client has private layers on nodes that it trusts, so stages show its activations to no
     /// helper.
     public static let privateLayers = Capabilities(rawValue: 1 << 4)
+    /// The node takes `holdLayers` from its circle: shares of a layout, and layers for its owner.
+    public static let takesLayers = Capabilities(rawValue: 1 << 5)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

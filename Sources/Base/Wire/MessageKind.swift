@@ -82,6 +82,11 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case inventories = 0x77
     case deleteModel = 0x78
     case setPause = 0x79
+    case askCapacity = 0x7A
+    case capacity = 0x7B
+    case holdLayers = 0x7C
+    case ownerLayers = 0x7D
+    case keepModel = 0x7E
 
     // Accounting
     case claim = 0x80
@@ -145,7 +150,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .certificates:
             .reachability
         case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept,
-            .askInventory, .inventories, .deleteModel, .setPause:
+            .askInventory, .inventories, .deleteModel, .setPause, .askCapacity, .capacity,
+            .holdLayers, .ownerLayers, .keepModel:
             .circle
         case .claim, .voucher, .groupClaim: .accounting
         case .askVouchers, .vouchers: .collection

@@ -175,6 +175,19 @@ public struct SignedState: Hashable, Sendable {
         return copy
     }
 
+    /// A copy that also lists layers which the node has loaded for its owner alone.
+    public func adding(_ holdings: [Holding]) -> SignedState {
+        var copy = self
+        for holding in holdings {
+            if let index = state.holdings.firstIndex(where: { $0.model == holding.model }) {
+                copy.state.holdings[index].layers = holding.layers
+            } else {
+                copy.state.holdings.append(holding)
+            }
+        }
+        return copy
+    }
+
     /// Whether a gossiped state was signed with the key in the accompanying node record. The record
     /// itself is verified separately, once.
     public func isAuthentic(suite: CryptoSuite) -> Bool {

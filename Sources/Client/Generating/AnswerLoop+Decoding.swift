@@ -213,6 +213,9 @@ extension AnswerLoop {
             request.model?.grammars.keep(matcher)
         }
         guard request.answers.allSatisfy(\.hasEnded) else { return }
+        if let seconds = request.asked?.keepSeconds, request.account == nil {
+            session.loop.with { $0.keep(answer.model.digest, seconds: seconds, at: $1, into: &$2) }
+        }
         requests[place.request] = nil
         release(request)
     }

@@ -121,6 +121,13 @@ public final class AnswerService: Sendable {
         }
     }
 
+    /// Has a model unloaded as soon as it is unused, unless it is pinned or configured.
+    public func unload(_ model: Digest) {
+        messages.require { client in
+            client.session.loop.with { $0.keep(model, seconds: 0, at: $1, into: &$2) }
+        }
+    }
+
     /// Shuts the client down: fails all active requests and leaves the mesh gracefully.
     ///
     /// - Parameter waitsForWorkers: false in a process that is about to exit, which need not wait

@@ -118,7 +118,8 @@ public enum FailureText {
         return "\(tooLarge(shortage, model: model)): its layers need "
             + "\(size(shortage.neededByteCount)), and \(nodes) "
             + "\(size(shortage.lentByteCount, .down)) (a node holds only whole layers). Offer "
-            + "more with \(memoryCommand), or add a computer."
+            + "more with \(memoryCommand), or add a computer. By default, nodes offer only what "
+            + "other programs leave."
     }
 
     private static var memoryCommand: String { Installation.command(setting: "--memory SIZE") }
@@ -194,6 +195,12 @@ public enum WaitText {
     public static func words(
         for obstacle: RequestEnd, model: String, names: NodeNames = NodeNames()
     ) -> String {
+        if case .modelTooLarge = obstacle,
+            names.absences.contains(where: { $0.presence == .leaving }),
+            let absences = FailureText.absences(behind: obstacle, names)
+        {
+            return "\(absences), and \(model) does not fit the other computers: waiting"
+        }
         let status = status(obstacle, model: model, names: names)
         return FailureText.absences(behind: obstacle, names).map { "\($0); \(status)" } ?? status
     }
@@ -222,7 +229,13 @@ public enum WaitText {
             return "no node with layers \(layers) has free memory: waiting in the queue"
         case .failed(.stageLost(let loss)):
             let layers = loss.layers.inclusiveText
-            return "node \(names.label(of: loss.node)) with layers \(layers) is not responding: "
+            let what =
+                switch loss.cause {
+                case .refused(.leaving), .failed(.leaving): "has stopped serving"
+                case .refused(.layersNotHeld), .failed(.layersNotHeld): "has unloaded them"
+                default: "is not responding"
+                }
+            return "node \(names.label(of: loss.node)) with layers \(layers) \(what): "
                 + "waiting for it or a replacement"
         case .holdersIncompatible(_, let format) where format != .full:
             return "waiting for nodes that support \(format.newestPart.name)"

@@ -22,13 +22,13 @@ public final class SpeedProbe {
     private static let byteLimit = 256 << 20
 
     public init(kernels: Kernels, pool: ThreadPool) {
-        DebugBuild.warn()
         self.kernels = kernels
         self.pool = pool
     }
 
     /// Measures how fast this computer runs layers like a model's, in about a second.
     public func speed(for outline: ModelOutline) throws -> ComputeSpeed {
+        DebugBuild.warn()
         var byteCounts: [WeightFormat: Int] = [:]
         for section in outline.layouts.dropFirst().flatMap(\.sections) {
             guard let format = section.format.weightFormat else { continue }
@@ -45,7 +45,17 @@ public final class SpeedProbe {
         return speed
     }
 
-    private func measure(_ sample: Sample, byteCount: Int) throws -> ComputeSpeed {
+    /// Measures how many 4-bit weights this computer multiplies one token with in a second.
+    public func weightsPerSecond() throws -> UInt64 {
+        let (layers, shape, _) = try model(
+            like: Sample(format: .q4K, hiddenSize: 2_048), byteCount: Self.byteLimit)
+        let weightCount = shape.layerWork.reduce(0) { $0 + $1.weightCount }
+        return UInt64(Double(weightCount) / seconds(layers, shape, rowCount: 1, runCount: 7))
+    }
+
+    private func model(like sample: Sample, byteCount: Int) throws -> (
+        layers: [LayerWeights], shape: ModelShape, byteCount: Int
+    ) {
         func shape(layerCount: Int) throws -> ModelShape {
             try ModelShape(
                 .init(
@@ -70,11 +80,16 @@ public final class SpeedProbe {
             }
             return try LayerWeights(bytes, layer: index, shape: whole)
         }
+        return (layers, whole, single.byteCount * layers.count)
+    }
+
+    private func measure(_ sample: Sample, byteCount: Int) throws -> ComputeSpeed {
+        let (layers, whole, byteCount) = try model(like: sample, byteCount: byteCount)
         let batchSize = Limits.promptStepRowCount
         let cost = layers[0].cost(shape: whole)
         let multiplyCount = (cost.mixingWork + cost.outputWork) * layers.count * batchSize
         return ComputeSpeed(
-            bytesPerSecond: Double(single.byteCount * layers.count)
+            bytesPerSecond: Double(byteCount)
                 / seconds(layers, whole, rowCount: 1, runCount: 9),
             multipliesPerSecond: Double(multiplyCount)
                 / seconds(layers, whole, rowCount: batchSize, runCount: 7))

@@ -1,6 +1,7 @@
 import Chats
 import Gateway
 import HTTP
+import JSON
 import Primitives
 import Wire
 
@@ -18,6 +19,8 @@ struct Exchange {
     var isHeld = false
     private var spokeAt: Instant
     private var openCount = 0
+    /// What the request is waiting for, until the stream has begun.
+    private var status: String?
     private var answersPerPrompt = 1
 
     init(path: String, client: String, at now: Instant) {
@@ -59,6 +62,16 @@ struct Exchange {
         // Stop nginx from buffering the stream.
         all["X-Accel-Buffering"] = "no"
         http.begin(id, status: 200, headers: all.sorted { $0.key < $1.key })
+        if let text = status.take() { note(text, id, on: &http) }
+    }
+
+    /// Tells the owner what a request waits for, in a comment of an event stream.
+    mutating func note(_ text: String, _ id: ClientRequestID, on http: inout HTTPServer) {
+        guard customer == nil, contentType.hasPrefix("text/event-stream") else { return }
+        guard hasBegun else { return status = text }
+        var line = JSONLine()
+        line.add("message", text)
+        http.send(Array(": status \(line.text)\n\n".utf8), to: id)
     }
 
     /// Returns the end of an HTTP response's body once generation is over; empty after an error.

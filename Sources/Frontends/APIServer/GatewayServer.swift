@@ -374,7 +374,9 @@ public struct GatewayServer: ~Copyable {
             }
         case .embed(let request, let reply): try compute(.embed(request, reply: reply), id)
         case .rerank(let request, let reply): try compute(.rerank(request, reply: reply), id)
-        case .models(nil, let reply):
+        case .load(let request, let reply) where customer == nil:
+            service.load(request, id: id, reply: reply, complete: complete)
+        case .models(nil, let reply), .load(_, let reply):
             service.look { view in
                 complete(
                     Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
@@ -434,6 +436,7 @@ public struct GatewayServer: ~Copyable {
         guard var exchange = exchanges[id], exchange.writer != nil else { return }
         if case .notice(let text) = event {
             if notices.take(at: now) { settings.log(text) }
+            exchanges[id]?.note(text, id, on: &http)
             return
         }
         metrics.note(event, of: id, at: now)

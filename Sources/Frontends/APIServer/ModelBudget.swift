@@ -1,7 +1,8 @@
 public import JSON
+import Placement
 
 /// The memory for which the web UI suggests models: what the nodes of the user's circle offer
-/// together, or half of this computer's memory if that is more and it runs no node.
+/// together, or what a node here would if that is more and none runs.
 public struct ModelBudget: Hashable, Sendable {
     public private(set) var mebibyteCount: Int
     /// The number of computers that the memory for suggested models is spread over.
@@ -13,7 +14,7 @@ public struct ModelBudget: Hashable, Sendable {
     ///
     /// - Parameter nodes: the `nodes` of `bored health --json`.
     public init(nodes: [JSONValue], localNode: String?, machineByteCount: UInt64) {
-        mebibyteCount = Int(clamping: machineByteCount >> 21)
+        mebibyteCount = Int(clamping: MemoryBudget.ceiling(of: machineByteCount) >> 20)
         func isOwn(_ node: JSONValue) -> Bool {
             localNode != nil && node["id"]?.string == localNode
         }

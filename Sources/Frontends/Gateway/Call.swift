@@ -41,6 +41,8 @@ public enum GatewayAction: Sendable {
     case models(
         describing: String? = nil,
         reply: @Sendable ([ModelTraits]) throws(GatewayError) -> GatewayReply)
+    /// Load a model by running a request of one token, or unload it if that keeps it for 0 seconds.
+    case load(AnswerRequest, reply: @Sendable ([ModelTraits]) throws(GatewayError) -> GatewayReply)
     case reply(GatewayReply)
 }
 

@@ -201,6 +201,8 @@ public final class StageEngine: Sendable {
     /// A copy of the inference engine's counters for other threads to read. It has its own lock,
     /// because the engine's main lock is held while a batch runs.
     let shownCounters = Mutex(EngineCounters())
+    /// From when work is abandoned, unless some of it is the owner's own.
+    private let abandonment = Mutex((moment: Instant.never, servesOwner: false))
 
     /// Creates the engine that runs this node's stages, with no layers loaded yet.
     ///
@@ -301,6 +303,11 @@ public final class StageEngine: Sendable {
     /// never blocks for long.
     public var counters: EngineCounters { shownCounters.withLock { $0 } }
 
+    public func setCacheLimit(_ byteCount: Int) {
+        let before = state.withLock { exchange(&$0.pool.byteLimit, with: byteCount) }
+        if byteCount < before { bored_memory_return() }
+    }
+
     /// The memory usage of the KV caches.
     public var cacheFigures: KeyValuePool.Figures { state.withLock { $0.pool.figures } }
 
@@ -341,7 +348,7 @@ extension StageEngine {
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
             precision: offer.precision, party: offer.party, customer: offer.customer,
-            isEntryLocal: offer.isEntryLocal)
+            isEntryLocal: offer.isEntryLocal, cacheOwner: offer.cacheOwner)
     }
 
     /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
@@ -354,7 +361,7 @@ extension StageEngine {
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
         resumePosition: Int = 0, allowsPrefixCache: Bool = true,
         precision: Precision = .full, party: Party? = nil, customer: CustomerID = .owner,
-        isEntryLocal: Bool = false
+        isEntryLocal: Bool = false, cacheOwner: NodeID? = nil
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -376,14 +383,16 @@ extension StageEngine {
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
-                    request: id, customer: customer, number: state.openedCount,
+                    request: RequestID(entry: cacheOwner ?? id.entry, number: id.number),
+                    customer: customer, number: state.openedCount,
                     place: Place(of: party, at: clock()), hiddenSize: hiddenSize)
                 (cache.allowsPrefixCache, cache.isEntryLocal) = (allowsPrefixCache, isEntryLocal)
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
-                // Recurrent layers may need the activations, not just their hashes.
-                return !memory.hasStates
+                // Recurrent layers may need the activations, not just their hashes. So does a shared
+                // cache, because a client's hashes depend on its ID.
+                return !memory.hasStates && cacheOwner == nil
                     && state.keepsPages(of: cache.prefix.origin, at: clock())
             } catch {
                 throw .memory(error)
@@ -427,7 +436,20 @@ extension StageEngine {
     /// Abandons all inference work from `moment` on, because the machine's owner is using it again;
     /// nil resumes it. A running batch stops within milliseconds, and steps complete without
     /// output, with their KV caches rolled back. May be called from any thread; never blocks.
-    public func abandon(at moment: Instant?) { pool.abandon(at: moment ?? .never) }
+    public func abandon(at moment: Instant?) {
+        abandonment.withLock {
+            $0.moment = moment ?? .never
+            if !$0.servesOwner { pool.abandon(at: $0.moment) }
+        }
+    }
+
+    /// Suspends `abandon` while the owner has a request running. Call this between batches.
+    public func setServesOwner(_ servesOwner: Bool) {
+        abandonment.withLock {
+            $0.servesOwner = servesOwner
+            pool.abandon(at: servesOwner ? .never : $0.moment)
+        }
+    }
 
     /// Runs one batch of the waiting steps, unless the scheduler delays it, and reports the
     /// results.

@@ -64,6 +64,18 @@ public final class MappedFile: Sendable {
             MADV_WILLNEED)
     }
 
+    /// Reads the whole file into memory now. Before Linux 5.14, its first use does that instead.
+    package func populate() {
+        let populateRead: CInt = 22
+        let slice = 16 << 20
+        // In slices, because the process can't map memory meanwhile. They are inside the mapping.
+        for start in stride(from: 0, to: byteCount, by: slice) {
+            _ = unsafe madvise(
+                UnsafeMutableRawPointer(bitPattern: address + UInt(start)),
+                min(slice, byteCount - start), populateRead)
+        }
+    }
+
     /// Stops counting the pages that have been read so far as this process's memory.
     package func forgetPages() {
         // The mapping has this size, and its pages are read from the file again when touched.

@@ -108,39 +108,3 @@ public struct WallTime: Hashable, Sendable {
             minuteOfDay: unsafe min(1_439, Int(parts.tm_hour * 60 + parts.tm_min)))
     }
 }
-
-/// Reports how much memory this process may use.
-public enum MachineMemory {
-    /// The physical memory in bytes, or this process's cgroup limit if that is lower.
-    public static var byteCount: UInt64 {
-        let pages = UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES))))
-        let whole = pages * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
-        return min(whole, allowedByteCount(root: "") ?? whole)
-    }
-
-    /// The most that this process can allocate, which `ulimit -d` and `ulimit -v` may lower.
-    public static var allocatableByteCount: UInt64 {
-        [RLIMIT_DATA, RLIMIT_AS].reduce(byteCount) { least, resource in
-            var limit = rlimit()
-            return unsafe getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0
-                ? min(least, UInt64(limit.rlim_cur)) : least
-        }
-    }
-
-    /// The lowest memory limit of this process's cgroups and their ancestors (cgroups(7):
-    /// `memory.max` and `memory.high` in v2, `memory.limit_in_bytes` in v1); nil if there is none.
-    ///
-    /// - Parameter root: a prefix for `/proc` and `/sys`; empty on a real machine.
-    public static func allowedByteCount(root: String) -> UInt64? {
-        var least: UInt64?
-        ControlGroups.forEach(root: root, controller: "memory") { folder, isSecond in
-            for name in isSecond ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"] {
-                guard let limit = Files.text(folder + "/" + name).flatMap({ UInt64($0) }) else {
-                    continue
-                }
-                least = min(least ?? limit, limit)
-            }
-        }
-        return least
-    }
-}

@@ -49,6 +49,8 @@ public struct NodeLoop: ~Copyable {
     let answers: Mailbox<LoopAnswer>
     package let compute: WorkerThread
     let disk: WorkerThread
+    private let loader: LayerLoader
+    var memory: MemoryWatch
     public let engine: StageEngine
     let leader: GroupLeader
     let helper: GroupHelper
@@ -113,6 +115,8 @@ public struct NodeLoop: ~Copyable {
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
             helper.yielding { Self.runRound(of: engine, answers: answers) }
         }
+        let loader = try LayerLoader(
+            settings, store: store, engine: engine, compute: compute, answers: answers)
         let board = CounterBoard()
         let ledger = LedgerFeed(settings, board: board)
         let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground) {
@@ -138,16 +142,13 @@ public struct NodeLoop: ~Copyable {
             }
         }
         tasks = TaskEngine(settings, store: store, doorbell: events.doorbell)
-        self.routerPort = routerPort
-        self.board = board
-        (self.compute, self.disk) = (compute, disk)
-        self.ledger = ledger
+        (self.routerPort, self.board, self.ledger) = (routerPort, board, ledger)
+        (self.compute, self.disk, self.loader) = (compute, disk, loader)
+        memory = MemoryWatch(settings)
         (self.answers, self.engine, self.leader, self.helper) = (answers, engine, leader, helper)
         address = socket.address
-        self.store = store
+        (self.store, directory, warn) = (store, settings.directory, settings.warn)
         storeWatch = settings.node.circle.hasInventory ? store.map(StoreWatch.init) : nil
-        directory = settings.directory
-        warn = settings.warn
         fleet = settings.node.policySigner
         let node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
@@ -217,7 +218,7 @@ public struct NodeLoop: ~Copyable {
         socket.send(&outbox)
         let deadline = min(
             node.nextDeadline, interfaces?.nextLook ?? .never, weightChecks.nextDeadline,
-            tasks?.nextDeadline ?? .never)
+            tasks?.nextDeadline ?? .never, memory.nextLook)
         let happened = try events.wait(until: min(limit, deadline, ledgerDeadline))
         if happened.contains(.signal) { isSignalled = true }
         tellCalendar()
@@ -231,6 +232,7 @@ public struct NodeLoop: ~Copyable {
             now = SystemClock.now()
         }
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
+        lookAtMemory(at: now)
         if node.nextDeadline <= now { boxedNode.value.fire(at: now, into: &outbox) }
         perform()
         // Send acknowledgments last, so that newly arrived steps start first. If there are events,
@@ -357,6 +359,7 @@ public struct NodeLoop: ~Copyable {
         watch?.finish()
         tasks?.finish()
         flushLedger()
+        loader.finish()
         compute.finish()
         disk.finish()
         helper.finish()
@@ -375,6 +378,7 @@ enum DiskAnswer: Sendable {
     case pieceStored(Digest, Int, isWhole: Bool)
     case vouchers(VoucherPage, for: NodeID)
     case inventory(Inventory)
+    case ownerModel(Digest, LayerRange, SignedManifest?)
     case caughtUp
 }
 
@@ -384,8 +388,8 @@ extension NodeLoop {
     mutating func start(_ effect: NodeEffect) {
         switch effect {
         case .load(let model, let layers): load(model, layers)
-        case .unload(let model):
-            compute.require { [engine] in engine.unload(model) }
+        case .unload(let model): loader.unload(model)
+        case .findOwnerModel(let model, let layers): findForOwner(layers, of: model)
         case .stage(let work): start(work)
         case .task(let work): start(work)
         case .group(let work): start(work)
@@ -480,8 +484,12 @@ extension NodeLoop {
 
     private mutating func start(_ work: StageWork) {
         switch work {
-        case .openCache(let offer): open(offer)
-        case .compute(_, let step): run(step)
+        case .openCache(let offer):
+            followOwner()
+            open(offer)
+        case .compute(_, let step):
+            followOwner()
+            run(step)
         case .exportCache(let id, let from, let end): export(id, from, end)
         case .importCache(let id, let from, let bytes):
             submit(compute, otherwise: .stage(.cacheImported(id, position: nil))) {
@@ -491,6 +499,7 @@ extension NodeLoop {
             }
         case .closeCache(let id):
             if openedCaches.close(id) { compute.require { [engine] in engine.close(id) } }
+            followOwner()
         }
     }
 
@@ -557,25 +566,10 @@ extension NodeLoop {
     }
 
     private func load(_ model: Digest, _ layers: LayerRange) {
-        let manifest = node.manifest(model)?.manifest
-        compute.require { [engine, store, answers, settings = node.settings] in
-            var microseconds: Int?
-            if let manifest, let store, let shape = try? ModelShape(decoding: manifest.shape) {
-                let memory = settings.layerByteCounts(of: manifest)[layers.range]
-                let pieces = zip(layers.range.map(manifest.piece(ofLayer:)), memory).map {
-                    try? store.readPiece($0, isGuarded: true, isCopied: $1 < $0.byteCount)
-                }
-                if !pieces.contains(where: { $0 == nil }) {
-                    microseconds = try? engine.load(
-                        model, shape: shape, layers: layers, pieces: pieces.compactMap { $0 },
-                        memory: memory.map { Int($0) })
-                }
-                if microseconds == nil {
-                    answers.post(.disk(.piecesFound(model, store.statuses(of: manifest))))
-                }
-            }
-            answers.post(.loaded(model: model, layers, layerMicroseconds: microseconds))
+        guard let manifest = node.manifest(model)?.manifest else {
+            return post(.loaded(model: model, layers, layerMicroseconds: nil))
         }
+        loader.load(layers, of: manifest, memory: node.settings.layerByteCounts(of: manifest))
     }
 
     private mutating func export(_ id: RequestID, _ from: Int, _ end: Int) {
@@ -653,6 +647,7 @@ extension NodeLoop {
             boxedNode.value.setPresence(verdict, at: now, into: &outbox)
         case .presence(.line(let isSpared)):
             boxedNode.value.setLine(isSpared: isSpared, at: now, into: &outbox)
+        case .presence(.starved(let isStarved)): node.setStarved(isStarved)
         case .routerPort(let address):
             boxedNode.value.portMapped(to: address, at: now, into: &outbox)
         }
@@ -684,6 +679,9 @@ extension NodeLoop {
         case .storedModel(let query, let model, let pieces):
             let found = model.map { ($0.signed, pieces, $0.isKept) }
             boxedNode.value.answer(query, with: found, at: now, into: &outbox)
+        case .ownerModel(let model, let layers, let manifest):
+            boxedNode.value.ownerModelFound(
+                manifest, of: model, layers: layers, at: now, into: &outbox)
         case .caughtUp:
             isDiskBehind = false
             boxedNode.value.setDiskBehind(false, at: now, into: &outbox)

@@ -2,6 +2,7 @@ import Engine
 import Exchanges
 import Mailboxes
 public import MeshNode
+import Placement
 import Platform
 public import Primitives
 public import Sensors
@@ -21,6 +22,8 @@ public struct NodeLoopSettings: Sendable {
     public var kernels: Kernels
     /// The memory limit for the KV caches of all requests combined.
     public var cacheByteLimit: Int
+    /// Whether that limit stays the same while other programs need memory.
+    public var isCacheFixed = true
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     public var cacheKeepTime = Limits.cacheKeepTimeDefault
     /// The most tokens, prompt and response together, in a request whose layers run on this node.
@@ -57,6 +60,22 @@ public struct NodeLoopSettings: Sendable {
         isBackground = false
     }
 
+    /// Gives a node the default budget, once its kernels and its share of experts are set.
+    public mutating func useAvailableMemory(isCurated: Bool) {
+        let total = MachineMemory.byteCount
+        // A GPU that shares the RAM would make the node's own weights look like other programs.
+        guard kernels.device == nil, let available = MachineMemory.availableByteCount() else {
+            return node.memoryByteCount = total / (isCurated ? 4 : 2)
+        }
+        var ceiling = isCurated ? total / 4 : MemoryBudget.ceiling(of: total)
+        // Which models keep experts on disk is decided once.
+        if node.expertMemoryPercent < 100 {
+            ceiling = MemoryBudget(total: total, available: available, ceiling: ceiling).offer
+        }
+        node.memoryByteCount = ceiling
+        node.memoryBudget = MemoryBudget(total: total, available: available, ceiling: ceiling)
+    }
+
     /// Creates what computes on a node's threads: its stages, and its parts in tensor-parallel
     /// groups.
     func computing(on pool: ThreadPool, answers: Mailbox<NodeLoop.LoopAnswer>)
@@ -86,6 +105,11 @@ public struct NodeLoopSettings: Sendable {
         settings.hasGPU = kernels.device != nil
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
+        settings.ownerKeepTime = max(settings.ownerKeepTime, cacheKeepTime)
+        settings.layerNeeds = { manifest, positionCount in
+            (try? ModelShape(decoding: manifest.shape))?.needs(
+                ofLayers: manifest.layerPieces.map(\.byteCount), positionCount: positionCount)
+        }
         settings.residentByteCounts = { manifest, percent in
             let sizes = manifest.layerPieces.map(\.byteCount)
             guard let shape = try? ModelShape(decoding: manifest.shape),

@@ -45,10 +45,11 @@ struct PresenceMonitor: ~Copyable {
         let signals = sensors.read(
             at: now, wall: wall, trafficByteCount: traffic.todayByteCount,
             pause: directory?.pause(at: wall.seconds))
-        let wasSpared = core.isLineSpared
+        let (wasSpared, wasStarved) = (core.isLineSpared, core.isStarved)
         let isVerdictNew = core.observe(signals, at: now)
         var changes: [PresenceChange] = isVerdictNew ? [.verdict(core.presence)] : []
         if core.isLineSpared != wasSpared { changes.append(.line(isSpared: core.isLineSpared)) }
+        if core.isStarved != wasStarved { changes.append(.starved(core.isStarved)) }
         return changes
     }
 

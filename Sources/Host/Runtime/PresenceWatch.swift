@@ -120,4 +120,5 @@ public final class PresenceWatch: Sendable {
 public enum PresenceChange: Hashable, Sendable {
     case verdict(Presence)
     case line(isSpared: Bool)
+    case starved(Bool)
 }

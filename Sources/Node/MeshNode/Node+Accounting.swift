@@ -85,7 +85,8 @@ extension Node {
     /// Opens or closes a stage's account of a request together with its KV cache.
     mutating func account(for work: StageWork, at now: Instant) {
         switch work {
-        case .openCache(let offer) where offer.request.entry != id:
+        case .openCache(let offer)
+        where offer.request.entry != id && !owner.entries.contains(offer.model):
             let layers = layerWork(of: offer.model)
             guard offer.layers.upper <= layers.count else { return }
             let entry = offer.request.entry
@@ -120,7 +121,10 @@ extension Node {
     /// Tells the client's accounts about a request's current stages, and returns those stages.
     @discardableResult
     private mutating func noteChain(of request: RequestID) -> [SeatedStage] {
-        let stages = pipelines.client.seatedStages(of: request).filter { $0.record.id != id }
+        let stages = pipelines.client.seatedStages(of: request).filter { stage in
+            stage.record.id != id
+                && !ownerLayers(on: stage.record.id).contains { $0.model == router[request]?.model }
+        }
         guard !stages.isEmpty else { return [] }
         if !accounting.client.isOpen(request.number), let routed = router[request] {
             let layers = layerWork(of: routed.model)

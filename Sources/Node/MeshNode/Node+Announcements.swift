@@ -27,11 +27,19 @@ extension Node {
         sharing.aliases.announce(in: &state)
         state.presence = announcedPresence
         state.activeRequestCount = stageCount
-        state.memoryMebibytes = Int(duties.memoryByteCount >> 20)
+        state.memoryMebibytes = Int(offeredByteCount >> 20)
+        state.memoryUsedMebibytes += Int((ownerByteCount + 0xF_FFFF) >> 20)
         let changed = state != gossip.ownState
-        pipelines.server.setHoldings(
-            state.holdings, acceptsStages: !isLeaving && presence == .idle)
+        updateHoldings(state.holdings)
         if changed { gossip.setState(state, at: now, into: &outgoing) }
+    }
+
+    /// Tells the stage server which layers it may run, and which of them only for the owner.
+    mutating func updateHoldings(_ announced: [Holding]? = nil) {
+        pipelines.server.setHoldings(
+            announced ?? gossip.ownState.holdings,
+            acceptsStages: !isLeaving && (presence == .idle || !owner.clients.isEmpty))
+        pipelines.server.reserved = (owner.ready, owner.clients)
     }
 
     /// Publishes provider records in the DHT, under each block of layers and under the model's

@@ -23,7 +23,11 @@ extension Node {
             for stage in pipelines.client.leavingStages(of: id, at: now) {
                 chooseSuccessor(of: stage.node, stage.layers, in: id, at: now)
             }
-            guard let request = router[id], request.needsStages else { continue }
+            guard let request = router[id] else { continue }
+            if ownerView.localNode != request.load.localNode {
+                greetLocalNode(for: request, at: now)
+            }
+            guard request.needsStages else { continue }
             if pipelines.client.hasChain(id) {
                 replaceLostStages(of: id, at: now)
             } else {
@@ -144,7 +148,10 @@ extension Node {
             guard let found = search.fill(gaps), install(found, in: id, at: now) else { continue }
             router.stagesChosen(for: id)
             // The replacements may be suspected nodes, so other holders are recruited in parallel.
-            if !search.missing.isEmpty { askForLayers(search.missing, id, at: now) }
+            if !search.missing.isEmpty, arrange(for: request, isWaiting: true, at: now) == .unneeded
+            {
+                askForLayers(search.missing, id, at: now)
+            }
             return
         }
         wait(for: search.missing, id, at: now)
@@ -176,6 +183,13 @@ extension Node {
     private mutating func wait(for missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
+        let layout = arrange(for: request, isWaiting: true, at: now)
+        // A model that leaves half of this computer's memory need not wait for a layout.
+        let fitsHere =
+            canLoadAllLayers(of: request.model)
+            && (layout == .impossible
+                || layersByteCount(of: request.model) <= settings.memoryByteCount / 2)
+        if layout != .unneeded, !fitsHere { router.postponeOwnLayers(of: id, at: now) }
         stall.isLoadingHere = loadOwnLayers(missing, for: id, at: now)
         stall.isCircleLoading = isCircleLoading(missing, of: request.model)
         if stall.isCircleLoading, let manifest = pieceCore.manifest(request.model)?.manifest {
@@ -193,6 +207,7 @@ extension Node {
             case .releaseSeats: pipelines.client.giveBack(id, into: &outgoing)
             case .reportWaiting: report(.waiting(missing: missing), of: id)
             case .recruitHolders:
+                guard layout == .unneeded else { break }
                 askForLayers(missing, id, at: now)
                 askCircle(for: id, isLoading: stall.isCircleLoading, at: now)
                 if !stall.isLoadingHere { askForMemory(missing, id, at: now) }
@@ -213,7 +228,8 @@ extension Node {
     /// Explains why some layers of a request have no stage, for an error or a progress message.
     func obstacle(to request: RoutedRequest, missing: [LayerRange], at now: Instant) -> RequestEnd {
         let (model, planner) = (request.model, planner(for: request, at: now))
-        let isLoading = catalog[model]?.isLoading == true
+        let isLoading =
+            catalog[model]?.isLoading == true || isLocalNodeLoading(for: request, at: now)
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
             return obstacle
         }

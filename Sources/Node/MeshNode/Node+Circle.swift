@@ -107,7 +107,10 @@ extension Node {
             emit(.keepSharedModels(circle.models))
             dropUnwantedModels(at: now)
         case .modelWanted(let model, let member): adopt(model, from: member, at: now)
+        case .layers(let message, let peer): receive(message, from: peer, at: now)
         case .modelReleased(let model):
+            dropOwnerLayers(of: model)
+            if isTransient { giveBackOwnLayers(of: model, at: now) }
             guard !duties.servedModels.contains(model) else { return }
             stopServing(sharing.aliases.resolve(model), at: now)
         case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)

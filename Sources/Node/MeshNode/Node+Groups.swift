@@ -48,7 +48,8 @@ extension Node {
 
     /// Keeps up the group for a model whose loaded layers have work.
     mutating func leadLayers(of model: Digest, at now: Instant) {
-        guard !isTransient, let layers = catalog[model]?.loaded else { return }
+        guard !isTransient, let layers = catalog[model]?.loaded ?? owner.entries[model]?.layers
+        else { return }
         lead(GroupWeights(model: model, pieces: layers.lower + 1..<layers.upper + 1), at: now)
     }
 
@@ -66,7 +67,7 @@ extension Node {
 
     private mutating func lead(_ weights: GroupWeights, at now: Instant) {
         guard sharesMatmuls, !settings.hasGPU,
-            let manifest = pieceCore.manifest(weights.model)?.manifest,
+            let manifest = manifest(weights.model)?.manifest,
             settings.tensorParallelism == .on
                 || manifest.pieces[weights.pieces.upperBound - 1].byteCount
                     >= GroupSettings.pieceByteMinimum,
@@ -207,7 +208,11 @@ extension Node {
         guard limit >= Share.whole / 32 else { return .withheld(.lacksMemory) }
         let missing = wanted.pieces.filter { catalog[model]?.pieces[$0] != .complete }
         guard !missing.isEmpty else { return .given(shareLimit: limit, address: address) }
-        guard limit >= Share.whole / GroupSettings.downloadShareDivisor else {
+        // Otherwise every computer of a chain would copy all of a model that none can hold.
+        let isWorthCopying =
+            settings.tensorParallelism == .on
+            || layersByteCount(of: wanted.model) <= duties.memoryByteCount
+        guard isWorthCopying, limit >= Share.whole / GroupSettings.downloadShareDivisor else {
             return .withheld(.lacksMemory)
         }
         guard mayFetch, catalog.hasRoom(for: missing.map { manifest.pieces[$0] })
@@ -262,14 +267,14 @@ extension Node {
         guard !wanted.pieces.allSatisfy(loaded.contains) else { return Share.whole }
         // Layers that are still on their way have taken their memory too.
         var used = max(
-            catalog.entries.reduce(0) { $0 + $1.loadedByteCount }, placement.byteCountTaken())
+            catalog.entries.reduce(0) { $0 + $1.loadedByteCount }, takenByteCount())
         for (_, weights, limit) in groups.helped where weights.model != wanted.model {
             let pieces = pieceCore.manifest(weights.model)?.manifest.pieces[weights.pieces] ?? []
             used += pieces.reduce(0) { $0 + $1.byteCount } / UInt64(Share.whole) * UInt64(limit)
         }
         let needed = (0...manifest.layerCount).filter { !loaded.contains($0) }
             .reduce(0) { $0 + manifest.pieces[$1].byteCount }
-        let spare = duties.memoryByteCount - min(duties.memoryByteCount, used)
+        let spare = offeredByteCount.less(used)
         return Int(min(1, Double(spare) / Double(needed)) * Double(Share.whole))
     }
 }

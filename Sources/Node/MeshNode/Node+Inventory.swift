@@ -135,6 +135,7 @@ extension Node {
     }
 
     mutating func sendInventories(to client: NodeID) {
+        if settings.circle.takesLayers { tell(client) }
         // A node that has just crashed still counts as running, so the first reply lists all.
         let isFirst = stock.isNewAsker(client)
         let listed = inventories.filter {
@@ -183,6 +184,7 @@ extension Node {
     mutating func forget(deleted model: Digest, at now: Instant) {
         if !isTransient { circle.forgetModel(model) }
         stopServing(model, at: now)
+        dropOwnerLayers(of: model)
         endGroups(of: model)
         apply(catalog.delete(model), at: now)
         pieceCore.withdraw(manifest: model)

@@ -145,6 +145,9 @@ extension Node {
         model: Digest, layers: LayerRange, layerMicroseconds: Int?, at now: Instant,
         into outbox: inout Outbox
     ) {
+        if catalog[model]?.work != .loading(layers) {
+            ownerLayersLoaded(layers, of: model, isLoaded: layerMicroseconds != nil, at: now)
+        }
         let sources = pieceSources(at: now)
         let events = catalog.layersLoaded(
             layers, of: model, layerMicroseconds: layerMicroseconds, holderCount: sources.count)
@@ -173,7 +176,8 @@ extension Node {
 
     /// Reports that loaded layers have become unreadable. The node releases them and chooses again.
     public mutating func layersLost(model: Digest, at now: Instant, into outbox: inout Outbox) {
-        guard let entry = catalog[model] else { return }
+        dropOwnerLayers(of: model, because: .declined)
+        guard let entry = catalog[model] else { return settle(at: now, into: &outbox) }
         note(.layersLost(model: entry.name))
         giveBackOwnLayers(of: model, at: now)
         if entry.isServed, presence == .idle {
@@ -262,6 +266,11 @@ extension Node {
             if let layerMicroseconds {
                 placement.held(
                     model: model, layers: layers, layerMicroseconds: layerMicroseconds, at: now)
+                if owner.entries.remove(model) != nil {
+                    tellOwners()
+                } else {
+                    endDisplacedStages(of: model, at: now)
+                }
                 deadlines.publish = min(deadlines.publish, now + NodeSettings.adGatherTime)
             } else {
                 placement.loadFailed(model: model, at: now)
@@ -272,11 +281,17 @@ extension Node {
         case .removePiece(let piece): emit(.removePiece(piece))
         case .load(let model, let layers): emit(.load(model: model, layers: layers))
         case .unload(let model):
+            if let kept = owner.entries[model] {
+                note(.readyForOwner(model: kept.manifest.manifest.name, kept.layers))
+                return updateBudget()
+            }
+            endDisplacedStages(of: model, at: now)
             stopLeading(model)
             emit(.unload(model: model))
         case .pieceReady(let model, let index):
             emit(event: .pieceReady(model: model, pieceIndex: index))
         case .pieceFailed(let model, let index):
+            if layersToStore?.model == model { layersToStore = nil }
             emit(event: .pieceFailed(model: model, pieceIndex: index))
         }
     }

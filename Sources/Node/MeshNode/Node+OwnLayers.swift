@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 internal import Pipelines
 internal import Placement
@@ -16,27 +17,39 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Loads a request's missing layers, as far as they are on disk and fit in memory. Returns
-    /// whether layers of its model are being loaded.
+    /// Has the local node, or else this process, load a request's missing layers as far as they are
+    /// on disk and fit in memory. Returns whether layers of its model are being loaded.
     mutating func loadOwnLayers(
         _ missing: [LayerRange], for id: RequestID, at now: Instant
     ) -> Bool {
         guard let request = router[id], settings.runsOwnLayers || request.isLocal else {
             return false
         }
-        // A paused node's share is known only once the other computers have loaded theirs.
-        let isRetry =
-            request.loadsHere && request.ownLayersAt == .never && missing != request.missing
-            && request.load.localNode.map { isAway($0, at: now) } == true
-        if router.takeOwnLayersTurn(of: id, at: now) || isRetry, let first = missing.first,
-            let last = missing.last,
-            let (layer, byteCount) = room(for: LayerRange(first.lower, last.upper), of: request)
+        if let first = missing.first, let last = missing.last,
+            router.takeOwnLayersTurn(of: id, at: now)
         {
-            let events = catalog.loadOwnLayers(
-                around: layer, of: request.model, memoryByteCount: byteCount)
-            apply(events, at: now)
+            loadOwnLayers(LayerRange(first.lower, last.upper), for: request, at: now)
         }
         return catalog[request.model]?.isLoading == true
+            || isLocalNodeLoading(for: request, at: now)
+    }
+
+    private mutating func loadOwnLayers(
+        _ missing: LayerRange, for request: RoutedRequest, at now: Instant
+    ) {
+        let (model, isWhole) = (request.model, canLoadAllLayers(of: request.model))
+        let wanted = isWhole ? LayerRange(0, request.layerCount) : missing
+        if let node = willingLocalNode(for: request, at: now),
+            catalog[model]?.isComplete(wanted) == true
+        {
+            ask(node, toLoad: wanted, of: model, at: now)
+            // The next turn finds out whether it has refused or died.
+            return router.postponeOwnLayers(of: request.id, at: now)
+        }
+        guard isWhole || ownerView.refusal(of: model, at: now) != .noMemory,
+            let (layer, byteCount) = room(for: missing, of: request)
+        else { return }
+        apply(catalog.loadOwnLayers(around: layer, of: model, memoryByteCount: byteCount), at: now)
     }
 
     func canLoadAllLayers(of model: Digest) -> Bool {

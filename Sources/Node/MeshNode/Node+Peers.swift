@@ -125,7 +125,9 @@ extension Node {
     /// The number of times that placement has chosen layers, including initial choices.
     public var placementMoveCount: Int { placement.moveCount }
     public func roundTrip(to peer: NodeID) -> Interval? { sessions.roundTrip(to: peer) }
-    public func manifest(_ model: Digest) -> SignedManifest? { pieceCore.manifest(model) }
+    public func manifest(_ model: Digest) -> SignedManifest? {
+        pieceCore.manifest(model) ?? owner.entries[model]?.manifest
+    }
     public func hasPeer(_ peer: NodeID) -> Bool { sessions.isEstablished(peer) }
 
     // MARK: events
@@ -279,6 +281,7 @@ extension Node {
         directory.sessionEstablished(with: record)
         deadlines.joinedAt = min(deadlines.joinedAt, now)
         circle.peerEstablished(record.id, into: &outgoing)
+        ownerView.forget(record.id)
         greetPolicyPeer(record)
         groups.peerLost(record.id)
         accounting.client.peerEstablished(record.id, accounting.journal, into: &outgoing)
@@ -301,6 +304,8 @@ extension Node {
         kademlia.peerClosed(peer, at: now, into: &outgoing)
         gossip.peerClosed(peer, at: now, into: &outgoing)
         circle.peerClosed(peer)
+        ownerView.forget(peer)
+        owner.clients.removeAll { $0 == peer }
         groups.peerLost(peer)
         if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
         tasks.peerLost(peer, at: now)

@@ -104,6 +104,9 @@ extension Node {
         }
         // In a curated swarm, a stranger's word must not make a node drop one model for another.
         if !isCurated { placement.noteRequest(for: model, at: now) }
+        // Such a client plans no layout, so the nodes have to close the gap by themselves.
+        circle.setShare(nil, of: model)
+        if hasCircle { makeRoomBesideOwner(for: model) }
         guard entry.loaded?.contains(layers) != true else { return }
         let holders = holders(of: model, at: now).idlePeers(holding: layers)
         for peer in directory.probeHolders(holders, of: model, at: now) {

@@ -116,8 +116,7 @@ extension Node {
 
     /// The part of a node's offered memory that other models leave for one model and its tasks.
     public func spareMemoryByteCount(for model: Digest) -> UInt64 {
-        let offered = duties.memoryByteCount
-        return offered - min(offered, placement.byteCountTaken(besides: model))
+        offeredByteCount.less(takenByteCount(besides: model))
     }
 
     private mutating func obey(_ policy: SignedPolicy, at now: Instant) {
@@ -127,9 +126,7 @@ extension Node {
         note(.policy(sequence: policy.sequence, isPreviousRules: duties.followsPreviousRules))
         tasks.limitSlots(to: duties.rules.threadLimit)
         emit(.policy(.limit(duties.rules)))
-        placement.setBudget(
-            memoryByteCount: duties.memoryByteCount, layerLimit: settings.layerLimit)
-        stateChanged = true
+        updateBudget()
         dropUnwantedModels(at: now)
         tendPolicyModels(at: now)
     }

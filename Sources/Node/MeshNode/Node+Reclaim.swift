@@ -10,7 +10,7 @@ public import Wire
 extension Node {
     /// Applies a new presence from the idle sensors. A node that stops being idle migrates or ends
     /// its stages, releases its layers and stops downloading for others. When it is idle again, it
-    /// chooses layers as it does at startup. Its own requests are unaffected.
+    /// chooses layers as it does at startup. Its owner's requests are unaffected.
     public mutating func setPresence(
         _ presence: Presence, at now: Instant, into outbox: inout Outbox
     ) {
@@ -34,7 +34,7 @@ extension Node {
     public mutating func beginLeaving(
         until deadline: Instant, at now: Instant, into outbox: inout Outbox
     ) {
-        if presence == .idle {
+        if presence == .idle || isServingOwner {
             pipelines.server.migrateAll(
                 computeUntil: deadline, until: deadline, at: now, into: &outgoing)
         }
@@ -57,7 +57,10 @@ extension Node {
     /// Hands over the stages of the clients that may no longer use this node, and keeps the layers
     /// for the others.
     private mutating func dismissStages(at now: Instant) {
-        let unwanted = Set(pipelines.server.entries.filter { !permits(.continueWork, by: $0) })
+        let unwanted = Set(
+            pipelines.server.entries.filter {
+                !permits(.continueWork, by: $0) && !owner.clients.contains($0)
+            })
         pipelines.server.migrate(
             computeUntil: now + NodeSettings.reclaimServeTime,
             until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing,
@@ -65,10 +68,12 @@ extension Node {
     }
 
     private mutating func reclaim(at now: Instant) {
-        pipelines.server.migrateAll(
+        keepLayersForOwner(at: now)
+        updateHoldings()
+        pipelines.server.migrate(
             computeUntil: now + NodeSettings.reclaimServeTime,
-            until: now + NodeSettings.reclaimKeepTime,
-            at: now, into: &outgoing)
+            until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing
+        ) { [clients = owner.clients] in !clients.contains($0) }
         apply(catalog.suspendServedModels(), at: now)
         // Stages that still serve need their layers for a moment.
         deadlines.release = stageCount > 0 ? now + NodeSettings.reclaimServeTime : now

@@ -40,6 +40,11 @@ extension Node {
                 positionLimit: positionLimit, patience: patience, at: now)
             request.layers = layers ?? request.layers
             (request.isLocal, request.allowedPeers, request.load) = (isLocal, allowed, load)
+            if load.localNode != nil {
+                request.cacheByteCount = settings.needs(
+                    of: manifest, positionCount: load.promptTokenCount
+                ).reduce(0) { $0 + $1.cacheByteCount }
+            }
             open(request, at: now)
         } else {
             emit(event: .requestFailed(id, .unknownModel))
@@ -54,6 +59,7 @@ extension Node {
     /// - Parameter loadsHere: Whether this node may load layers that no peer holds.
     mutating func open(_ request: RoutedRequest, loadsHere: Bool = true, at now: Instant) {
         router.add(request, loadsHere: loadsHere, at: now)
+        returnToLocalNode(for: request.id, at: now)
         advanceRequests(at: now)
     }
 
@@ -238,7 +244,7 @@ extension Node {
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let asked):
             account(for: asked, at: now)
-            let work = sharing.aliases.resolve(asked)
+            let work = sharingOwnersCache(sharing.aliases.resolve(asked))
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):
@@ -255,6 +261,7 @@ extension Node {
         case .openCache(let offer):
             note(ofPeer: .stageOpened(offer.layers), at: now)
             catalog.noteUse(of: offer.model)
+            noteOpenedStage(of: offer.model, at: now)
             if let entry = catalog[offer.model], entry.isShared, entry.isServed,
                 !duties.servedModels.contains(offer.model)
             {
@@ -281,6 +288,7 @@ extension Node {
             report(.opened(pipelines.client.chain(of: id)), of: id)
             leadAsClient(for: id, at: now)
             considerCheck(of: id, at: now)
+            reviewLayout(for: id, at: now)
         case .overdue: askSpares(of: id, at: now)
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)
         case .leaving(_, let node, let layers):

@@ -144,10 +144,14 @@ extension Node {
         updateAliases()
     }
 
-    /// Passes the pinned models, and the replica counts of the fleet's policy, to layer placement.
+    /// Passes the pins, the shares and the replica counts of the fleet's policy to layer placement.
     mutating func updatePins() {
         let pins = circle.models.pins.filter(\.isPinned).map(\.model) + duties.models.map(\.digest)
         placement.setPinned(pins.map { sharing.aliases.resolve($0) })
+        let followsShares = policy == nil
+        placement.setShares { [models = circle.models] in followsShares ? models.share(of: $0) : nil
+        }
+        if !owner.entries.isEmpty { updateBudget() }
         placement.setReplicaCounts { [duties, sharing] model in
             duties.models.first { sharing.aliases.resolve($0.digest) == model }?.replicaCount
         }

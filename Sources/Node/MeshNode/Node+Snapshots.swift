@@ -11,10 +11,12 @@ internal import Wire
 /// Copies what a node's protocol cores know about its peers into plain values, so that decisions
 /// such as chain selection can be made, and tested, without the cores.
 extension Node {
-    func holders(of model: Digest, at now: Instant) -> ModelHolders {
+    func holders(of model: Digest, among states: [SignedState]? = nil, at now: Instant)
+        -> ModelHolders
+    {
         ModelHolders(
             of: model, ownState: isTransient ? clientState(for: model) : gossip.ownState,
-            ownRecord: record, peers: knownStates,
+            ownRecord: record, peers: states ?? knownStates,
             ads: directory.adHolders.ads(for: model, at: now))
     }
 
@@ -24,7 +26,7 @@ extension Node {
             ? ModelHolders(
                 of: request.model, ownState: clientState(for: request.model), ownRecord: record,
                 peers: [], ads: [])
-            : holders(of: request.model, at: now)
+            : holders(of: request.model, among: states(for: request, at: now), at: now)
         let chain = pipelines.client.chain(of: request.id)
         let rivals = verifier.siblings(of: request.id).flatMap {
             $0.strangers + strangers(in: $0.id)

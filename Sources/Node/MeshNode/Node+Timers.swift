@@ -52,6 +52,9 @@ extension Node {
             tendPolicyModels(at: now)
             restorePins(at: now)
             endStandingIn(at: now)
+            tendLoadedModels(at: now)
+            tendLayersToStore(at: now)
+            for id in router.ids { reviewLayout(for: id, at: now) }
             tendCuratedEnds(at: now)
             reviewInventories(at: now)
             adoptAgreedAddress(at: now)

@@ -39,6 +39,7 @@ extension Node {
             to: peer, at: sessions.directAddress(of: peer), ownAddresses: record.addresses,
             isOnInternet: sessions.hasMetStrangers)
         relation.isInCircle = circle.contains(peer)
+        relation.isOwner = owner.clients.contains(peer)
         return relation
     }
 

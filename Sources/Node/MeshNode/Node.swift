@@ -50,6 +50,14 @@ public struct Node: ~Copyable, Core {
     var statusPoll: StatusPoll?
     var sharing: ModelSharing
     var stock = Stocktaking()
+    /// Nil if the node's budget is fixed.
+    var memory: MemoryBudget?
+    var owner = OwnerLayers()
+    var ownerView = OwnerLayersView()
+    /// How long clients have asked for loaded models to stay after their last use.
+    var keepTimes = OrderedTable<Digest, (time: Interval, usedAt: Instant)>()
+    var capacities = CapacityRounds()
+    var layersToStore: (model: Digest, layers: LayerRange)?
     var deposits = PieceDeposits() {
         didSet { catalog.depositedByteCount = deposits.byteCount }
     }
@@ -109,8 +117,10 @@ public struct Node: ~Copyable, Core {
         placement = PlacementCore(
             own: keys.id, settings: settings.completedPlacement, seed: random.next(), at: now)
         placement.setDomain(FailureDomain(of: record))
+        memory = settings.memoryBudget
         placement.setBudget(
-            memoryByteCount: settings.memoryByteCount, layerLimit: settings.layerLimit)
+            memoryByteCount: memory?.offer ?? settings.memoryByteCount,
+            layerLimit: settings.layerLimit)
         pieceCore = PieceCore(suite: settings.suite, seed: random.next())
         pipelines = PipelineCore(
             keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,

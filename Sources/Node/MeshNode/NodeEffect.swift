@@ -43,6 +43,8 @@ public enum NodeEffect: Sendable {
     case setPause(Bool)
     /// Look for a model in the store, then call `Node.answer(_:with:)`.
     case findStoredModel(StoredModelQuery)
+    /// Look for layers in the store, then call `Node.ownerModelFound`.
+    case findOwnerModel(Digest, LayerRange)
     /// Check whether a piece without a manifest is complete on disk, then call
     /// `Node.depositChecked`.
     case checkDeposit(PieceEntry)

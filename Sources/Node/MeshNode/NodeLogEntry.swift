@@ -27,6 +27,9 @@ public enum NodeLogEntry: Hashable, Sendable {
     case chosen(model: String, LayerRange)
     case fetching(model: String, pieceCount: Int)
     case ready(model: String, LayerRange)
+    case readyForOwner(model: String, LayerRange)
+    /// Other programs need memory that layers take.
+    case memoryShort(offered: UInt64)
     /// Only some bytes of the layers that are ready stay in memory.
     case expertsOnDisk(model: String, resident: UInt64, of: UInt64)
     /// A model's layers could not be loaded, because their pieces were unreadable or held no valid

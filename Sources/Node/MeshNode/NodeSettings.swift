@@ -36,6 +36,12 @@ public struct NodeSettings: Sendable {
     public var advertisedAddresses: [PeerAddress]
     /// The memory that the node offers for model weights.
     public var memoryByteCount: UInt64
+    /// Lowers that offer while other programs need the memory. Nil if the owner has fixed it.
+    public var memoryBudget: MemoryBudget?
+    /// The node's measured speed, by which a household's layouts go.
+    public var weightsPerSecond: UInt64 = 0
+    /// How long the node keeps a model that it has loaded for its owner after the last request.
+    public var ownerKeepTime = Limits.cacheKeepTimeDefault
     /// The disk quota for pieces downloaded from peers, or nil for no limit. Manually imported
     /// models don't count.
     public var diskByteLimit: UInt64?
@@ -45,6 +51,8 @@ public struct NodeSettings: Sendable {
     /// Whether a client runs layers that no peer can, for its own requests only. The layers must be
     /// on its disk and fit in `memoryByteCount`.
     public var runsOwnLayers = false
+    /// Whether such a client leaves a model that it could run itself to the node on its computer.
+    public var usesLocalNode = true
     /// The number of tasks that the node runs at once. A client runs only its own.
     public var taskSlotCount = 0
     /// Whether the node relays packets between peers that can't reach each other. It does so only
@@ -64,6 +72,10 @@ public struct NodeSettings: Sendable {
     /// Derives the work of each of a model's layers from its manifest. If it returns nil, the node
     /// neither claims nor pays for work on that model.
     public var layerWork: @Sendable (ModelManifest) -> [LayerWork]? = { _ in nil }
+    /// Derives what a model's layers need for a context, or returns nil if that can't be told.
+    public var layerNeeds: @Sendable (ModelManifest, _ positionCount: Int) -> [LayerNeeds]? = {
+        _, _ in nil
+    }
     /// The percentage of each mixture-of-experts layer that stays in memory if its model is larger
     /// than the node's memory. Below 100, the other experts are read from disk.
     public var expertMemoryPercent = 100
@@ -101,6 +113,7 @@ public struct NodeSettings: Sendable {
             .quantizedCache, .tentativeSteps, .tensorParallel,
             expertMemoryPercent < 100 ? .readsExperts : [],
             trust.privateLayerCount > 0 ? .privateLayers : [],
+            circle.takesLayers && circle.takesModels ? .takesLayers : [],
         ]
     }
 
@@ -119,6 +132,13 @@ public struct NodeSettings: Sendable {
         let sizes = manifest.layerPieces.map(\.byteCount)
         guard expertMemoryPercent < 100, sizes.reduce(0, +) > memoryByteCount else { return sizes }
         return residentByteCounts(manifest, expertMemoryPercent) ?? sizes
+    }
+
+    func needs(of manifest: ModelManifest, positionCount: Int) -> [LayerNeeds] {
+        layerNeeds(manifest, positionCount)
+            ?? manifest.layerPieces.map {
+                LayerNeeds(byteCount: $0.byteCount, weightCount: $0.byteCount)
+            }
     }
 
     /// Describes a model to this node's layer placement.

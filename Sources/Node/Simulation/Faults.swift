@@ -97,6 +97,7 @@ extension World {
         if simulated.isClient {
             (settings.flags, settings.neighbourhoodLimit) = (.transient, Limits.jobWorkerCount)
         }
+        if self.settings.isHousehold { joinHousehold(simulated, &settings) }
         simulated.machine = Machine(
             Node(
                 keys: simulated.keys, addresses: [simulated.address], settings: settings,
@@ -104,7 +105,8 @@ extension World {
         simulated.downloads = []
         simulated.machine?.node.setPaymentTerms(accounts.terms)
         simulated.machine?.node.addModel(
-            model.manifest, pieces: pieceStatuses(of: simulated), isServed: taskTime == nil,
+            model.manifest, pieces: pieceStatuses(of: simulated),
+            isServed: taskTime == nil && !self.settings.isHousehold,
             at: now,
             into: &outbox)
         if simulated.isMetered {
@@ -118,6 +120,7 @@ extension World {
 
     /// Returns up to two running nodes as bootstrap peers, or node 0 if none is found.
     private func contacts(of index: Int) -> [PeerAddress] {
+        if settings.isHousehold { return [World.address(0, life: 1)] }
         if settings.isInternet {
             // An invite code lists only publicly reachable nodes.
             let open = nodes.filter { $0.isAlive && $0.router == nil && $0 !== nodes[index] }

@@ -1,3 +1,4 @@
+internal import Circle
 internal import Identity
 public import MeshNode
 public import Primitives
@@ -51,14 +52,25 @@ extension World {
             moveCount: moveCount, fetchedByteCount: fetchedByteCount)
     }
 
-    /// How much memory a simulated home network lacks for its model according to node 0, or nil if
-    /// it sees no shortage.
+    func joinHousehold(_ computer: SimulatedNode, _ settings: inout NodeSettings) {
+        (settings.circle.key, settings.circle.isHome) = (.fleet, true)
+        (settings.circle.takesLayers, settings.runsOwnLayers) = (
+            !computer.isClient, computer.isClient
+        )
+        settings.weightsPerSecond =
+            (model.size?.layerByteCounts.last ?? 0) / UInt64(computer.layerMicroseconds) * 1_000_000
+        if computer.isClient { settings.memoryByteCount = nodes[0].memoryByteCount }
+    }
+
+    /// How much memory a simulated home network lacks for its model according to the client or
+    /// node 0, or nil if it sees no shortage.
     private var shortageSeen: ModelShortage? {
-        nodes[0].machine?.shortage(of: model.digest, at: now)
+        nodes[settings.isHousehold ? settings.nodeCount : 0].machine?.shortage(
+            of: model.digest, at: now)
     }
 
     private var shares: [HomeShare] {
-        nodes.map { simulated in
+        nodes.prefix(settings.nodeCount).map { simulated in
             let held = simulated.machine?.ownState.holding(of: model.digest)?.layers
             let layers = held ?? LayerRange(0, 0)
             return HomeShare(

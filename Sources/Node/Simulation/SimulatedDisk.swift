@@ -52,7 +52,7 @@ extension World {
             !(simulated.machine?.awaits(piece, of: model.digest) ?? false)
         }
         guard let piece = simulated.downloads.first else { return }
-        let source = nodes.filter { $0.isAlive && $0.hasPiece[piece] }
+        let source = nodes.filter { $0.isAlive && !$0.isClient && $0.hasPiece[piece] }
             .min { ($0.sendsUntil, $0.address) < ($1.sendsUntil, $1.address) }
         let bytes = model.manifest.manifest.pieces[piece].byteCount
         let end =

@@ -138,7 +138,7 @@ final class Machine {
     }
     var sent: ModuleTraffic { read { $0.counters.sent } }
     func shortage(of model: Digest, at now: Instant) -> ModelShortage? {
-        read { $0.shortage(of: model, at: now) }
+        read { $0.circleShortage(of: model, at: now) }
     }
     func awaits(_ pieceIndex: Int, of model: Digest) -> Bool {
         read { $0.awaits(pieceIndex: pieceIndex, of: model) }

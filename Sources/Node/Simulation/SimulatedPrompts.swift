@@ -41,7 +41,8 @@ extension World {
     func prompt() {
         guard !isClosing else { return }
         schedule(.prompt, about: settings.promptInterval)
-        let index = random.below(prompterCount ?? nodes.count)
+        let index =
+            settings.isHousehold ? settings.nodeCount : random.below(prompterCount ?? nodes.count)
         startPrompt(at: index, patience: isHealed ? .seconds(20) : .seconds(5))
     }
 
@@ -52,9 +53,11 @@ extension World {
         guard simulated.isAlive, !simulated.isPaused, simulated.prompts.count < 4 else {
             return false
         }
+        var load = RequestLoad(promptTokenCount: 60, responseTokenCount: settings.promptStepCount)
+        if settings.isHousehold { load.localNode = nodes[0].keys.id }
         let ticket = simulated.machine?.node.openRequest(
             model: model.digest, positionLimit: 4_096,
-            load: RequestLoad(promptTokenCount: 60, responseTokenCount: settings.promptStepCount),
+            load: load,
             patience: patience, at: now, into: &outbox)
         if let ticket {
             var prompt = SimulatedPrompt(

@@ -123,7 +123,7 @@ public final class World {
             ?? SimulatedModel(
                 layerCount: settings.layerCount, hiddenSize: hasLinks ? 1_024 : 4,
                 name: "simulated", keys: author)
-        for index in 0..<settings.nodeCount {
+        for index in 0..<settings.nodeCount + (settings.isHousehold ? 1 : 0) {
             let keys = NodeKeys.seeded(settings.seed << 20 | UInt64(index), suite: suite)
             let memory = settings.memoryByteCounts
             let node = SimulatedNode(
@@ -131,8 +131,10 @@ public final class World {
                 memoryByteCount: memory[index % memory.count],
                 layerLimit: settings.size == nil ? settings.layersPerNode : nil,
                 layerMicroseconds: settings.layerMicroseconds)
+            node.isClient = index == settings.nodeCount
             node.hasPiece = Array(
-                repeating: settings.size == nil || index == 0, count: model.layerCount + 1)
+                repeating: settings.size == nil || index == 0 || node.isClient,
+                count: model.layerCount + 1)
             nodes.append(node)
             var wait = Interval.milliseconds(random.below(500))
             if settings.isInternet {

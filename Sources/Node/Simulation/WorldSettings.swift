@@ -17,6 +17,9 @@ public struct WorldSettings: Sendable {
     /// has the model on disk, and the others download their layers. `layerCount` and
     /// `layersPerNode` are then ignored.
     public var size: ModelSize?
+    /// With `size`, whether the nodes are a household's, whose requests come from a client that
+    /// shares node 0's computer and store. Otherwise every node is configured to serve the model.
+    public var isHousehold = false
     /// The memory that each simulated node offers for weights. Nodes take the values of the list in
     /// rotation.
     public var memoryByteCounts: [UInt64]

@@ -20,6 +20,7 @@ public enum CircleEvent: Hashable, Sendable {
     case inventoriesArrived([Inventory], from: NodeID)
     case deletionsAsked([Deletion], by: NodeID)
     case pauseAsked(Bool, by: NodeID)
+    case layers(LayerMessage, from: NodeID)
 }
 
 /// The protocol among computers that trust each other: they exchange names, ask each other to serve
@@ -144,6 +145,7 @@ public struct CircleCore: Sendable {
             events.append(.inventoriesArrived(credible, from: peer))
         case .deleteModel(let deletions): events.append(.deletionsAsked(deletions, by: peer))
         case .setPause(let isPaused): events.append(.pauseAsked(isPaused, by: peer))
+        case .layers(let message): events.append(.layers(message, from: peer))
         }
         return true
     }
@@ -197,6 +199,13 @@ public struct CircleCore: Sendable {
         if models != before { events.append(.modelsChanged) }
     }
 
+    /// Records the layers of a served model that a layout assigns to this node.
+    public mutating func setShare(_ layers: LayerRange?, of model: Digest) {
+        guard models.share(of: model) != layers else { return }
+        models.setShare(layers, of: model)
+        events.append(.modelsChanged)
+    }
+
     /// Makes this node only offer the pieces of a model, unless the circle has pinned it.
     public mutating func stopServing(_ model: Digest) {
         models.stopServing(model)
@@ -227,6 +236,9 @@ public struct CircleCore: Sendable {
         into outgoing: inout MessageQueue
     ) {
         let adopted = models.merge(pins)
+        if isClient, isNews {
+            events += adopted.filter { !$0.isPinned }.map { .modelReleased($0.model) }
+        }
         guard !adopted.isEmpty, !isClient else { return }
         for (other, peer) in zip(peers.keys, peers.values)
         where peer.isConnected && (other != sender || peer.isClient) {

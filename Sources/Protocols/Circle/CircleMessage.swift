@@ -54,6 +54,7 @@ public enum CircleMessage: Hashable, Sendable {
     /// Asks a node to carry out the deletions that name it, and to keep the others for their nodes.
     case deleteModel([Deletion])
     case setPause(Bool)
+    case layers(LayerMessage)
 
     public func encoded(proof: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
@@ -81,6 +82,7 @@ public enum CircleMessage: Hashable, Sendable {
             writer.writeVarint(deletions.count)
             for deletion in deletions { deletion.write(into: &writer) }
         case .setPause(let isPaused): writer.write(UInt8(isPaused ? 1 : 0))
+        case .layers(let message): message.write(into: &writer)
         }
         return writer.bytes
     }
@@ -130,7 +132,7 @@ public enum CircleMessage: Hashable, Sendable {
             }
             self = .deleteModel(deletions)
         case .setPause: self = .setPause(try reader.readUInt8() == 1)
-        default: throw .invalid
+        default: self = .layers(try LayerMessage(kind, from: &reader))
         }
     }
 
@@ -146,6 +148,7 @@ public enum CircleMessage: Hashable, Sendable {
         case .inventories: .inventories
         case .deleteModel: .deleteModel
         case .setPause: .setPause
+        case .layers(let message): message.kind
         }
     }
 }

@@ -36,6 +36,8 @@ public struct CircleSettings: Sendable {
     public var takesModels = true
     /// Whether the driver reports what its store holds, so that the node can tell its circle.
     public var hasInventory = false
+    /// Whether the driver can load layers for the owner, and knows its speed for layouts.
+    public var takesLayers = false
     /// Whether the circle is a fleet of one household, whose members may pause each other.
     public var isHome = false
 

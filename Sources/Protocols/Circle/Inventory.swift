@@ -138,31 +138,3 @@ public struct Deletion: Hashable, Sendable {
         writer.writeAmount(stamp)
     }
 }
-
-extension ByteReader {
-    fileprivate mutating func readAmount() throws(WireError) -> UInt64 {
-        let amount = try readVarint()
-        guard amount <= Limits.inventoryAmount else { throw .overLimit }
-        return amount
-    }
-
-    fileprivate mutating func readBits(_ count: Int) throws(WireError) -> [Bool] {
-        let bytes = try readBytes((count + 7) / 8)
-        return (0..<count).map { (index: Int) in
-            let bit: UInt8 = 1 << (index % 8)
-            return bytes[index / 8] & bit != 0
-        }
-    }
-}
-
-extension ByteWriter {
-    fileprivate mutating func writeAmount(_ amount: UInt64) {
-        writeVarint(min(amount, Limits.inventoryAmount))
-    }
-
-    fileprivate mutating func writeBits(_ bits: [Bool]) {
-        var bytes = [UInt8](repeating: 0, count: (bits.count + 7) / 8)
-        for index in bits.indices where bits[index] { bytes[index / 8] |= 1 << (index % 8) }
-        write(bytes)
-    }
-}

@@ -57,6 +57,8 @@ public struct SharedModels: Hashable, Sendable {
     /// The models that this node was asked for or has run, most recent first. One that is only
     /// offered never displaces one that is served.
     private var recent: [Entry] = []
+    /// The layers that a household's layouts assign to this node.
+    private var shares: [Digest: LayerRange] = [:]
 
     /// Identifies the swarm and circle that the list belongs to, so that no other inherits it.
     public let circle: Digest
@@ -72,6 +74,18 @@ public struct SharedModels: Hashable, Sendable {
 
     public func isPinned(_ model: Digest) -> Bool {
         pins.contains { $0.model == model && $0.isPinned }
+    }
+
+    public func share(of model: Digest) -> LayerRange? { shares[model] }
+
+    mutating func setShare(_ layers: LayerRange?, of model: Digest) {
+        shares[model] = layers
+        dropUnservedShares()
+    }
+
+    private mutating func dropUnservedShares() {
+        let served = entries.filter(\.isServed).map(\.model)
+        shares = shares.filter { served.contains($0.key) }
     }
 
     /// Records that a member of the circle wants this node to serve a model, or only to offer it.
@@ -90,7 +104,10 @@ public struct SharedModels: Hashable, Sendable {
         request(model, isServed: false)
     }
 
-    mutating func forget(_ model: Digest) { recent.removeAll { $0.model == model } }
+    mutating func forget(_ model: Digest) {
+        recent.removeAll { $0.model == model }
+        dropUnservedShares()
+    }
 
     /// Adopts the decisions that are later than the known ones, and returns them.
     public mutating func merge(_ others: [ModelPin]) -> [ModelPin] {
@@ -110,6 +127,7 @@ public struct SharedModels: Hashable, Sendable {
                 recent[index].isServed = false
             }
         }
+        dropUnservedShares()
         return adopted
     }
 
@@ -132,6 +150,10 @@ public struct SharedModels: Hashable, Sendable {
             writer.write(entry.model)
             writer.write(UInt8(entry.isServed ? 1 : 0))
         }
+        for (model, layers) in shares.sorted(by: { $0.key < $1.key }) {
+            writer.write(model)
+            writer.writeLayers(layers)
+        }
         return writer.bytes
     }
 
@@ -144,6 +166,9 @@ public struct SharedModels: Hashable, Sendable {
             let model = try reader.read32(Digest.self)
             recent.append(Entry(model: model, isServed: try reader.readUInt8() == 1))
         }
-        try reader.finish()
+        while !reader.isAtEnd {
+            let model = try reader.read32(Digest.self)
+            shares[model] = try reader.readLayers()
+        }
     }
 }

@@ -25,6 +25,8 @@ public struct StageServer: ~Copyable {
     /// leaving.
     var acceptsStages = true
     private var servesOthers = true
+    /// Further layers, which only the listed entries may use.
+    public var reserved: (holdings: [Holding], entries: [NodeID]) = ([], [])
     /// The memory budget for the output activations that this node's stages keep for failover
     /// replay. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
@@ -56,6 +58,11 @@ public struct StageServer: ~Copyable {
 
     /// The entry of each request for which this node is running a stage.
     public var entries: [NodeID] { requests.keys.map(\.entry) }
+
+    /// The request, model and layers of each stage that this node is running.
+    public var stages: [(request: RequestID, model: Digest, layers: LayerRange)] {
+        requests.values.map { ($0.offer.request, $0.offer.model, $0.offer.layers) }
+    }
 
     public func hasEntry(with capability: Capabilities) -> Bool {
         requests.values.contains { $0.offer.entryRecord.capabilities.contains(capability) }
@@ -231,7 +238,8 @@ public struct StageServer: ~Copyable {
         else { return .badOffer }
         let records = [offer.entryRecord, offer.next.record].compactMap { $0 }
         guard records.allSatisfy({ $0.computes(offer.precision) }) else { return .badOffer }
-        let isHeld = holdings.contains {
+        let own = reserved.entries.contains(offer.request.entry) ? reserved.holdings : []
+        let isHeld = (holdings + own).contains {
             $0.model == offer.model && $0.layers.contains(offer.layers)
         }
         return isHeld && (servesOthers || offer.request.entry == keys.id) ? nil : .layersNotHeld

@@ -8,6 +8,7 @@ extension PlacementCore {
     /// whether moving to another range is worthwhile.
     mutating func review(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
+        if let share = placement.share { return follow(share, of: placement, at: now) }
         guard !hasLostItsMemory(placement) else { return release(placement.model.model, at: now) }
         let coverage = coverage(of: placement)
         if placement.chosen == nil, neighbors.isEmpty, !placement.hasWaited {
@@ -367,7 +368,7 @@ extension PlacementCore {
             let other = placements.values[index]
             guard let given = other.chosen, !given.isEmpty, other.ready == given,
                 other.noticeUntil == nil, now.since(other.chosenAt) >= settings.tradeRestTime,
-                !isCompeting(other)
+                !isCompeting(other), other.share == nil
             else { continue }
             let there = self.coverage(of: other)
             let nothing = LayerRange(0, 0)

@@ -166,11 +166,11 @@ extension PlacementCore {
     }
 
     /// A model whose memory another model could take, and whether it has uncovered layers.
-    private typealias Rival = (placement: ModelPlacement, hasGap: Bool)
+    typealias Rival = (placement: ModelPlacement, hasGap: Bool)
 
     /// This node's other models, in the order in which they give up memory: incomplete ones first,
     /// and then the least recently used.
-    private func modelsByUse(except placement: ModelPlacement) -> [Rival] {
+    func modelsByUse(except placement: ModelPlacement) -> [Rival] {
         func key(_ rival: Rival) -> (Int, Instant, Digest) {
             (rival.hasGap ? 0 : 1, rival.placement.usedAt, rival.placement.model.model)
         }
@@ -184,6 +184,13 @@ extension PlacementCore {
             && placement.usedHereAt.map { now.since($0) >= settings.useRestTime } ?? true
     }
 
+    func mayReplace(_ other: ModelPlacement, with placement: ModelPlacement, at now: Instant)
+        -> Bool
+    {
+        other.takenByteCount > 0 && isUnused(other, at: now)
+            && (!other.isPinned || placement.isPinned && !placement.isOnlyClaimed)
+    }
+
     /// Unloads the least recently used model, even its only copies, for one that a request is
     /// waiting for, but no sooner than `delay` after that request began. Returns whether it did.
     private mutating func evict(
@@ -192,8 +199,7 @@ extension PlacementCore {
     ) -> Bool {
         // A complete model that was requested is still loading, or its request is about to start.
         let victims = others.filter { other, hasGap in
-            other.takenByteCount > 0 && isUnused(other, at: now) && (other.waiting == nil || hasGap)
-                && (!other.isPinned || placement.isPinned && !placement.isOnlyClaimed)
+            mayReplace(other, with: placement, at: now) && (other.waiting == nil || hasGap)
         }
         let freed = victims.reduce(0) { $0 + $1.placement.takenByteCount }
         guard let victim = victims.first?.placement.model.model,
@@ -230,6 +236,7 @@ extension PlacementCore {
         for rival in others {
             let other = rival.placement
             guard let ready = other.ready, other.chosen == ready, other.waiting == nil,
+                other.share == nil,
                 isUnused(other, at: now)
             else { continue }
             let staying = self.coverage(of: other).staying

@@ -6,8 +6,8 @@ internal import Wire
 /// (after Petals, Borzunov 2023, section 3.2; see Protocol.md).
 ///
 /// `LayerChoice.swift` makes the choices, `LayerMove.swift` carries them out, and
-/// `MemorySharing.swift` divides the memory among models. `StoredLayers.swift` has the exceptions
-/// for a household.
+/// `MemorySharing.swift` divides the memory among models. In a household, `Shares.swift` follows
+/// a client's layout instead, and `StoredLayers.swift` has the rules for a node without a share.
 public struct PlacementCore: ~Copyable {
     private let place = InMemory()
     public let id: NodeID
@@ -190,7 +190,7 @@ public struct PlacementCore: ~Copyable {
         noteServers(at: now)
         for index in placements.keys.indices {
             let placement = placements.values[index]
-            guard placement.chosen != nil else { continue }
+            guard placement.chosen != nil, placement.share == nil else { continue }
             endYielding(index, at: now)
             let coverage = coverage(of: placement)
             if isLeavingTooMuch(placement, coverage) || isPointless(placement) {
@@ -321,6 +321,8 @@ struct ModelPlacement: Sendable {
     var isOnlyClaimed = false
     /// The number of holders per layer that a fleet's policy sets for a model, if any.
     var replicaCount: Int?
+    /// The layers that a household's layout assigns to this node.
+    var share: LayerRange?
     /// The layers that this node intends to hold. Equal to `ready` once they are loaded, and empty
     /// if the model is about to be released.
     var chosen: LayerRange?

@@ -52,7 +52,7 @@ public struct PlacementSettings: Sendable {
     /// Whether the node is in one household's fleet, and so keeps to the layers on its disk for
     /// models of at least the size that follows.
     public var isHome = false
-    public var largeModelByteCount: UInt64 = 256 << 20
+    public var largeModelByteCount: UInt64 = Layout.leastByteCount
     /// How long others leave a node that has just arrived to choose its layers.
     public var arrivalTime = Interval.seconds(4)
     /// How long a computer may be away before others download its layers, unless a request waits.

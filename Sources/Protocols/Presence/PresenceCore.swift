@@ -36,6 +36,9 @@ public struct PresenceCore: Sendable {
     /// The number of times that work was recently suspended, minus one per idle hour. Each
     /// suspension after the first doubles the cooldown before work resumes.
     private var unrest = 0
+    /// Whether other programs have left a node of low priority next to no CPU time for a while.
+    public private(set) var isStarved = false
+    private var fullLoadSince: Instant?
 
     public init(policy: PresencePolicy, at now: Instant) {
         self.policy = policy
@@ -53,6 +56,9 @@ public struct PresenceCore: Sendable {
     /// to suspend work) changed.
     public mutating func observe(_ signals: Signals, at now: Instant) -> Bool {
         self.signals = signals
+        let isFull = policy.mode != .always && signals.foreignLoadPercent ?? 0 >= 85
+        fullLoadSince = isFull ? fullLoadSince ?? now : nil
+        isStarved = fullLoadSince.map { now.since($0) >= .seconds(5) } ?? false
         for (index, reason) in PresencePolicy.reasons.enumerated() {
             standings[index] = next(standings[index], of: reason, at: now)
         }

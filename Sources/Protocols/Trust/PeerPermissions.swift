@@ -38,7 +38,7 @@ public struct PeerPermissions: Sendable {
         case .continueWork: return peer.isSelf || isAvailable ? nil : .busy
         case .runStage(let payment):
             guard !peer.isSelf else { return nil }
-            guard isAvailable else { return .busy }
+            guard isAvailable || peer.isOwner && presence != .leaving else { return .busy }
             switch payment {
             case .accepted: return nil
             case .unpaid: return .unpaid
@@ -97,6 +97,8 @@ public enum PeerAction: Hashable, Sendable {
 /// How a peer is related to this node. A stranger has none of these relations.
 public struct PeerRelation: Hashable, Sendable {
     public var isSelf = false
+    /// Whether the peer is a client of the circle on this computer, whose requests always run.
+    public var isOwner = false
     /// Whether the peer belongs to this node's circle. Every member of its fleet does.
     public var isInCircle = false
     /// Whether the peer is this node, or its owner has named it with `--trust`.

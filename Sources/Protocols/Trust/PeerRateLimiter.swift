@@ -70,8 +70,8 @@ extension MessageKind {
         case .revocations, .policy: 100 + byteCount / 100
         case .claim, .voucher, .groupClaim, .askHelp: 100
         case .askVouchers: 1_000
-        case .policyVersion, .askPolicy, .askStatus: 30
-        case .askWorker, .askInventory: 300
+        case .policyVersion, .askPolicy, .askStatus, .keepModel: 30
+        case .askWorker, .askInventory, .askCapacity, .capacity, .holdLayers, .ownerLayers: 300
         case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
         case .offerTask: 30 + byteCount / 500
         case .askTask: 5

@@ -416,6 +416,8 @@ struct ModelCache {
             models: loop.node.askableModels(format: settings.precision.cache))
         let fleet = FleetSnapshot(loop.node, at: SystemClock.now())
         let format = settings.precision.cache
+        let loaded =
+            fleet.held.map(\.model) + ready.map(\.digest).filter { loop.node.hasLoaded($0) }
         reader.require { [session = settings.session, computesText = settings.computesText] in
             let store = session.store
             var view = view
@@ -426,9 +428,10 @@ struct ModelCache {
                 guard computesText && stored.generatesText || stored.sequencePurpose != nil else {
                     continue
                 }
-                let traits = ModelTraits(stored.manifest, format: format) {
+                var traits = ModelTraits(stored.manifest, format: format) {
                     CacheRoom($0, byteCount: session.loop.cacheByteLimit)
                 }
+                traits.isLoaded = loaded.contains(stored.manifest.digest)
                 // Its name means another import of the same model.
                 guard stored.supersededBy == nil else {
                     view.models.removeAll { $0.digest == traits.digest }

@@ -142,7 +142,7 @@ extension FleetModel.Obstacle {
         case .memory(_, let absences) where !absences.isEmpty:
             "Turn on or resume \(absences.count == 1 ? "that computer" : "those computers")."
         case .memory:
-            "Add a computer with bored invite, or offer more with "
+            "Add a computer with bored invite, close other programs, or offer more with "
                 + "\(Installation.command(setting: "--memory SIZE"))."
         case .pins(let names): "Free it with bored stop \(names[0])."
         }

@@ -39,7 +39,7 @@ public struct FleetSnapshot: Sendable {
         let (inventories, names) = (node.inventories, node.names)
         let states = node.knownStates.filter {
             $0.state.presence != .leaving && !node.isSilent($0.state.id, at: now)
-        }
+        }.map { $0.adding(node.ownerLayers(on: $0.state.id)) }
         for id in node.circleMembers.map(\.id)
         where names[id] != nil && !node.revocations.members.contains(id) {
             let signed = states.first { $0.state.id == id }
@@ -61,10 +61,11 @@ public struct FleetSnapshot: Sendable {
         members.removeLast(omittedCount)
         members.sort { $0.inventory.name < $1.inventory.name }
         (isPrivate, pinned) = (node.isInFleet, node.pins.filter(\.isPinned).map(\.model))
-        held = HealthReport(node, states: states).models.filter(\.isHeld).compactMap { line in
+        let serving = states.map { node.ownerLayers(on: $0.state.id).isEmpty ? $0 : $0.asIdle }
+        held = HealthReport(node, states: serving).models.filter(\.isHeld).compactMap { line in
             node.manifest(line.digest).map {
                 ModelCopy($0.manifest, isComplete: $0.manifest.pieces.map { _ in false })
-            }
+            } ?? inventories.compactMap { $0.copy(of: line.digest) }.first
         }
     }
 

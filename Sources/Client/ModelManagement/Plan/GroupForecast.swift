@@ -18,19 +18,24 @@ struct GroupForecast {
         let cabled = nodes.filter {
             $0.name != nil && $0.roundTripSeconds <= SpeedForecast.localRoundTripSeconds
         }
+        // By default, no others download the weights that they would need.
+        let roomy = cabled.filter {
+            $0.memoryByteCount >= model.byteCount(of: model.layers.indices)
+        }
         let width = Double(model.activationByteCount / 4)
-        for stage in stages where cabled.contains(stage.node) {
-            let helpers = cabled.filter { $0 != stage.node }.prefix(Limits.groupHelperCount).map {
-                node in
-                let own = stages.filter { $0.node == node }.reduce(0) {
-                    $0 + model.byteCount(of: $1.layers)
-                }
-                let spare = node.memoryByteCount - node.otherModelsByteCount - own
-                let rest = model.byteCount(of: model.layers.indices) - own
-                return Helper(
-                    bytesPerSecond: node.bytesPerSecond ?? here.bytesPerSecond,
-                    shareLimit: min(1, Double(spare) / Double(max(1, rest))))
-            }.filter { $0.shareLimit > 0 }
+        for stage in stages where cabled.contains(where: { $0.id == stage.node.id }) {
+            let helpers = roomy.filter { $0.id != stage.node.id }.prefix(Limits.groupHelperCount)
+                .map {
+                    node in
+                    let own = stages.filter { $0.node.id == node.id }.reduce(0) {
+                        $0 + model.byteCount(of: $1.layers)
+                    }
+                    let spare = node.memoryByteCount - node.otherModelsByteCount - own
+                    let rest = model.byteCount(of: model.layers.indices) - own
+                    return Helper(
+                        bytesPerSecond: node.bytesPerSecond ?? here.bytesPerSecond,
+                        shareLimit: min(1, Double(spare) / Double(max(1, rest))))
+                }.filter { $0.shareLimit > 0 }
             let speed = stage.node.bytesPerSecond ?? here.bytesPerSecond
             let saved = model.layers[stage.layers].reduce(0) {
                 $0 + $1.decodeByteCount / speed - Self.time(of: $1, width: width, speed, helpers)

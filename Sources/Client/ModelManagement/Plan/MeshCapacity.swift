@@ -1,6 +1,8 @@
 import Identity
 import MeshNode
 public import MeshSession
+import ModelMeasurement
+import Placement
 import Platform
 public import Primitives
 import Runtime
@@ -20,6 +22,9 @@ public struct MeshCapacity {
     /// The IDs of the nodes that state version 0.1.0. They predate manifest version 5.
     private var firstVersionIDs: Set<String> = []
 
+    /// A household's computers, if they take layouts.
+    private var computers: [LayoutComputer] = []
+
     /// Whether no node was found, so that a model would have to run on this computer.
     var isAlone: Bool { nodes.allSatisfy { $0.id == nil } }
 
@@ -36,7 +41,7 @@ public struct MeshCapacity {
     /// Asks the mesh for its nodes, and ends the session. Throws if none of `peers` responds.
     public init(
         surveying session: consuming MeshSession, through peers: BootstrapPeers, timeout: Interval,
-        localMemoryByteCount: Int
+        localMemoryByteCount: Int, stored: Digest?, localNode: NodeID?
     ) throws {
         self.init(localMemoryByteCount: localMemoryByteCount)
         let report = try session.health(within: timeout)
@@ -44,6 +49,12 @@ public struct MeshCapacity {
         var manifests: [Digest: ModelManifest] = [:]
         for model in lines.flatMap({ $0.state.holdings.map(\.model) }) {
             manifests[model] = session.loop.node.manifest(model)?.manifest
+        }
+        let model = stored ?? Digest(.zero)
+        if session.loop.with({ $0.askCapacities(for: model, at: $1, into: &$2) }) {
+            try session.wait(atMost: timeout) { !$0.awaitsCapacities(for: model) }
+            computers = session.loop.node.layoutComputers(
+                for: model, localNode: localNode, at: SystemClock.now())
         }
         try session.leave()
         let isInterrupted = session.isInterrupted
@@ -81,6 +92,37 @@ public struct MeshCapacity {
             node.otherModelsByteCount = own > 0 && other < 1 << 20 ? 0 : other
             return node
         }
+    }
+
+    /// The layout that a request from this computer would give a model in a household, if any.
+    func layout(of model: PlannedModel, here: ComputeSpeed?) -> MeshPlan? {
+        let (shape, nodes) = (model.outline.shape, nodes(for: model))
+        let sizes = model.pieceByteCounts.dropFirst().prefix(shape.layerCount).map { UInt64($0) }
+        var computers = computers.filter { computer in
+            nodes.contains { $0.id == computer.id.description }
+        }
+        let local = computers.firstIndex(where: \.isLocal)
+        // A model that no node stores yet is about to be pulled here.
+        if let local, !computers.contains(where: { $0.capacity.isStored.contains(true) }) {
+            computers[local].capacity.isStored = sizes.map { _ in true }
+        }
+        guard sizes.reduce(0, +) >= Layout.leastByteCount,
+            let needs = shape.needs(ofLayers: sizes, positionCount: Layout.positionCount),
+            let layout = Layout.plan(needs, on: computers)
+        else { return nil }
+        return MeshPlan(
+            layout.stages.compactMap { stage in
+                guard var node = nodes.first(where: { $0.id == stage.id.description }),
+                    let computer = computers.first(where: { $0.id == stage.id })
+                else { return nil }
+                if node.bytesPerSecond == nil, let here, let local {
+                    let ratio =
+                        Double(computer.capacity.weightsPerSecond + 1)
+                        / Double(computers[local].capacity.weightsPerSecond + 1)
+                    node.bytesPerSecond = here.bytesPerSecond * ratio
+                }
+                return MeshPlan.Stage(node: node, layers: stage.layers.range)
+            })
     }
 
     private static func node(_ line: HealthReport.NodeLine, _ manifests: [Digest: ModelManifest])

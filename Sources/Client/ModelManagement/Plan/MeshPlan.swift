@@ -58,6 +58,8 @@ public struct MeshPlan: Hashable, Sendable {
         }
     }
 
+    init(_ stages: [Stage]) { (self.stages, missingByteCount) = (stages, 0) }
+
     /// Gives each node in turn as many of a model's remaining layers as its memory holds.
     private init(_ model: ModelWorkload, packing nodes: [PlanNode]) {
         var end = 0

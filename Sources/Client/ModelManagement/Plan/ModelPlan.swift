@@ -37,7 +37,8 @@ public struct ModelPlan: Sendable {
         isAlone = mesh.isAlone
         let isTimed = !isLocal && MeshPlan(workload, nodes: nodes).fits
         let here = isTimed ? try measure?(model.outline) : nil
-        let placement = MeshPlan(workload, nodes: nodes, speed: here)
+        let placement =
+            mesh.layout(of: model, here: here) ?? MeshPlan(workload, nodes: nodes, speed: here)
         self.placement = placement
         speed = here.map { SpeedForecast(workload, stages: placement.stages, here: $0) }
         diskOffer =

@@ -1,6 +1,6 @@
 public import Checkpoints
 public import Downloads
-import Primitives
+public import Primitives
 public import Store
 import Transformers
 import Wire
@@ -11,7 +11,7 @@ public struct PlannedModel: Sendable {
     public let source: String
     public let outline: ModelOutline
     /// The digest of a model that is already in the store.
-    private(set) var digest: Digest?
+    public private(set) var digest: Digest?
     /// The files of a model that has yet to be downloaded.
     public private(set) var remote: RemoteModel?
 

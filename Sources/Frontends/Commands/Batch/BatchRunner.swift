@@ -132,7 +132,7 @@ struct BatchRunner: ~Copyable {
         case .reply(let reply): try keep(request.result(reply.status, reply.text))
         case .embed(let texts, let reply): try ask(request, .embed(texts, reply: reply))
         case .rerank(let pairs, let reply): try ask(request, .rerank(pairs, reply: reply))
-        case .countTokens, .models:
+        case .countTokens, .models, .load:
             let error = GatewayError(.invalidRequest, "\(request.url) is not supported in batches.")
             try keep(request.result(error))
         }

@@ -34,12 +34,15 @@ extension Settings {
     func addCircle(to loop: inout NodeLoopSettings, ofNodeIn directory: DataDirectory) throws {
         var circle = CircleSettings()
         circle.name = try nodeName()
-        circle.hasInventory = true
+        (circle.hasInventory, circle.takesLayers) = (true, true)
         circle.takesModels = !flag("no-shared-models")
         circle.servesDuring = loop.presence?.policy.reasonsForOutsidersOnly ?? []
         if Fleet(swarm: try swarmName()) != nil {
             circle.key = .fleet
             circle.isHome = isHome
+            if isHome, circle.takesModels {
+                loop.node.weightsPerSecond = try NodeSpeed.measure(loop, in: directory)
+            }
         } else {
             let joined = joined()?.circleSecret
             circle.key = .secret(directory.keepCircleSecret(joined: joined, group: try group()))

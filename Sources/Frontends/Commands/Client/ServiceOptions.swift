@@ -123,6 +123,9 @@ enum ServiceOptions {
         session.loop.kernels = try settings.kernels()
         session.loop.node.tensorParallelism = try settings.tensorParallelism()
         if let limit = try settings.byteCount("cache") { session.loop.cacheByteLimit = limit }
+        // These options say how this process computes, and the node would ignore them.
+        session.loop.node.usesLocalNode = !["threads", "kernel", "cache", "tensor-parallel"]
+            .contains(where: settings.isSet)
         session.loop.warn = { Console.note("(\($0))") }
         if !isAlone {
             try settings.addTrust(to: &session.loop)

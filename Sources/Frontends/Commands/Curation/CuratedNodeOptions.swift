@@ -7,7 +7,8 @@ enum CuratedNodeOptions {
     static let limits: [OptionSpecification] = [
         .init(
             "curated-memory", .value("SIZE"),
-            "further memory for a curated swarm's weights (default: half of --memory)"),
+            "further memory for a curated swarm's weights (default: half of --memory, or else "
+                + "what is left, up to a quarter of RAM)"),
         .init(
             "curated-disk", .value("SIZE"),
             "further disk space for it (default: 20G, or --disk if that is less)"),
@@ -40,16 +41,17 @@ enum CuratedNodeOptions {
         func size(_ name: String, otherwise standard: Int) throws -> Int {
             try settings.byteCount(name) ?? standard
         }
-        let memory = try size("memory", otherwise: Int(clamping: MachineMemory.byteCount / 2)) / 2
+        let memory =
+            try settings.byteCount("curated-memory") ?? settings.byteCount("memory").map { $0 / 2 }
         let disk = min(20 << 30, try size("disk", otherwise: .max))
         let traffic = min(10 << 30, try size("daily-data", otherwise: .max))
         let mode = settings.string("run") == "always" ? "always" : "auto"
         var words = [
             "--run=\(mode)", "--tensor-parallel=off",
-            "--memory=\(try size("curated-memory", otherwise: memory))",
             "--disk=\(try size("curated-disk", otherwise: disk))",
             "--daily-data=\(try size("curated-traffic", otherwise: traffic))",
         ]
+        if let memory { words.append("--memory=\(memory)") }
         if let listen = try settings.address("listen") {
             words.append("--listen=\(next(to: listen))")
         }

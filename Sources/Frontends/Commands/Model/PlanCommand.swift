@@ -5,6 +5,7 @@ import JSON
 import MeshSession
 import ModelManagement
 import ModelMeasurement
+import Placement
 import Platform
 import Primitives
 import Store
@@ -20,7 +21,7 @@ enum PlanCommand: ModelManagingCommand {
                 .init("alone", .flag, "plan for this computer only, without a mesh"),
                 .init(
                     "memory", .value("SIZE"),
-                    "this computer's memory for weights if no node runs (default: half of RAM)"),
+                    "this computer's memory for weights if no node runs (default: 70% of RAM)"),
                 .init(
                     "wait", .value("SECONDS"), "how long to wait for a first response",
                     standard: "5"),
@@ -44,7 +45,8 @@ enum PlanCommand: ModelManagingCommand {
         do {
             found = try candidates(settings.operands[0], settings)
             mesh = try settings.meshCapacity(
-                isAlone: found.models.isEmpty || settings.flag("alone"))
+                isAlone: found.models.isEmpty || settings.flag("alone"),
+                stored: found.models.first?.digest)
         } catch let error as CommandError where error.exitCode == 1 {
             throw CommandError(error.description, exitCode: 2)
         } catch ModelManagementError.noResponse(let peers) {
@@ -124,8 +126,10 @@ enum PlanCommand: ModelManagingCommand {
 
 extension Settings {
     /// The nodes that could hold a new model: the mesh's, or this computer if it knows no peer.
-    func meshCapacity(isAlone: Bool) throws -> MeshCapacity {
-        let memory = try byteCount("memory") ?? Int(clamping: MachineMemory.byteCount / 2)
+    func meshCapacity(isAlone: Bool, stored: Digest? = nil) throws -> MeshCapacity {
+        let memory =
+            try byteCount("memory")
+            ?? Int(clamping: MemoryBudget.ceiling(of: MachineMemory.byteCount))
         guard !isAlone else { return MeshCapacity(localMemoryByteCount: memory) }
         let contacts: BootstrapPeers
         do {
@@ -138,7 +142,8 @@ extension Settings {
         defer { for action in actions { action.restore() } }
         return try MeshCapacity(
             surveying: try joinMesh(through: contacts.addresses, isObserver: true),
-            through: contacts, timeout: try seconds("wait"), localMemoryByteCount: memory)
+            through: contacts, timeout: try seconds("wait"), localMemoryByteCount: memory,
+            stored: stored, localNode: (try? dataDirectory()).flatMap(askedNode)?.id)
     }
 }
 

@@ -40,7 +40,7 @@ extension NodeCommand {
                 "model to serve, by name or digest (default: the built-in model)"),
             .init(
                 "memory", .value("SIZE"),
-                "memory for weights (default: half of RAM)"),
+                "memory for weights (default: what other programs leave, up to 70% of RAM)"),
             .init(
                 "expert-memory", .value("PERCENT"),
                 "for MoE models larger than --memory: keep this share of each layer in memory, "
@@ -75,7 +75,6 @@ extension NodeCommand {
         node.software = settings.software
         let memory = try settings.byteCount("memory").map { UInt64($0) }
         let whole = MachineMemory.byteCount
-        node.memoryByteCount = memory ?? whole / 2
         node.diskByteLimit = try settings.byteCount("disk").map { UInt64($0) }
         node.layerLimit = try settings.integer("layers", in: 0...Limits.layerCount)
         node.region = settings.string("region") ?? ""
@@ -100,7 +99,13 @@ extension NodeCommand {
         loop.node.expertMemoryPercent = try settings.percentage("expert-memory", in: 1...100) ?? 100
         loop.jobs = try settings.jobPermission()
         let cache = try settings.byteCount("cache")
-        let share = max(Limits.cacheByteCountDefault, Int(clamping: node.memoryByteCount / 2))
+        if let memory {
+            loop.node.memoryByteCount = memory
+        } else {
+            loop.useAvailableMemory(isCurated: CuratedSwarm(name: try settings.swarmName()) != nil)
+        }
+        loop.isCacheFixed = cache != nil
+        let share = max(Limits.cacheByteCountDefault, Int(clamping: loop.node.memoryByteCount / 2))
         loop.cacheByteLimit = cache ?? min(share, Int(clamping: whole / 4))
         loop.node.bufferByteLimit = Limits.bufferByteCount(
             beside: cache ?? min(loop.cacheByteLimit, Limits.cacheByteCountDefault))

@@ -76,6 +76,10 @@ struct NodeLog {
             write("fetching", "\(count) pieces of \(model)" + (isCurated ? "" : " from peers"))
         case .ready(let model, let layers):
             write("ready", "\(model) layers \(layers.inclusiveText)")
+        case .readyForOwner(let model, let layers):
+            write("loaded", "\(model) layers \(layers.inclusiveText), for this computer only")
+        case .memoryShort(let offered):
+            write("memory", "other programs leave only \(sizeText(Int(offered))) for weights")
         case .expertsOnDisk(let model, let resident, let whole):
             let (part, all) = (sizeText(Int(resident)), sizeText(Int(whole)))
             write(

@@ -1,3 +1,4 @@
+import Circle
 import JSON
 import MeshNode
 import Primitives
@@ -49,6 +50,7 @@ enum SimulateHomeCommand {
         let nodeCount = try settings.integer("nodes", in: 2...1_000) ?? 4
         var world = WorldSettings(nodeCount: nodeCount, seed: seed)
         world.size = size
+        world.isHousehold = nodeCount <= Limits.inventoryNodeCount
         world.promptInterval = .seconds(5)
         world.memoryByteCounts = try (settings.string("memory") ?? "")
             .split(separator: ",", omittingEmptySubsequences: false).map(byteCount)

@@ -68,14 +68,15 @@ enum Ollama {
     }
 
     /// In Ollama, a request without a prompt loads the model, or unloads it if `keep_alive` is 0.
-    /// The mesh does both automatically, so this only checks that the model exists.
     private static func load(
         _ fields: RequestFields, _ call: GatewayCall, _ kind: OllamaWriter.Kind
     ) throws(GatewayError) -> GatewayAction {
         let name = try OllamaRequest.modelName(fields)
-        let reason = OllamaRequest.isNoTime(fields["keep_alive"]) ? "unload" : "load"
+        var request = try OllamaRequest.read(fields, .tokens([0]), call)
+        (request.maximumTokenCount, request.form) = (1, .text)
+        let reason = request.keepSeconds == 0 ? "unload" : "load"
         let time = UTCTime(unixSeconds: call.secondsSince1970).timestamp
-        return .models { models throws(GatewayError) in
+        return .load(request) { models throws(GatewayError) in
             let model = try ModelTraits.named(name, in: models)
             var line = OllamaWriter.line(kind, model: model.name, createdAt: time, text: "")
             line.add("done", true)

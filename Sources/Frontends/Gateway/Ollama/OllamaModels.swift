@@ -20,12 +20,11 @@ extension Ollama {
         }
     }
 
-    /// Handles Ollama's `/api/ps`, which lists loaded models. Every model that the mesh serves
-    /// counts as loaded.
+    /// Handles Ollama's `/api/ps`, which lists loaded models.
     static func running(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let time = UTCTime(unixSeconds: call.secondsSince1970 + 86_400).timestamp
         return .models { models throws(GatewayError) in
-            list(models.filter { !$0.needsLoading }) { line in
+            list(models.filter { !$0.needsLoading && $0.isLoaded }) { line in
                 line.add("expires_at", time)
                 line.add("size_vram", 0)
             }

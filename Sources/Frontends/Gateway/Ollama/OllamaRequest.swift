@@ -11,6 +11,7 @@ enum OllamaRequest {
         let options = try RequestFields(fields["options"] ?? .members([:]), named: "options")
         var request = try options.request(
             model: try modelName(fields), [prompt], drawnSeed: call.drawnSeed)
+        request.keepSeconds = keepSeconds(fields)
         request.cutsLongChats = try fields.bool("truncate") ?? true
         // -1 means no limit, and -2 means until the context is full.
         if let count = try options.integer("num_predict", in: -2 ... .max), count > 0 {
@@ -103,11 +104,25 @@ enum OllamaRequest {
         return (author == .tool ? text + images : images + text).filter { !$0.isEmpty }.lines
     }
 
-    /// Whether a duration in an Ollama request, such as `keep_alive`, is zero: `0` or `"0s"`, for
-    /// example.
-    static func isNoTime(_ value: JSONValue?) -> Bool {
-        guard let text = value?.string else { return value?.number == 0 }
-        return text.first == "0" && !text.contains { ("1"..."9").contains($0) }
+    /// Parses `keep_alive`: seconds, or a duration such as `1h30m`. A negative one never ends. Nil
+    /// if it is missing or means nothing, which has never been an error.
+    static func keepSeconds(_ fields: RequestFields) -> Int? {
+        let value = fields["keep_alive"]
+        guard let seconds = value?.number ?? value?.string.flatMap(seconds(in:)), !seconds.isNaN
+        else { return nil }
+        return (0..<1e9).contains(seconds) ? Int(seconds.rounded(.up)) : .max
+    }
+
+    private static func seconds(in text: String) -> Double? {
+        let units: [Substring: Double] = ["ms": 0.001, "": 1, "s": 1, "m": 60, "h": 3_600]
+        var (rest, sum) = (text.drop { $0 == "-" }, 0.0)
+        repeat {
+            let digits = rest.prefix { !$0.isLetter }
+            let unit = rest.dropFirst(digits.count).prefix(while: \.isLetter)
+            guard let number = Double(digits), let scale = units[unit] else { return nil }
+            (rest, sum) = (rest[unit.endIndex...], sum + number * scale)
+        } while !rest.isEmpty
+        return text.hasPrefix("-") ? -sum : sum
     }
 
     /// Whether a field of an Ollama request is set. Clients send empty strings and arrays to mean

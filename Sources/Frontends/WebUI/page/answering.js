@@ -22,6 +22,8 @@ export class Answering {
     this.encoded = 0;
     /// The error that caused the wait.
     this.obstacle = null;
+    /// What the server last said that the request waits for, and when.
+    this.status = null;
     /// When text last arrived, in milliseconds.
     this.wroteAt = 0;
     this.stopper = new AbortController();
@@ -69,6 +71,11 @@ export class Answering {
     const path = await withOriginals(await this.findPath(signal));
     answer.sawPreview = path.some(({ images }) => images.some(({ url, preview }) => url === preview));
     for await (const chunk of chunks(request(answer, path), signal)) {
+      if (chunk.status) {
+        this.status = { text: chunk.status.message, at: Date.now() };
+        this.changed();
+        continue;
+      }
       if (chunk.encoding) {
         this.encoded = chunk.encoding.share;
         this.phase = this.encoded < 1 ? "encoding" : "reading";

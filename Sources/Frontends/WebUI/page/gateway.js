@@ -79,7 +79,7 @@ function post(path, text, signal) {
 }
 
 /// Streams a response's chunks. `body` is a string, because a seed may exceed the precision of
-/// JavaScript numbers. The vision encoder's progress arrives as chunks that have only `encoding`.
+/// JavaScript numbers. Progress arrives as chunks that have only `encoding` or `status`.
 export async function* chunks(body, signal) {
   const reply = await post("v1/chat/completions", body, signal);
   const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -92,7 +92,8 @@ export async function* chunks(body, signal) {
     const lines = (rest + value).split(/\r?\n/);
     rest = lines.pop();
     for (const line of lines) {
-      if (line.startsWith(": encoding {")) yield { encoding: JSON.parse(line.slice(line.indexOf("{"))) };
+      const comment = line.match(/^: (encoding|status) \{/)?.[1];
+      if (comment) yield { [comment]: JSON.parse(line.slice(line.indexOf("{"))) };
       if (!line.startsWith("data:")) continue;
       const data = line.slice(5).trim();
       if (data === "[DONE]") return;

@@ -42,6 +42,8 @@ public struct AnswerRequest: Hashable, Sendable {
     public var form = ResponseFormat.text
     /// Whether an overlong chat drops its oldest messages instead of being rejected.
     public var cutsLongChats = false
+    /// How long the model stays loaded afterward, or nil for the default.
+    public var keepSeconds: Int?
     /// Identifies the client for fair scheduling. Empty if unknown.
     public var client = ""
     /// The size of the request's HTTP body in bytes, or 0 if it did not arrive over HTTP.

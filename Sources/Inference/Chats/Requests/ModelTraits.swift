@@ -27,6 +27,8 @@ public struct ModelTraits: Hashable, Sendable {
     public var acceptsImages = false
     /// Whether the model is only on the disks of other computers, so that a request has to load it.
     public var needsLoading = false
+    /// Whether the model is in memory. One that this computer stores is usable without being so.
+    public var isLoaded = true
     public var byteCount: Int
     /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?

@@ -47,7 +47,10 @@ public final class KeyValuePool {
         public init() {}
     }
 
-    public let byteLimit: Int
+    /// Lowering the limit evicts cached pages. Running requests keep theirs, but can't grow.
+    public var byteLimit: Int {
+        didSet { if !makeRoom(0) { prefixes.forgetOutputs() } }
+    }
     private var counted = Figures()
     private var prefixes = PrefixCache()
     /// The prefix cache's snapshots of recurrent layer state, ordered by expiry, earliest first.
@@ -68,7 +71,7 @@ public final class KeyValuePool {
 
     /// The KV cache memory that requests can still reserve. Unreferenced pages in the prefix cache
     /// count as free, because they are evicted on demand.
-    public var freeByteCount: Int { byteLimit - counted.promisedByteCount }
+    public var freeByteCount: Int { max(0, byteLimit - counted.promisedByteCount) }
 
     /// Creates a request's KV cache for up to `capacity` positions of `layers`. Throws if there is
     /// not enough free memory.

@@ -223,6 +223,12 @@ package struct RequestRouter: Sendable {
         }
     }
 
+    mutating func postponeOwnLayers(
+        of id: RequestID, by wait: Interval = NodeSettings.ownLayersWait, at now: Instant
+    ) {
+        requests.update(id) { if $0.loadsHere { $0.ownLayersAt = now + wait } }
+    }
+
     /// Returns true, once per wait, when this node should load a request's missing layers itself.
     package mutating func takeOwnLayersTurn(of id: RequestID, at now: Instant) -> Bool {
         guard let request = requests[id], request.ownLayersAt <= now else { return false }

@@ -18,6 +18,8 @@ package struct RoutedRequest: Sendable {
     var positionLimit: Int
     let hiddenSize: Int
     package var load = RequestLoad()
+    /// The size of the prompt's KV cache for all layers, or 0 if there is no local node to fit it.
+    var cacheByteCount: UInt64 = 0
     /// Whether this node must run all layers of the request itself, so that no peer sees it.
     package var isLocal = false
     /// The only peers that may run layers of the request or of its replicas, or nil for any peer.

@@ -1,0 +1,62 @@
+import Engine
+import Mailboxes
+import MeshNode
+import Platform
+import Primitives
+import Store
+import Wire
+
+/// When a node next reads how much memory is available, and what it last told its engine.
+struct MemoryWatch {
+    fileprivate static let interval = Interval.milliseconds(500)
+
+    fileprivate(set) var nextLook: Instant
+    fileprivate let cacheByteCounts: ClosedRange<Int>
+    fileprivate var cacheByteLimit: Int
+    fileprivate var servesOwner = false
+
+    init(_ settings: NodeLoopSettings) {
+        nextLook = settings.node.memoryBudget == nil ? .never : .origin
+        cacheByteLimit = settings.cacheByteLimit
+        cacheByteCounts = (settings.isCacheFixed ? cacheByteLimit : 0)...cacheByteLimit
+    }
+}
+
+/// Shares the computer's memory with other programs, and its cores with the owner's requests.
+extension NodeLoop {
+    mutating func lookAtMemory(at now: Instant) {
+        guard memory.nextLook <= now else { return }
+        let isLight = node.ownState.memoryUsedMebibytes < 64 && !node.isWorkingForOthers
+        memory.nextLook = now + MemoryWatch.interval * (isLight ? 8 : 1)
+        guard var available = MachineMemory.availableByteCount() else { return }
+        // A curated swarm gets what the computer's first node leaves.
+        if node.isCurated { available -= min(available, MachineMemory.parentsMappedByteCount) }
+        boxedNode.value.setAvailableMemory(available, at: now, into: &outbox)
+        let bounds = memory.cacheByteCounts
+        let limit = min(
+            max(Int(clamping: node.cacheRoom ?? .max), bounds.lowerBound), bounds.upperBound)
+        let step = limit == bounds.upperBound ? 0 : bounds.upperBound / 32
+        guard abs(limit - memory.cacheByteLimit) > step,
+            compute.submit({ [engine] in engine.setCacheLimit(limit) })
+        else { return }
+        memory.cacheByteLimit = limit
+    }
+
+    /// Keeps the engine running for the owner while the computer is not idle.
+    mutating func followOwner() {
+        let servesOwner = node.isServingOwner
+        guard exchange(&memory.servesOwner, with: servesOwner) != servesOwner else { return }
+        compute.require { [engine] in engine.setServesOwner(servesOwner) }
+    }
+
+    func findForOwner(_ layers: LayerRange, of model: Digest) {
+        // The client asks again if the queue is full.
+        disk.submit { [store, answers] in
+            let stored = store?.model(model).flatMap { stored in
+                layers.upper <= stored.manifest.layerCount
+                    && layers.range.allSatisfy { stored.isComplete[$0 + 1] } ? stored : nil
+            }
+            answers.post(.disk(.ownerModel(model, layers, stored?.signed)))
+        }
+    }
+}

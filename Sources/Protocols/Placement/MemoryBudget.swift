@@ -1,0 +1,57 @@
+public import Primitives
+
+/// Divides the memory that other programs leave between weights, KV caches and a reserve.
+///
+/// New layers leave a fifth of the computer's memory available: half for KV caches, and half for
+/// output heads and for other programs to grow into. Layers are given back only when less than that
+/// second half is left, so that opening a browser tab moves none.
+public struct MemoryBudget: Sendable {
+    /// How long after giving memory back a node takes no more.
+    private static let restTime = Interval.seconds(15)
+
+    /// The memory that the node offers for weights.
+    public private(set) var offer: UInt64
+    /// The memory for weights and KV caches together.
+    public private(set) var usable: UInt64
+    private let total: UInt64
+    private let ceiling: UInt64
+    private var restsUntil = Instant.origin
+
+    /// What a node offers by default on a computer that runs nothing else.
+    public static func ceiling(of total: UInt64) -> UInt64 { total / 10 * 7 }
+
+    /// - Parameters:
+    ///   - available: The memory that would be available if the node used none.
+    ///   - ceiling: The most to offer for weights.
+    public init(total: UInt64, available: UInt64, ceiling: UInt64) {
+        (self.total, self.ceiling, offer, usable) = (total, ceiling, 0, 0)
+        update(available: available, wanted: [], at: .origin)
+    }
+
+    /// The memory that some weights leave for KV caches.
+    public func cacheByteCount(beside weights: UInt64) -> UInt64 {
+        max(usable.less(weights), total / 32)
+    }
+
+    public func hasJustShrunk(at now: Instant) -> Bool { now < restsUntil }
+
+    /// - Parameter wanted: The size of the node's layers now, and then with any that it was assigned.
+    public mutating func update(available: UInt64, wanted: [UInt64], at now: Instant) {
+        usable = available.less(total / 10)
+        let kept = wanted.filter { $0 <= min(usable, ceiling) }.max() ?? 0
+        let target = min(ceiling, max(available.less(total / 5), total / 20, kept))
+        // Every change is gossiped, so small ones count only if they decide about layers.
+        let change = min(target, offer)..<max(target, offer)
+        guard
+            change.upperBound - change.lowerBound >= total / 32 || target == ceiling
+                || wanted.contains(where: { $0 > change.lowerBound && $0 <= change.upperBound })
+        else { return }
+        if target < min(offer, wanted.first ?? 0) { restsUntil = now + Self.restTime }
+        if target < offer || restsUntil <= now { offer = target }
+    }
+}
+
+extension UInt64 {
+    /// The difference, or 0 if it would be negative.
+    package func less(_ other: UInt64) -> UInt64 { self - Swift.min(self, other) }
+}

@@ -1,0 +1,73 @@
+import Circle
+import Identity
+import MeshNode
+import Pipelines
+import Placement
+import Primitives
+import TestNetwork
+import Testing
+import Wire
+
+@Suite struct `the shares of a household` {
+    @Test func `are copied once, and saved`() throws {
+        let home = SmallFleet([4, 4])
+        #expect(home.ask(home.addClient()) == [0, 1] && home.loaded() == [4, 2, 0])
+        let other = home.network.nodes[1]
+        let (saved, model) = (
+            try SharedModels(decoding: other.sharedModels.encoded), home.models[0].digest
+        )
+        #expect(other.disk.count == 2 && saved.share(of: model) == other.loaded[model])
+    }
+
+    @Test func `make way for each other's models`() {
+        let home = SmallFleet([4, 4])
+        let client = home.addClient()
+        for model in [0, 1, 0] { #expect(home.ask(client, model: model) == [0, 1]) }
+    }
+
+    @Test func `keep running for the owner of a paused node`() {
+        let home = SmallFleet([3, 3])
+        let client = home.addClient()
+        let request = home.open(client)
+        home.set(.paused)
+        let count = home.network.nodes[0].node.stageCount
+        #expect(count == 1 && home.network.nodes[0].openedCacheCount == 1)
+        home.close(request, client)
+        home.set(.idle)
+        #expect(home.loaded() == [3, 3, 0])
+        home.set(.paused)
+        #expect(home.loaded() == [0, 3, 0] && home.ask(client) == [0, 1])
+    }
+
+    @Test func `move to a faster computer between requests`() {
+        let home = SmallFleet([3, 3])
+        let client = home.addClient()
+        home.ask(client)
+        let fast = home.addNode(room: 3, speed: 4)
+        for _ in 0..<2 {
+            home.network.run(for: .seconds(30))
+            #expect(home.ask(client) == [0, 1])
+        }
+        #expect(home.ask(client).contains(fast) && home.loaded().reduce(0, +) == 6)
+    }
+
+    @Test func `move in mid-request when other programs need the memory`() {
+        let home = SmallFleet([4, 4])
+        let client = home.addClient()
+        let request = home.open(client)
+        home.leave(layers: 4, on: 0)
+        #expect(home.loaded() == [2, 4, 0] && home.network.nodes[client].ended.isEmpty)
+        home.leave(layers: 1, on: 0)
+        #expect(home.loaded() == [0, 4, 0] && home.network.nodes[client].ended[request] != nil)
+    }
+
+    @Test func `are given up for an older node`() {
+        let home = SmallFleet([3, 3])
+        let client = home.addClient()
+        home.ask(client)
+        let older = home.addNode(room: 3, takesLayers: false)
+        home.network.give(home.models[0], to: older)
+        home.set(.paused, of: 1)
+        #expect(home.ask(client) == [0, older])
+    }
+}
