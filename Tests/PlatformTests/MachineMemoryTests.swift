@@ -19,6 +19,23 @@ struct MachineMemoryTests {
         #expect((1...whole).contains(MachineMemory.byteCount))
     }
 
+    @Test func `available memory includes the page cache, ZFS's cache and the process's own`() {
+        var available: UInt64? {
+            MachineMemory.availableByteCount(root: machine.root).map { $0 >> 10 }
+        }
+        #expect(available == nil)
+        machine.write("MemFree:   10 kB\nMemAvailable:   3000 kB\n", to: "proc/meminfo")
+        machine.write(
+            "Name:\tbored\nRssAnon:\t 200 kB\nRssFile:\t 900 kB\n", to: "proc/self/status")
+        #expect(available == 3_200)
+        machine.write("c_min  4  102400\nsize  4  1126400\n", to: "proc/spl/kstat/zfs/arcstats")
+        #expect(available == 4_200)
+        machine.write("0::/\n", to: "proc/self/cgroup")
+        machine.write("2048000\n", to: "sys/fs/cgroup/memory.max")
+        machine.write("anon 512000\nfile 1500000\nshmem 102400\n", to: "sys/fs/cgroup/memory.stat")
+        #expect(available == 1_600)
+    }
+
     @Test func `the least of a group's limits and of those above it counts`() {
         machine.write("0::/mesh.slice/node.service\n", to: "proc/self/cgroup")
         let folder = "sys/fs/cgroup/mesh.slice"

@@ -68,9 +68,15 @@ extension Node {
     }
 
     /// Asks a node of the circle to serve a model whose manifest this node has.
+    ///
+    /// - Parameter share: The layers that it should hold, if the model is one that has layouts.
     public mutating func ask(
-        _ node: NodeID, toServe model: Digest, at now: Instant, into outbox: inout Outbox
+        _ node: NodeID, toServe model: Digest, share: LayerRange? = nil, at now: Instant,
+        into outbox: inout Outbox
     ) {
+        if let share, hasLayouts(model), layoutNodes(for: model, at: now) != nil {
+            circle.send(.layers(.holdLayers(share, of: model, .next)), to: node, into: &outgoing)
+        }
         circle.send(.serveModel(model), to: node, into: &outgoing)
         settle(at: now, into: &outbox)
     }

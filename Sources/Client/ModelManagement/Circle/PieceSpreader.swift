@@ -19,6 +19,8 @@ final class PieceSpreader {
     /// The nodes that have refused a piece or stopped responding, and are not asked again.
     private var refusers: [NodeID] = []
     private var holders: [NodeID] = []
+    /// From the first to the last layer that each has taken.
+    private var taken: [NodeID: LayerRange] = [:]
     /// The pieces that other nodes have taken, and the number of pieces placed anywhere.
     private var sent: [(piece: PieceEntry, node: NodeID)] = []
     private var placedCount = 0
@@ -68,6 +70,11 @@ final class PieceSpreader {
             let isLocal = node == localNode
             if isLocal ? keepHere(piece) : try send(piece, to: node) {
                 if !holders.contains(node) { holders.append(node) }
+                if isLayer {
+                    taken[node] = LayerRange(
+                        min(taken[node]?.lower ?? .max, index - 1),
+                        max(taken[node]?.upper ?? 0, index))
+                }
                 if !isLocal { sent.append((piece, node)) }
                 return isLayer && !isLocal
             }
@@ -89,7 +96,7 @@ final class PieceSpreader {
         for _ in 0..<6 {
             for holder in lacking(visit.session.loop.node) {
                 visit.session.loop.with { node, now, outbox in
-                    node.ask(holder, toServe: digest, at: now, into: &outbox)
+                    node.ask(holder, toServe: digest, share: taken[holder], at: now, into: &outbox)
                 }
             }
             if try visit.wait(atMost: .seconds(5), until: { lacking($0).isEmpty }) { break }

@@ -65,9 +65,8 @@ extension Node {
         -> CapacityRounds.Verdict
     {
         let model = request.model
-        guard isTransient, settings.circle.isHome, !request.isLocal, !request.isAuxiliary,
+        guard isTransient, hasLayouts(model), !request.isLocal, !request.isAuxiliary,
             request.allowedPeers == nil,
-            layersByteCount(of: model) >= settings.placement.largeModelByteCount,
             let nodes = layoutNodes(for: model, at: now)
         else { return .unneeded }
         // The states of an idle client expire, and the first search for holders renews them.
@@ -90,12 +89,17 @@ extension Node {
         arrange(for: request, isWaiting: false, at: now)
     }
 
+    func hasLayouts(_ model: Digest) -> Bool {
+        settings.circle.isHome
+            && layersByteCount(of: model) >= settings.placement.largeModelByteCount
+    }
+
     func layersByteCount(of model: Digest) -> UInt64 {
         manifest(model)?.manifest.layerPieces.reduce(0) { $0 + $1.byteCount } ?? 0
     }
 
     /// The running nodes that take shares, or nil if others matter that choose by themselves.
-    private func layoutNodes(for model: Digest, at now: Instant) -> [NodeID]? {
+    func layoutNodes(for model: Digest, at now: Instant) -> [NodeID]? {
         guard settings.circle.isHome, policy == nil, settings.trust.region == nil,
             gossip.known.count <= Limits.inventoryNodeCount
         else { return nil }
