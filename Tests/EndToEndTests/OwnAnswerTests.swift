@@ -57,6 +57,27 @@ import Testing
         #expect(try mesh.run(Self.question + way).code == 0)
     }
 
+    @Test func `by a paused node, with one copy and one cache for all clients`() throws {
+        let mesh = try ProcessMesh(named: "shared")
+        let way = ["--data", mesh.data(0), "--swarm", mesh.swarm]
+        try mesh.start(0)
+        try mesh.waitForLayers(0)
+        #expect(try mesh.run(["pause", "--data", mesh.data(0)]).code == 0)
+        try mesh.wait(for: " released ", in: 0)
+        let chat = #"{"messages":[{"role":"user","content":"What is a mesh?"}],"max_tokens":3}"#
+        for isCached in [false, true] {
+            #expect(try mesh.run(["ps"] + way).output.contains("boredling") == isCached)
+            let (server, address) = try mesh.serve(way)
+            defer { server.stop() }
+            let usage = try HTTPExchange("POST", "/v1/chat/completions", at: address, body: chat)
+                .json()["usage"]
+            let count = try #require(usage?["prompt_tokens_details"]?["cached_tokens"]?.integer)
+            #expect((count > 0) == isCached)
+        }
+        #expect(try mesh.run(["stop", "boredling"] + way).code == 0)
+        #expect(try !mesh.run(["ps"] + way).output.contains("boredling"))
+    }
+
     @Test func `by the model that somebody brought here, if none is named`() throws {
         let mesh = try ProcessMesh(named: "usual")
         let way = ["--data", mesh.data(0), "--swarm", mesh.swarm]

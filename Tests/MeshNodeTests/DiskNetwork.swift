@@ -208,13 +208,7 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
             host.node.pieceStored(
                 model: model, pieceIndex: pieceIndex, isWhole: host.hasDiskRoom, at: now,
                 into: &outbox)
-        case .stage(.openCache(let offer)):
-            host.openedCacheCount += host.hasCacheRoom ? 1 : 0
-            host.openedModel = offer.model
-            let refusal: RefusalReason? = host.hasCacheRoom ? nil : .memory
-            host.node.finish(
-                .cacheOpened(offer.request, refusal: refusal, hasCachedRows: false), at: now,
-                into: &outbox)
+        case .stage(.openCache(let offer)): open(offer, at: host)
         case .event(.requestOpened(let request, let seats)),
             .event(.requestRepaired(let request, let seats)):
             host.opened[request] = seats
@@ -241,6 +235,15 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
         case .event(.pieceHandedOff(let root, _, let isKept)): host.handedOff[root] = isKept
         default: break
         }
+    }
+
+    private func open(_ offer: StageOffer, at host: DiskNode) {
+        host.openedCacheCount += host.hasCacheRoom ? 1 : 0
+        host.openedModel = offer.model
+        let refusal: RefusalReason? = host.hasCacheRoom ? nil : .memory
+        host.node.finish(
+            .cacheOpened(offer.request, refusal: refusal, hasCachedRows: false), at: now,
+            into: &outbox)
     }
 
     private func status(of piece: PieceEntry, at host: DiskNode) -> PieceStatus {

@@ -390,8 +390,8 @@ extension StageEngine {
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
-                // Recurrent layers may need the activations, not just their hashes. So does a shared
-                // cache, because a client's hashes depend on its ID.
+                // Recurrent layers may need the activations, not just their hashes. So does a
+                // shared cache, because a client's hashes depend on its ID.
                 return !memory.hasStates && cacheOwner == nil
                     && state.keepsPages(of: cache.prefix.origin, at: clock())
             } catch {

@@ -59,6 +59,7 @@ extension Node {
                 positionLimit: request.positionLimit,
                 precision: request.load.precision, isLocal: request.isLocal,
                 layerPatience: settings.circle.isHome
+                    || stages.allSatisfy { $0.node == request.load.localNode }
                     ? manifest.layerTime(at: NodeSettings.slowDiskRate) : .zero,
                 customer: request.load.customer, at: now, into: &outgoing)
         case .missing(let missing):

@@ -208,14 +208,14 @@ extension Node {
         guard limit >= Share.whole / 32 else { return .withheld(.lacksMemory) }
         let missing = wanted.pieces.filter { catalog[model]?.pieces[$0] != .complete }
         guard !missing.isEmpty else { return .given(shareLimit: limit, address: address) }
+        guard limit >= Share.whole / GroupSettings.downloadShareDivisor else {
+            return .withheld(.lacksMemory)
+        }
         // Otherwise every computer of a chain would copy all of a model that none can hold.
         let isWorthCopying =
             settings.tensorParallelism == .on
             || layersByteCount(of: wanted.model) <= duties.memoryByteCount
-        guard isWorthCopying, limit >= Share.whole / GroupSettings.downloadShareDivisor else {
-            return .withheld(.lacksMemory)
-        }
-        guard mayFetch, catalog.hasRoom(for: missing.map { manifest.pieces[$0] })
+        guard mayFetch, isWorthCopying, catalog.hasRoom(for: missing.map { manifest.pieces[$0] })
         else { return .withheld(.lacksWeights) }
         prepareDownload(of: model, for: leader, at: now)
         groups.downloads.want(wanted, at: now)

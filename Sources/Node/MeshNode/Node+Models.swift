@@ -279,7 +279,9 @@ extension Node {
             if isTransient || catalog[model]?.isServed == false { neighborsChanged = true }
         case .rescan(let manifest): emit(.storeManifest(manifest))
         case .removePiece(let piece): emit(.removePiece(piece))
-        case .load(let model, let layers): emit(.load(model: model, layers: layers))
+        case .load(let model, let layers):
+            replaceOwnerLayers(of: model, with: layers)
+            emit(.load(model: model, layers: layers))
         case .unload(let model):
             if let kept = owner.entries[model] {
                 note(.readyForOwner(model: kept.manifest.manifest.name, kept.layers))

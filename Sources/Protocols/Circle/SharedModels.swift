@@ -51,6 +51,11 @@ public struct SharedModels: Hashable, Sendable {
         }
     }
 
+    private struct Share: Hashable, Sendable {
+        var model: Digest
+        var layers: LayerRange
+    }
+
     /// The circle's decisions to pin or release models, latest first. All members converge on the
     /// same list.
     public private(set) var pins: [ModelPin] = []
@@ -58,7 +63,7 @@ public struct SharedModels: Hashable, Sendable {
     /// offered never displaces one that is served.
     private var recent: [Entry] = []
     /// The layers that a household's layouts assign to this node.
-    private var shares: [Digest: LayerRange] = [:]
+    private var shares: [Share] = []
 
     /// Identifies the swarm and circle that the list belongs to, so that no other inherits it.
     public let circle: Digest
@@ -76,16 +81,19 @@ public struct SharedModels: Hashable, Sendable {
         pins.contains { $0.model == model && $0.isPinned }
     }
 
-    public func share(of model: Digest) -> LayerRange? { shares[model] }
+    public func share(of model: Digest) -> LayerRange? {
+        shares.first { $0.model == model }?.layers
+    }
 
     mutating func setShare(_ layers: LayerRange?, of model: Digest) {
-        shares[model] = layers
+        shares.removeAll { $0.model == model }
+        if let layers { shares.append(Share(model: model, layers: layers)) }
         dropUnservedShares()
     }
 
     private mutating func dropUnservedShares() {
         let served = entries.filter(\.isServed).map(\.model)
-        shares = shares.filter { served.contains($0.key) }
+        shares.removeAll { !served.contains($0.model) }
     }
 
     /// Records that a member of the circle wants this node to serve a model, or only to offer it.
@@ -150,9 +158,9 @@ public struct SharedModels: Hashable, Sendable {
             writer.write(entry.model)
             writer.write(UInt8(entry.isServed ? 1 : 0))
         }
-        for (model, layers) in shares.sorted(by: { $0.key < $1.key }) {
-            writer.write(model)
-            writer.writeLayers(layers)
+        for share in shares {
+            writer.write(share.model)
+            writer.writeLayers(share.layers)
         }
         return writer.bytes
     }
@@ -168,7 +176,7 @@ public struct SharedModels: Hashable, Sendable {
         }
         while !reader.isAtEnd {
             let model = try reader.read32(Digest.self)
-            shares[model] = try reader.readLayers()
+            shares.append(Share(model: model, layers: try reader.readLayers()))
         }
     }
 }

@@ -35,7 +35,7 @@ public struct MemoryBudget: Sendable {
 
     public func hasJustShrunk(at now: Instant) -> Bool { now < restsUntil }
 
-    /// - Parameter wanted: The size of the node's layers now, and then with any that it was assigned.
+    /// - Parameter wanted: The size of the node's layers now, and then with each share.
     public mutating func update(available: UInt64, wanted: [UInt64], at now: Instant) {
         usable = available.less(total / 10)
         let kept = wanted.filter { $0 <= min(usable, ceiling) }.max() ?? 0

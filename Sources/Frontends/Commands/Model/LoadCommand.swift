@@ -60,7 +60,9 @@ private struct LoadProgress {
 
     /// - Parameter downloads: How far each computer is with downloading its layers.
     mutating func show(_ count: Int, downloads: String?) {
-        let isDue = downloads != nil && !isJSON && SystemClock.now().since(shownAt) >= .seconds(2)
+        // The API server ends a command that stays silent, and a large copy takes hours.
+        let isDue =
+            downloads != nil && SystemClock.now().since(shownAt) >= .seconds(isJSON ? 60 : 2)
         guard exchange(&shownCount, with: count) != count || isDue else { return }
         shownAt = SystemClock.now()
         let words = downloads ?? "\(count) of \(model.layerCount) layers loaded"

@@ -61,12 +61,7 @@ struct NodeLog {
                 "policy",
                 "the fleet pays \(Money.text(ofRate: rate.payout)) \(currency) for a million units "
                     + "from \(rate.from)")
-        case .cloned(let peer):
-            write(
-                "key",
-                "two computers have the same key, \(peer.short), as after a disk was cloned, so "
-                    + "only one of them can work. Delete the files key and certificate in the "
-                    + "other's data directory")
+        case .cloned(let peer): writeClone(of: peer)
         case .policyModel(let model): write("policy", "serving \(model)")
         case .bootstrapSilent(let address):
             write("silent", "no node of swarm \(swarm) responds at \(address)")
@@ -116,6 +111,14 @@ struct NodeLog {
             write("handoff", "\(id) from \(ends[0]) to \(ends[1])")
         case .presence(let presence): write("presence", presence.word)
         }
+    }
+
+    private func writeClone(of peer: NodeID) {
+        write(
+            "key",
+            "two computers have the same key, \(peer.short), as after a disk was cloned, so "
+                + "only one of them can work. Delete the files key and certificate in the "
+                + "other's data directory")
     }
 
     /// The local time of day as `HH:MM:SS`, for log lines.

@@ -117,6 +117,15 @@ extension Node {
 
     // MARK: giving layers back
 
+    /// The driver holds one range of a model, so the owner's ends when placement loads another.
+    mutating func replaceOwnerLayers(of model: Digest, with layers: LayerRange) {
+        guard let entry = owner.entries[model], !entry.isReady || entry.layers != layers else {
+            return
+        }
+        owner.entries[model] = nil
+        tellOwners()
+    }
+
     /// Unloads the owner's unused models until the rest fit a limit. Returns false if they can't.
     @discardableResult
     mutating func trimOwnerLayers(to limit: UInt64, besides model: Digest?) -> Bool {
