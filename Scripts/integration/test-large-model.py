@@ -47,6 +47,7 @@ class Home(Household):
 
 def check_clients(home: Home) -> None:
     plan = json.loads(home.run("desk", "model", "plan", "big", "--json"))
+    check("any computer can plan it", "fits" in home.run("attic", "model", "plan", "big"))
     for machine in MACHINES[:2]:
         output = home.run(machine, *PROMPT)
         check(f"all three compute a prompt from {machine}", home.is_right(output))

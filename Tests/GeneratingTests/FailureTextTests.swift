@@ -19,8 +19,8 @@ import Testing
             FailureText.sentence(for: end, model: "large")
                 == "large is too large by 15.4 GiB for the 4 nodes that serve it: its layers need "
                 + "55.4 GiB, and those nodes offer 40.0 GiB (a node holds only whole layers). "
-                + "Offer more with bored node --memory SIZE, or add a computer. By default, nodes "
-                + "offer only what other programs leave.")
+                + "Close other programs, add a computer, or offer more with "
+                + "bored node --memory SIZE.")
         #expect(
             WaitText.words(for: end, model: "large")
                 == "large is too large by 15.4 GiB for the 4 nodes that serve it: waiting for more "

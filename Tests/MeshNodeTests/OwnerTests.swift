@@ -55,6 +55,15 @@ import Wire
         #expect(home.ask(client) == [0] && home.loaded() == [6, 0])
     }
 
+    @Test func `is waited for while it loads a model that it serves`() {
+        home.network.loadTime = .seconds(8)
+        home.network.give(home.models[0], to: 0)
+        home.network.run(for: .seconds(3))
+        #expect(home.ask(home.addClient()) == [0])
+        home.network.run(for: .seconds(10))
+        #expect(home.loaded() == [6, 0])
+    }
+
     @Test func `gives the memory back to other programs`() {
         home.ask(home.addClient())
         home.leave(layers: 5, on: 0)

@@ -25,6 +25,15 @@ import Wire
         for model in [0, 1, 0] { #expect(home.ask(client, model: model) == [0, 1]) }
     }
 
+    @Test func `let a second model wait for a long response`() {
+        let home = SmallFleet([4, 4])
+        let client = home.addClient()
+        let (first, second) = (home.open(client), home.open(client, model: 1))
+        home.network.run(for: .minutes(1))
+        home.close(first, client)
+        #expect(home.network.run(for: .seconds(10)) { home.chain(of: second, client) == [0, 1] })
+    }
+
     @Test func `keep running for the owner of a paused node`() {
         let home = SmallFleet([3, 3])
         let client = home.addClient()

@@ -65,6 +65,10 @@ struct AnswerLoop: ~Copyable {
             }
             for message in messages.takeAll() { message(&self) }
             advance(events)
+            for case .modelUnloaded(let model) in events
+            where !requests.values.contains(where: { $0.model?.digest == model }) {
+                models.close(model, &session.loop)
+            }
             advanceDrafts()
             for (id, name) in defaults.takeDecided(session.loop.node) { want(name, for: id) }
             for (id, outcome) in models.advance(&session.loop) { read(id, outcome) }

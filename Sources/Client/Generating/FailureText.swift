@@ -117,9 +117,8 @@ public enum FailureText {
         let nodes = shortage.nodeCount == 1 ? "that node offers" : "those nodes offer"
         return "\(tooLarge(shortage, model: model)): its layers need "
             + "\(size(shortage.neededByteCount)), and \(nodes) "
-            + "\(size(shortage.lentByteCount, .down)) (a node holds only whole layers). Offer "
-            + "more with \(memoryCommand), or add a computer. By default, nodes offer only what "
-            + "other programs leave."
+            + "\(size(shortage.lentByteCount, .down)) (a node holds only whole layers). Close "
+            + "other programs, add a computer, or offer more with \(memoryCommand)."
     }
 
     private static var memoryCommand: String { Installation.command(setting: "--memory SIZE") }

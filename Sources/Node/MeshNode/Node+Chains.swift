@@ -199,6 +199,9 @@ extension Node {
         }
         stall.isMemberAway = pipelines.client.chain(of: id).contains { isAway($0.node, at: now) }
         stall.hasOpened = pipelines.client.hasOpened(id)
+        stall.isBehindOthers =
+            layout == .arranged && !stall.hasOpened
+            && gossip.known.values.contains { $0.signed.state.activeRequestCount > 0 }
         stall.hasSilentStages = !pipelines.client.silentStages(of: id).isEmpty
         stall.areHoldersBusy =
             request.lineSince != nil && planner(for: request, at: now).areHeld(missing)

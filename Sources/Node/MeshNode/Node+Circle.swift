@@ -116,7 +116,10 @@ extension Node {
         case .layers(let message, let peer): receive(message, from: peer, at: now)
         case .modelReleased(let model):
             dropOwnerLayers(of: model)
-            if isTransient { giveBackOwnLayers(of: model, at: now) }
+            if isTransient {
+                giveBackOwnLayers(of: model, at: now)
+                emit(event: .modelUnloaded(model))
+            }
             guard !duties.servedModels.contains(model) else { return }
             stopServing(sharing.aliases.resolve(model), at: now)
         case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)

@@ -104,6 +104,7 @@ extension Node {
     ) {
         let events = catalog.requestPiece(pieceIndex, of: model)
         guard !events.isEmpty else { return }
+        if isTransient { directory.startRefreshing(at: now) }
         if isTransient, pieceSources(at: now).count(of: model, pieceIndex: pieceIndex) == 0 {
             askStates(at: now)
             askToOffer(model, at: now)

@@ -39,6 +39,10 @@ extension Node {
     ) {
         let (model, isWhole) = (request.model, canLoadAllLayers(of: request.model))
         let wanted = isWhole ? LayerRange(0, request.layerCount) : missing
+        guard
+            !isLocalNodeLoading(for: request, at: now)
+                || ownerView.refusal(of: model, at: now) == nil
+        else { return router.postponeOwnLayers(of: request.id, at: now) }
         if let node = willingLocalNode(for: request, at: now),
             catalog[model]?.isComplete(wanted) == true
         {

@@ -193,10 +193,11 @@ extension Node {
     }
 
     /// Polls one peer for the node states that it knows, if this node is a client with open
-    /// requests and its next poll is due.
+    /// requests or downloads, and its next poll is due.
     mutating func refreshClientStates(at now: Instant) {
         let peer = directory.takeRefreshPeer(
-            among: sessions.establishedPeers, hasRequests: !router.isEmpty, at: now)
+            among: sessions.establishedPeers,
+            hasRequests: !router.isEmpty || !catalog.awaitedPieces.isEmpty, at: now)
         if let peer { gossip.askStates(of: peer, at: now, into: &outgoing) }
     }
 

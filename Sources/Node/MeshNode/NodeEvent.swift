@@ -19,6 +19,8 @@ public enum NodeEvent: Sendable {
     case pieceHandedOff(root: Digest, to: NodeID, isKept: Bool)
     /// A node's `inventories` may list other models than before.
     case inventoriesChanged
+    /// The user has had a model unloaded, so a client should let go of its output head too.
+    case modelUnloaded(Digest)
 
     // This node's own requests.
 

@@ -28,6 +28,8 @@ extension World {
     /// Describes the first request that has neither progressed nor ended within its timeout plus
     /// the time needed to detect a lost stage. Returns nil if there is none.
     private func firstHanging() -> String? {
+        // A household's requests wait for the copy, which `runHome` limits.
+        guard !settings.isHousehold else { return nil }
         for (index, node) in nodes.enumerated() where node.isAlive && node.pausedUntil <= now {
             for prompt in node.prompts.values
             where now.since(prompt.progressedAt) > prompt.patience + PipelineSettings.stuckTimeout {

@@ -64,7 +64,8 @@ extension World {
         case .vouchersArrived: break
         case .keepSeeds(let records): simulated.keptPeers = records
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
-            .pieceFailed, .pieceHandedOff, .inventoriesChanged, .receiptArrived, .hopMeasured,
+            .pieceFailed, .pieceHandedOff, .inventoriesChanged, .modelUnloaded, .receiptArrived,
+            .hopMeasured,
             .groupReported, .statesArrived, .note:
             break
         }

@@ -142,6 +142,13 @@ struct ModelCache {
         return search.notice.map(Outcome.notice)
     }
 
+    mutating func close(_ digest: Digest, _ loop: inout NodeLoop) {
+        for model in ready where model.digest == digest {
+            entries[model.requestedName] = nil
+            loop.with { node, now, outbox in node.forgetModel(digest, at: now, into: &outbox) }
+        }
+    }
+
     /// Closes the models that have left the store. That frees their disk space, and lets their
     /// names mean other models.
     mutating func closeDeleted(_ isInUse: (Digest) -> Bool, _ loop: inout NodeLoop) {

@@ -91,6 +91,18 @@ extension Settings {
         return ModelName.find(word, among: listing.models, by: \.name, origin: \.origin).first?.name
     }
 
+    /// Stores the manifest of a model that only the user's other computers have, if they do.
+    func copyManifestFromFleet(_ word: String) throws {
+        guard !ModelReference.isFile(word), !ModelFiles.isThere(word),
+            !EmbeddedModel.isMeant(by: word), let store = try? askedStore(),
+            try store.model(named: word) == nil, var visit = try? visitFleet(with: store)
+        else { return }
+        if (try? visit.report().models(meantBy: word).isEmpty) == false {
+            _ = try? visit.findModel(word)
+        }
+        visit.finish()
+    }
+
     /// Copies a model that has to be whole on this computer from the user's others, if they have
     /// it. Returns the model if it did.
     ///

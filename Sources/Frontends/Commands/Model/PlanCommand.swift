@@ -78,6 +78,7 @@ enum PlanCommand: ModelManagingCommand {
                 ImportPrinter.show($0)
             }
         }
+        try settings.copyManifestFromFleet(word)
         return try PlanCandidates(local: word) {
             switch try ModelSource.open(word, settings) {
             case .stored(let model, let store): try PlannedModel(model, in: store)

@@ -37,7 +37,15 @@ enum RemoveCommand: ModelManagingCommand {
         let others = (DataDirectory.inventories(in: path)?.inventories ?? []).filter {
             $0.copy(of: digests[0]) != nil
         }
-        if !others.isEmpty, !settings.wantsJSON {
+        let copies = others.compactMap { $0.copy(of: digests[0])?.hasPiece }
+        let held = Set(copies.flatMap { pieces in pieces.indices.filter { pieces[$0] } })
+        if let count = copies.first?.count, held.count < count, !settings.wantsJSON {
+            Console.note(
+                "(Your other computers have only parts of it, so it can't run until you pull or "
+                    + "import it again. To delete those, run: "
+                    + "bored rm \(TargetDirectory.quoted(model)))"
+            )
+        } else if !others.isEmpty, !settings.wantsJSON {
             Console.note(
                 "(It is still on \(others.map(\.name).joined(separator: ", ")). To delete it "
                     + "everywhere, run: bored rm \(TargetDirectory.quoted(model)))")

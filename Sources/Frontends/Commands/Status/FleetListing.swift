@@ -61,6 +61,7 @@ struct FleetListing {
             }
             let loaded = computer.rows("models").map(\.name).filter { name in
                 !models.contains { $0.isBuiltIn && $0.name == name }
+                    && !computer.rows("downloads").contains { $0.text("model") == name }
             }
             let copying = computer.rows("downloads").map {
                 "\($0.text("model")) \($0.number("bytes") * 100 / max(1, $0.number("totalBytes")))%"

@@ -63,9 +63,22 @@ extension Node {
         }
     }
 
+    /// Whether the local node is loading a request's model: for its owner, or whole and for all.
     func isLocalNodeLoading(for request: RoutedRequest, at now: Instant) -> Bool {
+        if localNodeServes(request, \.pending, at: now) { return true }
         guard let node = willingLocalNode(for: request, at: now) else { return false }
         return ownerView.layers(.loading, on: node).contains { $0.model == request.model }
+    }
+
+    private func localNodeServes(
+        _ request: RoutedRequest, _ layers: (NodeState) -> [Holding], at now: Instant
+    ) -> Bool {
+        guard let node = localNode(for: request, at: now),
+            let state = gossip.known[node]?.signed.state
+        else { return false }
+        return layers(state).contains {
+            $0.model == request.model && $0.hasAllPieces && $0.layers.count == request.layerCount
+        }
     }
 
     /// Before a new request, unloads layers that this client took while its node was away.
@@ -74,7 +87,9 @@ extension Node {
             !router.ids.contains(where: { $0 != id && router[$0]?.model == request.model })
         else { return }
         ownerView.beginRequest(for: request.model, isLoadedHere: hasLoaded(request.model), at: now)
-        if willingLocalNode(for: request, at: now) != nil {
+        if willingLocalNode(for: request, at: now) != nil
+            || localNodeServes(request, \.holdings, at: now)
+        {
             giveBackOwnLayers(of: request.model, at: now)
         }
     }

@@ -48,6 +48,7 @@ extension Node {
             circle.send(.layers(.keepModel(model, seconds: seconds)), to: node, into: &outgoing)
         }
         keep(model, for: .seconds(seconds), at: now)
+        if seconds == 0 { emit(event: .modelUnloaded(model)) }
         settle(at: now, into: &outbox)
     }
 

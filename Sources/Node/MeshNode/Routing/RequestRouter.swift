@@ -26,6 +26,8 @@ package struct RequestRouter: Sendable {
         package var copyTime = Interval.zero
         /// Whether one of the request's stages is on a household's computer that is off or paused.
         package var isMemberAway = false
+        /// Whether a household has room for the model once other requests have ended.
+        package var isBehindOthers = false
 
         package init() {}
     }
@@ -170,6 +172,10 @@ package struct RequestRouter: Sendable {
         }
         if stall.isMemberAway, stall.hasOpened, outagePatience > .zero {
             let limit = request.disturbedAt + NodeSettings.rebootTime
+            request.patienceEnd = max(request.patienceEnd, min(now + request.patience, limit))
+        }
+        if stall.isBehindOthers, outagePatience > .zero {
+            let limit = request.beganAt + NodeSettings.householdQueueTime
             request.patienceEnd = max(request.patienceEnd, min(now + request.patience, limit))
         }
         guard request.patienceEnd > now || stall.isLoadingHere else { return [.giveUp] }
