@@ -51,7 +51,8 @@ def check_clients(home: Home) -> None:
     for machine in MACHINES[:2]:
         output = home.run(machine, *PROMPT)
         check(f"all three compute a prompt from {machine}", home.is_right(output))
-        check("as planned", layout(response(output)["chain"]) == layout(plan["stages"]))
+        check(f"as planned: {layout(plan['stages'])}",
+              layout(response(output)["chain"]) == layout(plan["stages"]))
     home.serve("desk")
     body: JSON = {"model": "big", "prompt": "Hi", "seed": 1, "max_tokens": 8}
     check("the API responds", home.call("desk", "/v1/completions", body).get("choices"))

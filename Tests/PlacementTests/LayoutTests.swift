@@ -61,6 +61,15 @@ import Wire
         #expect(counts(all) == [11, 13, 0])
     }
 
+    @Test func `does not depend on round trips if it needs every computer`() {
+        var (all, random) = (computers([(9, 31), (9, 29), (9, 37)]), SeededRandom(seed: 1))
+        let stages = Layout.plan(layers, on: all)?.stages
+        for _ in 0..<20 {
+            for index in 1...2 { all[index].roundTrip = .microseconds(random.below(9_000)) }
+            #expect(stages != nil && Layout.plan(layers, on: all)?.stages == stages)
+        }
+    }
+
     @Test func `changes only for a tenth more speed`() throws {
         for (speed, isKept) in [(33, true), (60, false)] {
             let all = computers([(12, 30), (12, 30), (12, speed)])

@@ -11,6 +11,8 @@ struct LayoutSearch {
     private static let tokenCount = 30_000.0
     /// The assumed seconds to recompute the KV caches of a computer whose layers change.
     private static let lostCacheTime = 30.0
+    /// Closer costs are equal, so that rounding does not choose among equivalent layouts.
+    private static let tolerance = 0.001
 
     /// What limits a share, besides a computer's memory and layer limit.
     private struct Rules {
@@ -46,7 +48,9 @@ struct LayoutSearch {
         let (orders, fitsOne) = (orders, computers.contains { cheapest([$0], Rules()) != nil })
         // A computer that is given more than its disk holds tells its owner.
         for rules in [Rules(fitsCache: !fitsOne), Rules(), Rules(fitsDisk: false)] {
-            let found = orders.compactMap { cheapest($0, rules) }.min { $0.cost < $1.cost }
+            let found = orders.compactMap { cheapest($0, rules) }.min {
+                $0.cost < $1.cost - Self.tolerance
+            }
             if let found { return found }
         }
         return nil
@@ -89,7 +93,9 @@ struct LayoutSearch {
             for lower in layers.indices.reversed() {
                 guard let before = best[lower] else { continue }
                 forEachShare(of: computer, from: lower, rules) { share, cost, copied in
-                    guard before.cost + cost < (best[share.upper]?.cost ?? .infinity) - 1e-6 else {
+                    guard
+                        before.cost + cost < (best[share.upper]?.cost ?? .infinity) - Self.tolerance
+                    else {
                         return
                     }
                     var layout = before
@@ -109,7 +115,8 @@ struct LayoutSearch {
     ) {
         let capacity = computer.capacity
         var (bytes, cache, copied) = (UInt64(0), UInt64(0), UInt64(0))
-        var time = stageTime + computer.roundTrip.seconds
+        // Fractions of a millisecond differ from one measurement to the next.
+        var time = stageTime + Double(computer.roundTrip.milliseconds) / 1_000
         for layer in (lower..<layers.count).prefix(capacity.layerLimit) {
             bytes += layers[layer].byteCount
             cache += layers[layer].cacheByteCount
