@@ -29,6 +29,13 @@ extension Node {
             .map(\.digest)
     }
 
+    /// Whether an operator decides what nodes load. A household's policy may only set limits or
+    /// turn on rendezvous.
+    var isManaged: Bool {
+        policy != nil
+            && (!settings.circle.isHome || accounting.journal.terms != nil || !policyModels.isEmpty)
+    }
+
     /// Whether a connected peer may have a newer policy of the fleet than this node.
     public var isCatchingUpWithPolicy: Bool { policies.isCatchingUp }
 

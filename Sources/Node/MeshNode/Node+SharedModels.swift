@@ -148,7 +148,7 @@ extension Node {
     mutating func updatePins() {
         let pins = circle.models.pins.filter(\.isPinned).map(\.model) + duties.models.map(\.digest)
         placement.setPinned(pins.map { sharing.aliases.resolve($0) })
-        let followsShares = policy == nil
+        let followsShares = !isManaged
         placement.setShares { [models = circle.models] in followsShares ? models.share(of: $0) : nil
         }
         if !owner.entries.isEmpty { updateBudget() }

@@ -77,6 +77,8 @@ extension NodeSettings {
     static let circleLoadingTime = Interval.hours(1)
     /// How long a running request waits for a household's computer that nobody can replace.
     static let rebootTime = Interval.minutes(10)
+    /// How long a client may miss the state of a quiet node, which its peers probe only every 12 s.
+    static let quietMemberTime = Interval.seconds(7)
     /// How long a household's request waits for other requests that take the memory.
     static let householdQueueTime = Interval.minutes(30)
     /// A household's stage is not stuck before it could have read its weights at this rate, in

@@ -100,7 +100,7 @@ extension Node {
 
     /// The running nodes that take shares, or nil if others matter that choose by themselves.
     func layoutNodes(for model: Digest, at now: Instant) -> [NodeID]? {
-        guard settings.circle.isHome, policy == nil, settings.trust.region == nil,
+        guard settings.circle.isHome, !isManaged, settings.trust.region == nil,
             gossip.known.count <= Limits.inventoryNodeCount
         else { return nil }
         var nodes: [NodeID] = []
@@ -123,7 +123,11 @@ extension Node {
         _ nodes: [NodeID], about model: Digest, isWaiting: Bool, at now: Instant
     ) {
         capacities.begin(model, asking: nodes, isWaiting: isWaiting, at: now)
-        for node in nodes { circle.send(.layers(.askCapacity(model)), to: node, into: &outgoing) }
+        for node in nodes {
+            circle.send(.layers(.askCapacity(model)), to: node, into: &outgoing)
+            // A state that comes second-hand may expire, and its node would lose its share.
+            gossip.askOwnState(of: node, into: &outgoing)
+        }
     }
 
     mutating func concludeRound(of model: Digest, at now: Instant) {
@@ -156,7 +160,15 @@ extension Node {
             pipelines.client.hasOpened(request.id) && !layout.isCurrent
             && pipelines.client.chain(of: request.id).contains { isAway($0.node, at: now) }
             && now < request.disturbedAt + min(layout.copyTime, NodeSettings.rebootTime / 2)
-        if !runsHere, !mayReturn { assign(layout, to: computers, for: request, at: now) }
+        let mayAppear =
+            request.needsStages && !layout.isCurrent && layout.copiedByteCount > 0
+            && now < request.beganAt + NodeSettings.quietMemberTime
+            && circle.members.contains { member in
+                member.takesModels && !computers.contains { $0.id == member.id }
+            }
+        if !runsHere, !mayReturn, !mayAppear {
+            assign(layout, to: computers, for: request, at: now)
+        }
     }
 
     private mutating func assign(

@@ -38,8 +38,7 @@ extension Node {
 
     /// Handles `holdLayers` for the owner. With no layers, the client only makes itself known.
     mutating func holdForOwner(_ layers: LayerRange, of model: Digest, by client: NodeID) {
-        // Under a policy, work is paid for or follows the operator's limits.
-        guard isOnThisComputer(client), policy == nil,
+        guard isOnThisComputer(client), !isManaged,
             owner.clients.contains(client) || owner.clients.count < Limits.circleMemberCount
         else { return tell(client, refusal: (model, .declined)) }
         if !owner.clients.contains(client) {
