@@ -34,7 +34,6 @@ enum NodeCommand: Command {
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
         let startedAt = SystemClock.now()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
-        try directory.noteSequence(first)
         // Also after a failed start, which a service manager may repeat for hours.
         defer {
             let last = first + SystemClock.now().since(startedAt).milliseconds
@@ -47,6 +46,7 @@ enum NodeCommand: Command {
         given.openLedger = LedgerWriter.open
         let swarmSwitch = SwarmSwitch(settings, in: directory)
         given.presence?.changeSwarm = { try swarmSwitch.request($0) }
+        try directory.noteSequence(first)
         var loop = try start(keys: keys, given, store: store)
         swarmSwitch.wake(with: loop.doorbell)
         try loop.watchSignals()
