@@ -53,6 +53,13 @@ import Testing
         }
     }
 
+    @Test func `reserves no memory for a share that does not fit`() {
+        let network = PlacementNetwork(layerCount: 8, capacities: [4], seed: 1, modelCount: 2)
+        network.houses[0].core.setShares { $0 == network.model.model ? LayerRange(0, 6) : nil }
+        network.run(for: .seconds(10))
+        #expect(network.models.map { network.houses[0].ready[$0.model]?.count } == [nil, 4])
+    }
+
     @Test(arguments: 0..<3) func `stays as it is while a request waits for a reboot`(index: Int) {
         let network = household([20, 20, 20], seed: 1)
         let others = network.houses.filter { $0 !== network.houses[index] }

@@ -225,7 +225,8 @@ extension PlacementCore {
     /// it gets one layer provided that it needs holders more. A requested model ignores all this.
     private func reservation(for other: ModelPlacement, beside placement: ModelPlacement) -> UInt64
     {
-        guard other.chosen == nil, !other.hasCeded, placement.waiting == nil else { return 0 }
+        guard other.chosen == nil, other.share == nil, !other.hasCeded, placement.waiting == nil
+        else { return 0 }
         let counts = other.model.layerByteCounts
         let lack = need(of: other)
         if lack == 0 || layerLimit == 0 { return 0 }
