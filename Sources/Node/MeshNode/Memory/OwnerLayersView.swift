@@ -47,7 +47,7 @@ struct OwnerLayersView: Sendable {
         }
     }
 
-    /// Forgets a node whose session has ended or begun anew.
+    /// Forgets a node whose session has ended or been reestablished.
     mutating func forget(_ node: NodeID) {
         reports[node] = nil
         if node == localNode { (localNode, unansweredSince, refusals) = (nil, nil, OrderedTable()) }
