@@ -49,6 +49,11 @@ import Wire
         #expect(counts(computers([(7, 10), (8, 30), (8, 30)])) == nil)
     }
 
+    @Test func `copies no more for speeds that may be noise`() {
+        #expect(counts(computers([(13, 320), (13, 400), (13, 410)])) == [13, 0, 11])
+        #expect(counts(computers([(13, 200), (13, 400), (13, 410)])) == [0, 11, 13])
+    }
+
     @Test func `prefers a cable, and respects disks, layer limits and KV caches`() {
         var all = computers([(14, 30), (14, 30), (14, 30)])
         all[1].roundTrip = .milliseconds(8)
@@ -94,7 +99,7 @@ import Wire
             let time = zip(after, all).reduce(0) {
                 $0 + Double($1.0.held.count) / Double($1.1.speed)
             }
-            #expect(least / time >= 0.95, "\(all)")
+            #expect(least / time >= 0.89, "\(all)")
             #expect(Layout.plan(layers, on: after)?.isCurrent == true)
             // After `bored stop`, only the disks remember it.
             for index in after.indices { after[index].held = LayerRange(0, 0) }

@@ -50,7 +50,13 @@ public final class SpeedProbe {
         let (layers, shape, _) = try model(
             like: Sample(format: .q4K, hiddenSize: 2_048), byteCount: Self.byteLimit)
         let weightCount = shape.layerWork.reduce(0) { $0 + $1.weightCount }
-        return UInt64(Double(weightCount) / seconds(layers, shape, rowCount: 1, runCount: 7))
+        // Other programs can only slow a round down, so the fastest one counts.
+        let end = SystemClock.now() + .milliseconds(500)
+        var least = Double.infinity
+        repeat {
+            least = min(least, seconds(layers, shape, rowCount: 1, runCount: 5))
+        } while SystemClock.now() < end
+        return UInt64(Double(weightCount) / least)
     }
 
     private func model(like sample: Sample, byteCount: Int) throws -> (

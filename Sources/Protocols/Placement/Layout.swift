@@ -37,6 +37,9 @@ public struct Layout: Hashable, Sendable {
     public static let leastByteCount: UInt64 = 256 << 20
     /// The context for whose KV cache a layout leaves room, if the model fits with it.
     public static let positionCount = 16_384
+    /// Speeds are noisy, and clients differ in their round trips. So layers are moved or copied for
+    /// speed only if that cuts the cost to this part.
+    private static let worthwhileRatio = 0.9
 
     public internal(set) var stages: [ChainStage] = []
     public internal(set) var copiedByteCount: UInt64 = 0
@@ -60,15 +63,19 @@ public struct Layout: Hashable, Sendable {
         _ layers: [LayerNeeds], on computers: [LayoutComputer], isUrgent: Bool = false
     ) -> Layout? {
         let search = LayoutSearch(layers, computers.sorted { $0.id < $1.id })
-        guard var current = search.current else { return search.local ?? search.best }
+        guard var current = search.current else {
+            if let local = search.local { return local }
+            guard let best = search.best, let frugal = search.frugal else { return nil }
+            return best.cost < frugal.cost * worthwhileRatio ? best : frugal
+        }
         current.isCurrent = true
         guard current.stages.count > 1 && !isUrgent || current.copiedByteCount > 0,
             let best = search.best
         else {
             return current
         }
-        // Clients differ in their round trips, and must not undo each other's layouts.
+
         let endsCopying = best.copiedByteCount == 0 && current.copiedByteCount > 0
-        return best.cost < current.cost * (endsCopying ? 1 : 0.9) ? best : current
+        return best.cost < current.cost * (endsCopying ? 1 : worthwhileRatio) ? best : current
     }
 }

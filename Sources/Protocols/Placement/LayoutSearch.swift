@@ -19,6 +19,8 @@ struct LayoutSearch {
         var fitsCache = false
         var fitsDisk = true
         var isHeld = false
+        /// How many times its own time a copy counts.
+        var copyWeight = 1.0
     }
 
     private let layers: [LayerNeeds]
@@ -44,14 +46,22 @@ struct LayoutSearch {
         }
     }
 
-    var best: Layout? {
+    var best: Layout? { best(copyWeight: 1) }
+
+    /// The cheapest of the layouts that copy the least.
+    var frugal: Layout? { best(copyWeight: 1e6) }
+
+    private func best(copyWeight: Double) -> Layout? {
         let (orders, fitsOne) = (orders, computers.contains { cheapest([$0], Rules()) != nil })
         // A computer that is given more than its disk holds tells its owner.
-        for rules in [Rules(fitsCache: !fitsOne), Rules(), Rules(fitsDisk: false)] {
+        for var rules in [Rules(fitsCache: !fitsOne), Rules(), Rules(fitsDisk: false)] {
+            rules.copyWeight = copyWeight
             let found = orders.compactMap { cheapest($0, rules) }.min {
                 $0.cost < $1.cost - Self.tolerance
             }
-            if let found { return found }
+            guard var found else { continue }
+            found.cost -= (copyWeight - 1) * Double(found.copiedByteCount) / Self.copyRate
+            return found
         }
         return nil
     }
@@ -131,7 +141,7 @@ struct LayoutSearch {
             let displaced =
                 bytes > capacity.freeByteCount
                 ? capacity.memoryByteCount.less(capacity.freeByteCount) : 0
-            var cost = Self.tokenCount * time + Double(copied) / Self.copyRate
+            var cost = Self.tokenCount * time + rules.copyWeight * Double(copied) / Self.copyRate
             cost += Double(displaced) / Self.loadRate
             if share != computer.held || displaced > 0 { cost += Self.lostCacheTime }
             visit(share, cost, copied)

@@ -155,20 +155,29 @@ extension Node {
             request.loadsHere && canLoadAllLayers(of: model) && !layout.isCurrent
             && layout.stages.count == 1 && (local == nil || local == layout.stages[0].id)
         capacities.conclude(model, runsHere ? .unneeded : .arranged)
+        if !runsHere, !isWorthWaiting(request, insteadOf: layout, on: computers, at: now) {
+            assign(layout, to: computers, for: request, at: now)
+        }
+    }
+
+    /// Whether a computer that would make a new layout unnecessary may soon return or appear.
+    private func isWorthWaiting(
+        _ request: RoutedRequest, insteadOf layout: Layout, on computers: [LayoutComputer],
+        at now: Instant
+    ) -> Bool {
+        guard !layout.isCurrent else { return false }
         // Waiting for a computer as long as its replacement would take at most doubles the wait.
         let mayReturn =
-            pipelines.client.hasOpened(request.id) && !layout.isCurrent
+            pipelines.client.hasOpened(request.id)
             && pipelines.client.chain(of: request.id).contains { isAway($0.node, at: now) }
             && now < request.disturbedAt + min(layout.copyTime, NodeSettings.rebootTime / 2)
         let mayAppear =
-            request.needsStages && !layout.isCurrent && layout.copiedByteCount > 0
+            request.needsStages && layout.copiedByteCount > 0
             && now < request.beganAt + NodeSettings.quietMemberTime
             && circle.members.contains { member in
                 member.takesModels && !computers.contains { $0.id == member.id }
             }
-        if !runsHere, !mayReturn, !mayAppear {
-            assign(layout, to: computers, for: request, at: now)
-        }
+        return mayReturn || mayAppear
     }
 
     private mutating func assign(
