@@ -1,9 +1,11 @@
 import Chats
+import Circle
 import Gateway
 import Generating
 import HTTP
 import JSON
 import Mailboxes
+import MeshNode
 import MeshSession
 import Platform
 public import Primitives
@@ -62,7 +64,9 @@ public struct GatewayServer: ~Copyable {
         }
         let messages = Mailbox<Message>(capacity: Limits.answerEventCount, doorbell: http.doorbell)
         var inner = settings.service
-        inner.waitsForDownloads = false
+        // A household waits for its layers, and so for the output head too, unless --wait is set.
+        let node = inner.session.loop.node
+        inner.waitsForDownloads = node.circle.isHome && node.outagePatience > .zero
         inner.session.onSignal = { messages.require { $0.stop() } }
         let embedder = try Embedder(inner.session, copyModel: settings.copyModel)
         let reader = try FairWorker(

@@ -389,7 +389,9 @@ struct ModelCache {
         }
         // The fleet remembers the models of computers that are off.
         let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
-        if let sentence = fleet.absence(of: name) { return .download(sentence) }
+        if failure.concernsPeers, let sentence = fleet.absence(of: name) {
+            return .download(sentence)
+        }
         switch failure {
         case .unknown(let stored):
             let own = settings.computesText ? [EmbeddedModel.name] : []

@@ -48,6 +48,14 @@ public struct ModelSearch: Sendable {
         case reranker(model: String)
         case draftHead(model: String)
         case unusable(String)
+
+        /// Whether another peer could have made the search succeed.
+        var concernsPeers: Bool {
+            switch self {
+            case .unknown, .noPeers, .noSource, .stalled: true
+            case .encoder, .reranker, .draftHead, .unusable: false
+            }
+        }
     }
 
     /// The timeouts for finding a model on the mesh and downloading its pieces.
