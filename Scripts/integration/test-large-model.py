@@ -58,6 +58,9 @@ def check_clients(home: Home) -> None:
     check("the API responds", home.call("desk", "/v1/completions", body).get("choices"))
     home.call("desk", "/api/generate", {"model": "big", "keep_alive": 0})
     until("the model is unloaded", lambda: "big" not in home.run("laptop", "ps"))
+    body = {"model": "big", "prompt": "Hi", "stream": False, "options": {"num_predict": 1}}
+    check("a response reports its loading", home.call("desk", "/api/generate", body)["load_duration"])
+    home.run("laptop", "stop", "big")
     home.call("desk", "/api/generate", {"model": "big"})
     check("and unloads and loads the model", "big" in home.run("desk", "ps"))
 

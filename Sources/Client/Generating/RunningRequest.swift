@@ -219,6 +219,7 @@ final class RunningRequest: @unchecked Sendable {
                     decodeMicroseconds: answer.stats.decodeMicroseconds,
                     computers: answers[index].computers,
                     cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts,
-                    isUnverified: answer.stats.isUnverified)))
+                    isUnverified: answer.stats.isUnverified,
+                    loadMicroseconds: answer.stats.loadMicroseconds)))
     }
 }

@@ -46,6 +46,8 @@ public struct Answer: Sendable {
 public struct AnswerStats: Hashable, Sendable {
     /// The time to first token, including opening the chain.
     public var firstTokenMicroseconds: UInt64 = 0
+    /// The part of that time until a chain was open, which includes copying and loading layers.
+    public var loadMicroseconds: UInt64 = 0
     /// The time from a response's first token to its last.
     public var decodeMicroseconds: UInt64 = 0
     /// The number of a response's tokens that count toward its decoding speed: all but the first.

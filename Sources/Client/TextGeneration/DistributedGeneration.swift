@@ -253,7 +253,10 @@ public final class DistributedGeneration {
     ) throws(AnswerError) -> ReturnedRows? {
         switch event {
         case .requestOpened(request, let stages):
-            if firstAt == nil { try requireRoom(on: stages, loop.node) }
+            if firstAt == nil {
+                try requireRoom(on: stages, loop.node)
+                answer.stats.loadMicroseconds = SystemClock.now().since(startedAt).microseconds
+            }
             take(stages)
             ownLastLayers =
                 privateLayers.map { LayerRange($0.between.upper, model.shape.layerCount) }

@@ -187,12 +187,13 @@ struct OllamaWriter: AnswerWriter {
     /// Adds the finish reason, token counts and durations to the last line of an Ollama response.
     /// Durations are in nanoseconds and at least 1, because clients divide by them.
     private func addEnd(_ end: AnswerEnd, to line: inout JSONLine) {
-        let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000)
+        let load = Int(end.loadMicroseconds) * 1_000
+        let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000 - load)
         let answer = max(1, Int(end.decodeMicroseconds) * 1_000)
         line.add("done_reason", end.reason == .length ? "length" : "stop")
         line.markIfUnverified([end])
-        line.add("total_duration", prompt + answer)
-        line.add("load_duration", 0)
+        line.add("total_duration", load + prompt + answer)
+        line.add("load_duration", load)
         line.add("prompt_eval_count", promptTokenCount)
         line.add("prompt_eval_cached_count", end.cachedTokenCount)
         line.add("prompt_eval_duration", prompt)

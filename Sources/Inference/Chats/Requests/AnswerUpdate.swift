@@ -77,6 +77,8 @@ public struct AnswerEnd: Hashable, Sendable {
     /// first token to the last.
     public var firstTokenMicroseconds: UInt64
     public var decodeMicroseconds: UInt64
+    /// The part of the time to the first token in which the request waited for its layers.
+    public var loadMicroseconds: UInt64
     /// The computers that ran the layers of a response: `this computer`, or a short node ID.
     public var computers: [String]
     public var drafts: DraftReport?
@@ -86,10 +88,11 @@ public struct AnswerEnd: Hashable, Sendable {
     public init(
         reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
         computers: [String] = [], cachedTokenCount: Int = 0, drafts: DraftReport? = nil,
-        isUnverified: Bool = false
+        isUnverified: Bool = false, loadMicroseconds: UInt64 = 0
     ) {
         self.isUnverified = isUnverified
         self.drafts = drafts
+        self.loadMicroseconds = loadMicroseconds
         self.cachedTokenCount = cachedTokenCount
         self.computers = computers
         self.reason = reason
