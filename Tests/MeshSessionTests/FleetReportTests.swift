@@ -83,6 +83,18 @@ import Wire
         #expect(fleet.progress(of: big.model) == "laptop 25% of 4.0 MiB")
     }
 
+    @Test mutating func `a paused computer is not blamed if it would not be enough`() {
+        fleet.members[1].state?.presence = .paused
+        fleet.members[1].state?.memoryMebibytes = 2
+        #expect(states[0] == "needs 1.0 MiB more memory")
+    }
+
+    @Test mutating func `a lost piece is a fault, unless the model is a leftover`() {
+        fleet.members[0].inventory.copies[0].isImported = true
+        for index in 0...1 { fleet.members[0].inventory.copies[index].hasPiece[3] = false }
+        #expect(FleetReport(fleet).models.map(\.isFault) == [true, false])
+    }
+
     @Test mutating func `a copy's time left follows its rate, and stands still with it`() {
         var (part, forecast, lines) = (big, CopyForecast(), [String?]())
         for (second, mebibytes) in [(0, 1), (10, 2), (60, 2)] {

@@ -21,8 +21,9 @@ extension Node {
             presences[signed.state.id] = signed.state.presence
         }
         let isComplete = gossip.known.count < settings.neighbourhoodLimit
+        let members = circle.members.filter { !revocations.members.contains($0.id) }
         var names = NodeNames(
-            circle.members + [circle.member(id)].compactMap { $0 },
+            members + [circle.member(id)].compactMap { $0 },
             presences: isComplete ? presences : nil)
         names.areVolunteers = isCurated
         return names

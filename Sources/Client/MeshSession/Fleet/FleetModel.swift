@@ -39,6 +39,17 @@ public struct FleetModel: Sendable {
     public let wholeOn: [String]
     public private(set) var state = State.notLoaded
     public private(set) var obstacle: Obstacle?
+    /// Whether some computer has pulled or imported it, and has not removed it since.
+    private let isImported: Bool
+
+    /// False if the model can run, only waits for a choice of the user's, or is a leftover.
+    public var isFault: Bool {
+        switch obstacle {
+        case .storedOffline, .memory: true
+        case .incomplete: isImported || isPinned
+        case .unknown, .pins, nil: false
+        }
+    }
 
     /// - Parameter own: The copy in the client's store, which runs there if it is whole and fits.
     init(_ about: ModelCopy, in fleet: FleetSnapshot, own: ModelCopy?, ownMemoryByteCount: UInt64) {
@@ -48,6 +59,7 @@ public struct FleetModel: Sendable {
             inventory.copy(of: model).map { (computer: inventory.name, copy: $0) }
         }
         computers = copies.filter { $0.copy.hasPiece.contains(true) }.map(\.computer)
+        isImported = copies.contains(where: \.copy.isImported)
         wholeOn = copies.filter(\.copy.isWhole).map(\.computer)
         origin = copies.map(\.copy.origin).first { !$0.isEmpty } ?? about.origin
         let isHeld = fleet.held.contains { $0.model == model }
@@ -92,19 +104,27 @@ public struct FleetModel: Sendable {
             return nil
         }
         let layer = max(1, about.layersByteCount / UInt64(about.layerCount))
-        let offers = fleet.members.compactMap(\.state).filter(\.isWorking).map {
-            UInt64(min($0.memoryMebibytes, 1 << 30)) << 20
+        func offer(_ state: NodeState) -> UInt64 {
+            UInt64(min(state.memoryMebibytes, 1 << 30)) << 20
         }
-        // A node holds only whole layers.
-        let room = offers.reduce(0) { $0 + $1 / layer }
-        guard room >= about.layerCount else {
+        func missing(on states: [NodeState]) -> UInt64 {
+            // A node holds only whole layers.
+            let room = states.reduce(0) { $0 + offer($1) / layer }
+            return (max(room, UInt64(about.layerCount)) - room) * layer
+        }
+        let online = fleet.members.compactMap(\.state)
+        let working = online.filter(\.isWorking)
+        if online.count == fleet.members.count, missing(on: online) > 0 {
+            return .memory(missing: missing(on: online), absences: [])
+        }
+        guard missing(on: working) == 0 else {
             let absences = fleet.members.filter { $0.state?.isWorking != true }
                 .map { "\($0.inventory.name) is \($0.condition)" }
-            return .memory(missing: (UInt64(about.layerCount) - room) * layer, absences: absences)
+            return .memory(missing: missing(on: working), absences: absences)
         }
         let pins = fleet.held.filter { fleet.pinned.contains($0.model) }
         let needed = pins.reduce(about.layersByteCount) { $0 + $1.layersByteCount }
-        return !isPinned && !pins.isEmpty && needed > offers.reduce(0, +)
+        return !isPinned && !pins.isEmpty && needed > working.map(offer).reduce(0, +)
             ? .pins(pins.map(\.name)) : nil
     }
 }
@@ -122,14 +142,6 @@ extension FleetModel.Obstacle {
             (absences.prefix(3) + ["needs \(sizeText(Int(missing))) more memory"]).joined(
                 separator: "; ")
         case .pins(let names): "the memory is pinned for \(names.joined(separator: " and "))"
-        }
-    }
-
-    /// False if the model only waits for a choice of the user's, or is a leftover.
-    public var isFault: Bool {
-        switch self {
-        case .storedOffline, .memory: true
-        case .incomplete, .unknown, .pins: false
         }
     }
 

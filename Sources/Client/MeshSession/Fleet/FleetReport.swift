@@ -68,7 +68,7 @@ public struct FleetReport: Sendable {
         if let obstacle = model.obstacle {
             line.add("reason", obstacle.reason)
             line.add("remedy", obstacle.remedy)
-            line.add("isFault", obstacle.isFault)
+            line.add("isFault", model.isFault)
         }
         line.add("isBuiltIn", model.about.isBuiltIn)
         line.add("computers", model.computers)

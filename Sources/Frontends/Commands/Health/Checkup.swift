@@ -245,7 +245,7 @@ struct Checkup {
             mesh.offlineCount = fleet.members.count { $0.state == nil }
             if mesh.isFleet {
                 mesh.modelCount = models.count
-                mesh.incompleteModelCount = models.count { $0.obstacle?.isFault == true }
+                mesh.incompleteModelCount = models.count(where: \.isFault)
                 mesh.ownModelCount = 0
             }
         }

@@ -225,7 +225,7 @@ extension HealthReport {
         let title = "\(TerminalText.shown(model.name)) (\(model.digest.short)), \(layerCount):"
         if model.needsNoHolders { return ["\(title) embeds or reranks, and needs no loading"] }
         let listed = fleet?.models.first { $0.about.model == model.digest }
-        if let listed, !model.missing.isEmpty, listed.obstacle?.isFault != true {
+        if let listed, !model.missing.isEmpty, !listed.isFault {
             return [
                 "\(title) not loaded; \(listed.obstacle?.reason ?? "the next request loads it")"
             ]

@@ -36,6 +36,13 @@ extension ModelPlan {
             + " \(sizeText(offeredByteCount))"
             + (isAlone ? "." : " on \(counted(nodeCount, "node")).")
         if outdatedCount > 0 { offer += outdated }
+        if placement.fits,
+            placement.stages.contains(where: { $0.node.id != nil && $0.node.name == nil })
+        {
+            offer +=
+                " Nodes that are shown by ID load it only if it is in their --model list. To have "
+                + "your own computers load it on demand, pool them with bored invite."
+        }
         guard !placement.fits else { return "The model fits \(place). \(offer)" }
         return
             "The model does not fit \(place): \(sizeText(placement.missingByteCount)) of memory is "
