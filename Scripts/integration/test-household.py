@@ -12,7 +12,6 @@ service or logs in again. Needs root, 8 GB of memory, and on the first run 1.1 G
 import json
 import os
 import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -22,24 +21,18 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import ROOT, hub_mirror
+from lab import hub_mirror, package
 from lab.commands import JSON, last_json
 from lab.core import Lab
 from lab.errors import Unavailable, expect
 from lab.hub_mirror import EMBEDDER, LARGE, SMALL
 from lab.isolation import isolated
 from lab.namespaces import entered
+from lab.package import QUESTION, SAMPLING, TOKEN_COUNT, TOOLS, curl, print_logs
 from lab.switch import ROUTER
 from lab.systemd import Host, swift_runtime
 from lab.waiting import until
 
-TOOLS = (
-    "/lib/systemd/systemd", "apt", "chromium", "curl", "deb-systemd-helper", "dpkg-shlibdeps",
-    "nsenter", "sudo", "useradd", "zbarimg",
-)  # fmt: skip
-QUESTION = "Describe the sea."
-TOKEN_COUNT = 8
-SAMPLING = f"--temperature 0 --max-tokens {TOKEN_COUNT}"
 LAYER_COUNT = 32
 
 
@@ -57,11 +50,6 @@ def states(computer: Host) -> dict[str, str]:
     """The state of each model in `bored list`, except the built-in one."""
     models = map(json.loads, computer.run("bored list --json").splitlines())
     return {model["name"]: model["state"] for model in models if not model["isBuiltIn"]}
-
-
-def curl(path: str, body: JSON) -> str:
-    options = f"--silent --show-error --fail-with-body --json {shlex.quote(json.dumps(body))}"
-    return f"curl {options} http://127.0.0.1:7777{path}"
 
 
 class Household:
@@ -101,10 +89,7 @@ class Household:
             sudo bored service set --memory 330M"""
         with ThreadPoolExecutor() as pool:
             stranger = pool.submit(self.prepare_the_stranger)
-            subprocess.run(
-                [ROOT / "Packaging/deb.sh", self.share / "bored", self.share],
-                env=os.environ | {"COMPRESSION": "none"}, stdout=subprocess.DEVNULL, check=True,
-            )  # fmt: skip
+            package.build(self.share / "bored", self.share)
             list(pool.map(lambda computer: computer.run(commands), self.home))
             stranger.result()
 
@@ -185,14 +170,7 @@ class Household:
         self.use_the_page(self.laptop, SMALL, "small")
 
     def use_the_page(self, computer: Host, source: str, model: str) -> None:
-        address = computer.run("bored page --no-browser").split()[-1]
-        driver = [sys.executable, "-B", str(ROOT / "Tests/Clients/fetch_in_page.py")]
-        done = subprocess.run(
-            [*computer.network, *driver, address, source, model, QUESTION, str(TOKEN_COUNT)],
-            stdout=subprocess.PIPE, text=True, timeout=300, check=True,
-        )  # fmt: skip
-        page = last_json(done.stdout)
-        expect(not page["errors"], f"the page logged errors: {page}")
+        page = package.use_web_ui(computer, source, model)
         self.compare(model, page["text"])
         self.check_names(page["computers"], 1, "the page's response")
         self.check_names(page["map"], 2, "the page's map")
@@ -344,15 +322,6 @@ def scan(screen: str) -> str:
     return subprocess.check_output(command, input=image, timeout=60).decode().strip()
 
 
-def print_logs(computers: list[Host]) -> None:
-    logs = """sudo journalctl --no-pager --no-hostname -n 80 -t bored
-        sudo journalctl --no-pager --no-hostname --quiet -n 10 -p warning -t systemd
-        tail -n 40 node.log 2> /dev/null; bored health; bored status"""
-    for computer in computers:
-        done = computer.attempt(logs)
-        print(f"\n--- {computer.name} ---\n{done.stdout}{done.stderr}", flush=True)
-
-
 def run_steps(lab: Lab) -> None:
     start = time.monotonic()
     with entered(lab.switch.namespace), hub_mirror.serving(ROUTER) as mirror:
@@ -379,7 +348,8 @@ def main(arguments: list[str]) -> int:
     if len(arguments) != 1 or not os.path.isfile(arguments[0]):
         print(__doc__, file=sys.stderr)
         return 64
-    with isolated(*TOOLS, prepare=download, in_memory=True), Lab(Path(arguments[0])) as lab:
+    isolation = isolated(*TOOLS, "zbarimg", prepare=download, in_memory=True)
+    with isolation, Lab(Path(arguments[0])) as lab:
         run_steps(lab)
     return 0
 

@@ -39,6 +39,13 @@ def layout(stages: list[JSON]) -> dict[str, list[int]]:
     return {stage["node"][:8]: stage["layers"] for stage in stages}
 
 
+def forget_pages(path: Path) -> None:
+    """Drops a file from the page cache, as a reboot does."""
+    with path.open("rb") as file:
+        os.fsync(file)
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 class Household:
     """A fourth computer, `bench`, has no limits and no node, and uses `desk`'s store."""
 
@@ -70,9 +77,7 @@ class Household:
     def start_node(self, machine: str, *options: str) -> None:
         """Empties the machine's page cache first, so that its weights count toward its limit."""
         for path in self.pieces(machine):
-            with path.open("rb") as file:
-                os.fsync(file)
-                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            forget_pages(path)
         self.lab.spawn_node(machine, "--name", machine, *options).await_event("ready", PATIENCE)
 
     def boot(self, machine: str, *options: str) -> None:

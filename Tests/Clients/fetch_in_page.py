@@ -65,12 +65,15 @@ def ask(tab: Tab, question: str, max_tokens: str) -> dict[str, object]:
     fill(tab, "#length", max_tokens)
     fill(tab, "#prompt", question)
     tab.press("Enter")
-    tab.wait(f"!!{element('.answer .facts')} && !{element('.busy')}")
+    # A large model's layers may have to be copied first.
+    tab.wait(f"""(window.waits ??= new Set()).add({element('.answer')}?.innerText ?? ""),
+        !!{element('.answer .facts')} && !{element('.busy')}""", 600)
     facts = tab.value(element(".answer .facts") + ".textContent")
     holders = "[...document.querySelectorAll('#map .holder > span:first-child')]"
     return {
         "text": tab.value(element(".answer .text") + ".textContent"),
         "computers": facts.partition("computed by ")[2].split(" · ")[0].split(", "),
+        "waits": tab.value("[...window.waits]"),
         "map": tab.value(holders + ".map(each => each.textContent)"),
     }
 
