@@ -26,6 +26,7 @@ from lab.isolation import isolated
 from lab.links import Link
 
 LAYER_COUNT = 31
+LONG_PROMPT = (*PROMPT[:-3], "--max-tokens", "24", "--draft", "none", "--json")
 WIFI = Link(300, 300, delay=0.002, loss=0.001)
 HARDWARE = [
     Hardware(10 << 30, cores=[0], link=CABLE),
@@ -50,7 +51,7 @@ def throttle(lab: Lab) -> None:
 
 
 def speed(home: Household, label: str, expected: str) -> float:
-    runs = [response(home.run("desk", *PROMPT, "--draft", "none")) for _ in range(2)]
+    runs = [response(home.run("desk", *LONG_PROMPT)) for _ in range(3)]
     best: float = max(run["stats"]["tokensPerSecond"] for run in runs)
     stages = layout(runs[-1]["chain"])
     counts = [len(range(*stages.get(home.lab.nodes[each].id, [0]))) for each in MACHINES]
@@ -59,7 +60,8 @@ def speed(home: Household, label: str, expected: str) -> float:
 
 
 def run(home: Household) -> None:
-    lab, expected = home.lab, home.import_model(LAYER_COUNT, 14_336)["text"]
+    home.import_model(LAYER_COUNT, 14_336)
+    lab, expected = home.lab, response(home.run("bench", *LONG_PROMPT, "--alone"))["text"]
     threading.Thread(target=throttle, args=[lab], daemon=True).start()
     home.join()
     home.run("desk", *PROMPT)
