@@ -56,7 +56,13 @@ def check_clients(home: Home) -> None:
     home.serve("desk")
     body: JSON = {"model": "big", "prompt": "Hi", "seed": 1, "max_tokens": 8}
     check("the API responds", home.call("desk", "/v1/completions", body).get("choices"))
-    home.call("desk", "/api/generate", {"model": "big", "keep_alive": 0})
+        for machine in MACHINES[:2]:
+        text = f"{machine} has asked this"
+        home.run(machine, "prompt", text, "--model", "big", "--max-tokens", "1", "--as", "owner")
+        usage = home.call("desk", "/v1/completions", body | {"prompt": text})["usage"]
+        is_cached = usage["prompt_tokens_details"]["cached_tokens"] > 10
+        check(f"it shares a cache with {machine}: {is_cached}", is_cached == (machine == "desk"))
+home.call("desk", "/api/generate", {"model": "big", "keep_alive": 0})
     until("the model is unloaded", lambda: "big" not in home.run("laptop", "ps"))
     body = {"model": "big", "prompt": "Hi", "stream": False, "options": {"num_predict": 1}}
     check("a response reports its loading", home.call("desk", "/api/generate", body)["load_duration"])

@@ -116,7 +116,7 @@ public final class StageEngine: Sendable {
         init(
             _ loaded: LoadedLayers, _ forward: Forward, model: Digest, workspace: Workspace,
             kvCache: RequestKVCache, request: RequestID, customer: CustomerID, number: UInt64,
-            place: Place, hiddenSize: Int
+            place: Place, hiddenSize: Int, cacheOwner: NodeID?
         ) {
             self.place = place
             rowByteCount = hiddenSize * 4
@@ -125,7 +125,8 @@ public final class StageEngine: Sendable {
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
                 precision: kvCache.precision, isLong: forward.isLong(kvCache),
-                hasImageValues: hiddenSize > forward.shape.rowSize, customer: customer)
+                hasImageValues: hiddenSize > forward.shape.rowSize, customer: customer,
+                cacheOwner: cacheOwner)
             recent = RecentOutput(rowByteCount: rowByteCount, pageSize: kvCache.pagePositionCount)
             self.workspace = workspace
             self.model = model
@@ -172,6 +173,7 @@ public final class StageEngine: Sendable {
         /// When the KV pages that finished requests left in the prefix cache expire, keyed by a
         /// hash of the client and layers.
         var keptOrigins = OrderedTable<Digest, Instant>()
+        var translations = HashTranslations()
         /// Requests whose KV caches were evicted to make room for new requests, and whose eviction
         /// is yet to be reported.
         var displaced: [RequestID] = []
@@ -383,16 +385,16 @@ extension StageEngine {
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
-                    request: RequestID(entry: cacheOwner ?? id.entry, number: id.number),
+                    request: id,
                     customer: customer, number: state.openedCount,
-                    place: Place(of: party, at: clock()), hiddenSize: hiddenSize)
+                    place: Place(of: party, at: clock()), hiddenSize: hiddenSize,
+                    cacheOwner: cacheOwner)
                 (cache.allowsPrefixCache, cache.isEntryLocal) = (allowsPrefixCache, isEntryLocal)
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
-                // Recurrent layers may need the activations, not just their hashes. So does a
-                // shared cache, because a client's hashes depend on its ID.
-                return !memory.hasStates && cacheOwner == nil
+                // Recurrent layers may need the activations, not just their hashes.
+                return !memory.hasStates && state.translations.mayKnow(cache.prefix)
                     && state.keepsPages(of: cache.prefix.origin, at: clock())
             } catch {
                 throw .memory(error)
@@ -416,6 +418,7 @@ extension StageEngine {
                 cache.keepStates(until: until)
                 cache.kvCache.keepPages(until: until)
                 state.keep(cache.prefix.origin, until: until)
+                state.translations.keep(cache.prefix, until: until)
             }
             state.caches[id] = nil
             state.shareBatches()
@@ -560,9 +563,10 @@ extension StageEngine {
         let group = StepGroup(model: cache.model, layers: cache.kvCache.layers)
         state.scheduler.came(
             step.request, rowCount: step.rowCount, group: group, at: cameAt)
+        let digests = cache.addKeys(of: step, joins: joins, in: state)
         state.queue.add(
             step, group: group, network: cache.place.party.network,
-            digests: cache.addKeys(of: step, joins: joins, in: state.pool),
+            digests: digests,
             isIndivisible: joins?.contains(true) == true)
         return nil
     }

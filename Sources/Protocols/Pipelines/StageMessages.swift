@@ -115,7 +115,7 @@ public struct StageOffer: Hashable, Sendable {
     public var party: Party?
     /// Whether the entry runs on the stage's computer. The stage fills this in too.
     public var isEntryLocal = false
-    /// The ID under which the owner's clients share a prefix cache. Not on the wire.
+    /// The ID under which one computer's clients share a prefix cache. Not on the wire.
     public var cacheOwner: NodeID?
 
     /// The most tokens that a stage accepts in one step of the request.

@@ -105,12 +105,14 @@ extension Node {
         tellOwners()
     }
 
-    /// Lets the owner's clients share one prefix cache where this node is their whole chain.
+    /// Lets the clients of one computer share a prefix cache: this one's, or any of a household's.
     func sharingOwnersCache(_ work: StageWork) -> StageWork {
-        guard case .openCache(var offer) = work, owner.clients.contains(offer.request.entry),
-            offer.layers.count == manifest(offer.model)?.manifest.layerCount
-        else { return work }
-        offer.cacheOwner = id
+        guard case .openCache(var offer) = work, !isTransient else { return work }
+        if settings.circle.isHome, !isManaged {
+            offer.cacheOwner = member(of: offer.request.entry)
+        } else if owner.clients.contains(offer.request.entry) {
+            offer.cacheOwner = id
+        }
         return .openCache(offer)
     }
 
