@@ -33,7 +33,7 @@ def run(host: Host, command: str) -> str:
 
 
 def in_terminal(host: Host) -> str:
-    return run(host, f"echo '{QUESTION}' | bored run big {SAMPLING}")
+    return run(host, f"bored run big '{QUESTION}' {SAMPLING} < /dev/null")
 
 
 def in_web_ui(host: Host) -> str:
@@ -78,7 +78,8 @@ def check_clients(hosts: list[Host], expected: str, is_spread: bool) -> None:
     if not is_spread:
         check("after a wait that showed its time", any(" left" in line for line in page["waits"]))
     for host, ask in itertools.product((desk, laptop, attic), (in_api, in_terminal, in_web_ui)):
-        check(f"{ask.__name__} on {host.name}", letters(ask(host)) == expected)
+        text = ask(host)
+        check(f"{ask.__name__} on {host.name}: {text!r}", letters(text) == expected)
     loads = [resident_bytes(host) / (host.computer.hardware.memory_bytes or 1) for host in hosts]
     check(f"they use at most {max(loads):.0%} of their memory", max(loads) <= 0.8)
     stored = [pieces(host) for host in hosts]
