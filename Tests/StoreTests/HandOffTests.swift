@@ -36,7 +36,7 @@ struct HandOffTests {
         let first = try add("one") { index, piece in store.isComplete(piece) && index > 1 }
         #expect(first.isComplete == first.isComplete.indices.map { $0 <= 1 } && !first.isKept)
         let second = try add("two") { _, _ in true }
-        #expect(second.hasAllPieces && !second.isKept)
+        #expect(second.isComplete == first.isComplete && !second.isKept)
     }
 
     @Test func `eviction and the sweep of abandoned pieces spare an imported model`() throws {

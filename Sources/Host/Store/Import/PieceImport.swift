@@ -248,7 +248,7 @@ public final class PieceImport {
     // MARK: handing off
 
     /// Offers a converted piece to other computers. If one takes it, the local copy is deleted,
-    /// unless a stored model or another piece of this import has the same bytes.
+    /// unless a stored model already had it, or another piece of this import has the same bytes.
     public func offer(_ index: Int, to handOff: PieceHandOff) throws {
         guard let entry = entries[index] else { preconditionFailure("the piece is not converted") }
         if isResumable { lock = try store.lockForChange() }
@@ -259,7 +259,13 @@ public final class PieceImport {
         guard try handOff(index, entry) else { return }
         handedOff.insert(index)
         let isShared = entries.indices.contains { entries[$0] == entry && !handedOff.contains($0) }
-        if !isShared { try store.removeUnused(among: [entry.root]) }
+        guard !isShared else { return }
+        // A repeated import finds the manifest of the first, which lists every piece.
+        if made.contains(entry.root) {
+            try store.evict(entry)
+        } else {
+            try store.removeUnused(among: [entry.root])
+        }
     }
 
     /// Moves a piece between a resumable import's directory and the store's. Returns false if there
