@@ -25,6 +25,22 @@ import Wire
         for model in [0, 1, 0] { #expect(home.ask(client, model: model) == [0, 1]) }
     }
 
+    @Test func `stay unloaded when the model that replaced them is stopped`() {
+        let home = SmallFleet([3, 3])
+        let client = home.addClient()
+        for model in [0, 1] { home.ask(client, model: model) }
+        home.network.act(client) { $0.keep(home.models[1].digest, seconds: 0, at: $1, into: &$2) }
+        home.network.run(for: .minutes(2))
+        #expect(home.loaded(0) == [0, 0, 0] && home.loaded(1) == [0, 0, 0])
+        #expect(home.ask(client) == [0, 1])
+    }
+
+    @Test func `give a node that reads experts from disk only what the others can't hold`() {
+        let home = SmallFleet([2, 1])
+        home.addNode(room: 2, expertPercent: 50)
+        #expect(home.ask(home.addClient()) == [0, 1, 2] && home.loaded() == [2, 1, 3, 0])
+    }
+
     @Test func `let a second model wait for a long response`() {
         let home = SmallFleet([4, 4])
         let client = home.addClient()

@@ -24,10 +24,16 @@ struct SmallFleet {
     }
 
     @discardableResult
-    func addNode(room: UInt64, speed: UInt64 = 1, takesLayers: Bool = true) -> Int {
+    func addNode(
+        room: UInt64, speed: UInt64 = 1, takesLayers: Bool = true, expertPercent: Int = 100
+    ) -> Int {
         network.add {
             ($0.circle.key, $0.circle.isHome, $0.circle.takesLayers) = (.fleet, true, takesLayers)
             ($0.memoryByteCount, $0.weightsPerSecond) = (room * Self.layer, speed * Self.layer)
+            $0.expertMemoryPercent = expertPercent
+            $0.residentByteCounts = { manifest, percent in
+                manifest.layerPieces.map { $0.byteCount * UInt64(percent) / 100 }
+            }
             let total = $0.memoryByteCount * 3 / 2
             $0.memoryBudget = MemoryBudget(
                 total: total, available: total, ceiling: $0.memoryByteCount)

@@ -54,6 +54,13 @@ import Wire
         #expect(counts(computers([(13, 200), (13, 400), (13, 410)])) == [0, 11, 13])
     }
 
+    @Test func `lets a node with experts on disk claim only what fits anywhere in the model`() {
+        var capacity = Capacity(for: Digest(.zero))
+        capacity.memoryByteCount = 20
+        capacity.stretch(toLayers: [10, 10, 10, 10, 10, 10], thatTake: [10, 5, 5, 5, 5, 5])
+        #expect(capacity.memoryByteCount / 10 == 3)
+    }
+
     @Test func `prefers a cable, and respects disks, layer limits and KV caches`() {
         var all = computers([(14, 30), (14, 30), (14, 30)])
         all[1].roundTrip = .milliseconds(8)

@@ -382,6 +382,8 @@ struct ModelPlacement: Sendable {
     var waiting: (since: Instant, until: Instant)?
     /// Whether this node is dropping layers of a model to free memory for another model.
     var isCeding = false
+    /// Whether a share has made way for another model, and stays unloaded until it is needed.
+    var isEvicted = false
     /// Whether a model has given up memory for another, and so no longer has a share reserved.
     var hasCeded = false
 

@@ -16,6 +16,7 @@ extension PlacementCore {
                     )
                 }
                 (placement.share, placement.dueAt, placement.isCeding) = (new, .origin, false)
+                placement.isEvicted = false
             }
         }
     }
@@ -51,8 +52,11 @@ extension PlacementCore {
         }
         let room = memoryByteCount.less(byteCountTaken(besides: model))
         if byteCount <= room, layers.count <= layerLimit ?? .max {
-            if placement.chosen != layers {
-                placements.update(model) { ($0.chosen, $0.chosenAt) = (layers, now) }
+            let isNeeded = !placement.isEvicted || placement.waiting != nil || placement.isPinned
+            if placement.chosen != layers, isNeeded {
+                placements.update(model) {
+                    ($0.chosen, $0.chosenAt, $0.isEvicted) = (layers, now, false)
+                }
                 moveCount += 1
                 emit(.hold(model: model, layers: layers))
             }
@@ -77,7 +81,7 @@ extension PlacementCore {
         guard excess <= victims.reduce(0, { $0 + $1.takenByteCount }) else { return }
         for victim in victims where excess > 0 {
             excess = excess.less(victim.takenByteCount)
-            placements.update(victim.model.model) { $0.isCeding = true }
+            placements.update(victim.model.model) { ($0.isCeding, $0.isEvicted) = (true, true) }
             release(victim.model.model, at: now)
         }
     }

@@ -106,9 +106,7 @@ extension Node {
         var nodes: [NodeID] = []
         for signed in knownStates
         where signed.state.presence != .leaving && !isSuspected(signed.record, at: now) {
-            if signed.record.capabilities.intersection([.takesLayers, .readsExperts])
-                == .takesLayers
-            {
+            if signed.record.capabilities.contains(.takesLayers) {
                 nodes.append(signed.state.id)
             } else if circle.member(signed.state.id)?.takesModels != false
                 || signed.state.holding(of: model) != nil

@@ -1,4 +1,5 @@
 internal import Circle
+internal import Pieces
 internal import Placement
 internal import Primitives
 internal import Trust
@@ -26,6 +27,9 @@ extension Node {
             advanceRequests(at: now)
         case _ where !settings.circle.takesLayers || !permits(.addModel, by: peer): break
         case .askCapacity(let model):
+            if settings.expertMemoryPercent < 100, manifest(model) == nil {
+                pieceCore.findManifest(.digest(model), from: [peer], at: now, into: &outgoing)
+            }
             circle.send(.layers(.capacity(capacity(for: model))), to: peer, into: &outgoing)
         case .holdLayers(let layers, let model, .owner): holdForOwner(layers, of: model, by: peer)
         case .holdLayers(let layers, let model, let purpose):
@@ -61,7 +65,13 @@ extension Node {
         } else if let copy = stock.own?.copy(of: model) {
             capacity.isStored = Array(copy.hasPiece.dropFirst())
         }
+        if let manifest = manifest(model)?.manifest {
+            capacity.stretch(
+                toLayers: manifest.layerPieces.map(\.byteCount),
+                thatTake: settings.layerByteCounts(of: manifest))
+        }
         return capacity
+
     }
 
     private mutating func hold(
