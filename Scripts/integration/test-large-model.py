@@ -91,6 +91,22 @@ def check_reboot(home: Home) -> None:
     check("and ends unchanged", home.is_right(home.lab.log("client")))
 
 
+def check_lost_source(home: Home) -> None:
+    """Only `desk` stores its layers."""
+    home.lab.nodes["desk"].process.terminate()
+    home.lab.nodes["desk"].process.wait()
+    home.lab.computers["desk"].stop()
+
+    def said(*words: str) -> str:
+        done = home.lab.run("laptop", *words, "--data", home.lab.data("laptop"), seconds=PATIENCE)
+        return done.stdout + done.stderr
+
+    plan = said("model", "plan", "big")
+    check("a plan says what is missing", "not counted: desk" in plan and "no running node" in plan)
+    check("and so does a prompt", "bored: desk has left" in said(*PROMPT))
+    check("the layers that stay loaded are shown", "Parts of big" in said("ps"))
+
+
 def check_other_program(home: Home) -> None:
     with home.in_mid_response() as client:
         program = home.take_half_of_memory("desk")
@@ -121,6 +137,7 @@ def run(home: Home) -> None:
     check("no restart has copied anything", stored == [home.pieces(each) for each in MACHINES])
     if home.lab.computers["desk"].cgroup:
         check_other_program(home)
+    check_lost_source(home)
 
 
 def main() -> None:

@@ -93,6 +93,8 @@ import Wire
         fleet.members[0].inventory.copies[0].isImported = true
         for index in 0...1 { fleet.members[0].inventory.copies[index].hasPiece[3] = false }
         #expect(FleetReport(fleet).models.map(\.isFault) == [true, false])
+        fleet.isPrivate = true
+        #expect(FleetReport(fleet).models.map(\.isFault) == [true, true])
     }
 
     @Test mutating func `a copy's time left follows its rate, and stands still with it`() {

@@ -16,8 +16,8 @@ struct FleetWatch {
     /// How often such requests get a line of progress, and open models are checked for deletion.
     fileprivate static let interval = Interval.seconds(2)
 
-    /// The last line that each request has shown, and since when.
-    var waiting: [ClientRequestID: (request: RequestID, shown: String?, since: Instant)] = [:]
+    /// The last line that each request has shown, and when it gives up on a missing piece.
+    var waiting: [ClientRequestID: (request: RequestID, shown: String?, givesUpAt: Instant?)] = [:]
     fileprivate var nextLook = Instant.origin
 
     var deadline: Instant { waiting.isEmpty ? .never : nextLook }
@@ -40,7 +40,7 @@ extension AnswerLoop {
         }
         guard !fleetWatch.waiting.isEmpty else { return }
         let fleet = FleetSnapshot(session.loop.node, at: now)
-        for (id, (routed, shown, since)) in fleetWatch.waiting {
+        for (id, (routed, shown, givesUpAt)) in fleetWatch.waiting {
             guard let request = requests[id], let model = request.model,
                 session.loop.node.obstacle(to: routed, at: now) != nil
             else {
@@ -52,10 +52,16 @@ extension AnswerLoop {
             let line = "copying \(model.traits.name): \(progress)"
             let gap = fleet.missingSource(of: model)
             let notice = gap.map { "\(line); \($0.reason)" } ?? line
+            // A source that goes away in the middle of a request may only be restarting.
+            let hasBegun = shown != nil || request.answers.contains(where: \.hasBegun)
+            let patience =
+                hasBegun && gap != .incomplete ? NodeSettings.rebootTime : settings.session.timeout
+            fleetWatch.waiting[id] = (
+                routed, notice, gap == nil ? nil : givesUpAt ?? now + patience
+            )
             if notice != shown {
-                fleetWatch.waiting[id] = (routed, notice, now)
                 request.reportNotice(notice)
-            } else if let gap, gap == .incomplete, now.since(since) >= settings.session.timeout {
+            } else if let gap, givesUpAt ?? .never <= now {
                 fail(id, .download("Can't load \(model.traits.name): \(gap.reason). \(gap.remedy)"))
             }
         }

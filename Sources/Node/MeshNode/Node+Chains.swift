@@ -235,7 +235,13 @@ extension Node {
         let isLoading =
             catalog[model]?.isLoading == true || isLocalNodeLoading(for: request, at: now)
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
-            return obstacle
+            // Provider records outlive a household's computer, whose absence is the real cause.
+            guard case .failed(.stageLost(let loss)) = obstacle, settings.circle.isHome,
+                loss.node != id,
+                gossip.known[loss.node]?.signed.state.presence ?? .leaving == .leaving
+            else { return obstacle }
+            return circleShortage(of: model, at: now).map(RequestEnd.modelTooLarge)
+                ?? .layersMissing(missing)
         }
         // A shortage takes precedence, because waiting for loads can't resolve it.
         if let shortage = circleShortage(of: model, at: now) { return .modelTooLarge(shortage) }

@@ -76,7 +76,7 @@ extension NodeSettings {
     /// send the model at `assumedUplinkRate`.
     static let circleLoadingTime = Interval.hours(1)
     /// How long a running request waits for a household's computer that nobody can replace.
-    static let rebootTime = Interval.minutes(10)
+    public static let rebootTime = Interval.minutes(10)
     /// How long a client may miss the state of a quiet node, which its peers probe only every 12 s.
     static let quietMemberTime = Interval.seconds(7)
     /// How long a household's request waits for other requests that take the memory.

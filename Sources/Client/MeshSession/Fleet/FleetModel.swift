@@ -39,14 +39,14 @@ public struct FleetModel: Sendable {
     public let wholeOn: [String]
     public private(set) var state = State.notLoaded
     public private(set) var obstacle: Obstacle?
-    /// Whether some computer has pulled or imported it, and has not removed it since.
-    private let isImported: Bool
+    /// Whether the user has brought it here, and not just used or served a stranger's model.
+    private let isOwn: Bool
 
     /// False if the model can run, only waits for a choice of the user's, or is a leftover.
     public var isFault: Bool {
         switch obstacle {
         case .storedOffline, .memory: true
-        case .incomplete: isImported || isPinned
+        case .incomplete: isOwn || isPinned
         case .unknown, .pins, nil: false
         }
     }
@@ -59,7 +59,9 @@ public struct FleetModel: Sendable {
             inventory.copy(of: model).map { (computer: inventory.name, copy: $0) }
         }
         computers = copies.filter { $0.copy.hasPiece.contains(true) }.map(\.computer)
-        isImported = copies.contains(where: \.copy.isImported)
+        isOwn = copies.contains {
+            $0.copy.isImported || fleet.isPrivate && $0.copy.hasPiece.dropFirst().contains(true)
+        }
         wholeOn = copies.filter(\.copy.isWhole).map(\.computer)
         origin = copies.map(\.copy.origin).first { !$0.isEmpty } ?? about.origin
         let isHeld = fleet.held.contains { $0.model == model }

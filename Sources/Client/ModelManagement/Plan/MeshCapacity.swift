@@ -24,9 +24,18 @@ public struct MeshCapacity {
 
     /// A household's computers, if they take layouts.
     private var computers: [LayoutComputer] = []
+    /// The user's computers that are off.
+    private(set) var offlineNames: [String] = []
 
     /// Whether no node was found, so that a model would have to run on this computer.
     var isAlone: Bool { nodes.allSatisfy { $0.id == nil } }
+
+    /// Whether a household's running nodes store some layers of the planned model, but not all.
+    var lacksLayers: Bool {
+        let count = computers.map(\.capacity.isStored.count).max() ?? 0
+        let stored = (0..<count).count { layer in computers.contains { $0.capacity.stores(layer) } }
+        return stored > 0 && stored < count
+    }
 
     /// The smallest total of loaded layers whose timing predicts a large model's speed. Fewer
     /// weights stay in the CPU cache.
@@ -56,6 +65,8 @@ public struct MeshCapacity {
             computers = session.loop.node.layoutComputers(
                 for: model, localNode: localNode, at: SystemClock.now())
         }
+        offlineNames = session.loop.node.names.absences.filter { $0.presence == .leaving }.map(
+            \.name)
         try session.leave()
         let isInterrupted = session.isInterrupted
         session.finish()

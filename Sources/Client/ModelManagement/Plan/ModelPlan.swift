@@ -18,6 +18,10 @@ public struct ModelPlan: Sendable {
     /// The number of a mesh's nodes that are too old to run the planned model.
     public let outdatedCount: Int
     public let isAlone: Bool
+    /// The user's computers that the plan leaves out because they are off.
+    public let offlineNames: [String]
+    /// Whether the model is a stored one, of which the running nodes have only a part.
+    public let lacksLayers: Bool
 
     /// Places a model on a mesh. An embedding model or a reranker is planned for this computer
     /// alone, because it always runs whole.
@@ -34,7 +38,8 @@ public struct ModelPlan: Sendable {
         let nodes = mesh.nodes(for: model)
         self.nodes = nodes
         outdatedCount = mesh.outdatedIDs(for: model).count
-        isAlone = mesh.isAlone
+        (isAlone, offlineNames) = (mesh.isAlone, mesh.offlineNames)
+        lacksLayers = mesh.lacksLayers
         let isTimed = !isLocal && MeshPlan(workload, nodes: nodes).fits
         let here = isTimed ? try measure?(model.outline) : nil
         let placement =
@@ -42,7 +47,7 @@ public struct ModelPlan: Sendable {
         self.placement = placement
         speed = here.map { SpeedForecast(workload, stages: placement.stages, here: $0) }
         diskOffer =
-            placement.fits || isLocal
+            placement.fits || isLocal || mesh.lacksLayers
             ? nil
             : try DiskOffer(workload, shape: model.outline.shape, nodes: nodes) {
                 try measure?(model.outline)
@@ -74,8 +79,14 @@ public struct ModelPlan: Sendable {
         layers.reduce(0) { $0 + model.pieceByteCounts[1 + $1] }
     }
 
+    /// Whether a stage's layers fit only because its node reads experts from disk.
+    public func readsExperts(_ stage: MeshPlan.Stage) -> Bool {
+        byteCount(of: stage.layers) > stage.node.memoryByteCount
+    }
+
     /// Whether a stage's node must unload other models to hold its layers.
     public func displacesOthers(_ stage: MeshPlan.Stage) -> Bool {
-        byteCount(of: stage.layers) > stage.node.memoryByteCount - stage.node.otherModelsByteCount
+        min(byteCount(of: stage.layers), stage.node.memoryByteCount) > stage.node.memoryByteCount
+            - stage.node.otherModelsByteCount
     }
 }

@@ -36,6 +36,10 @@ extension ModelPlan {
             + " \(sizeText(offeredByteCount))"
             + (isAlone ? "." : " on \(counted(nodeCount, "node")).")
         if outdatedCount > 0 { offer += outdated }
+        if lacksLayers { offer += " Some layers are stored on no running node: see bored status." }
+        if !offlineNames.isEmpty {
+            offer += " Offline, and not counted: \(offlineNames.joined(separator: ", "))."
+        }
         if placement.fits,
             placement.stages.contains(where: { $0.node.id != nil && $0.node.name == nil })
         {
@@ -133,6 +137,7 @@ extension ModelPlan {
         for stage in placement.stages {
             let (node, byteCount) = (stage.node, byteCount(of: stage.layers))
             var notes = node.busyReason.map { ["busy now (\($0))"] } ?? []
+            if readsExperts(stage) { notes.append("reads experts from disk") }
             if displacesOthers(stage) { notes.append("must unload other models") }
             if node.bytesPerSecond == nil, speed != nil { notes.append("speed assumed") }
             rows.append(

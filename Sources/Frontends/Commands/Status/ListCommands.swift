@@ -68,9 +68,18 @@ enum LoadedModelsCommand: Command {
         "ps", "list the models that are loaded", options: OptionSpecification.reporting)
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let models = try settings.fleetListing().models
-        FleetModelsCommand.show(
-            models.filter { ["pinned", "loaded", "loading"].contains($0.state) }, settings)
+        let (listing, states) = (try settings.fleetListing(), ["pinned", "loaded", "loading"])
+        FleetModelsCommand.show(listing.models.filter { states.contains($0.state) }, settings)
+        for model in listing.models where !states.contains(model.state) && !settings.wantsJSON {
+            let holders = listing.computers.filter {
+                $0.rows("models").contains { $0.name == model.name }
+            }
+            guard !holders.isEmpty, !model.isBuiltIn else { continue }
+            let name = TargetDirectory.quoted(model.name)
+            Console.note(
+                "(Parts of \(name) are loaded on \(holders.map(\.name).joined(separator: ", ")). "
+                    + "To free their memory, run: bored stop \(name))")
+        }
         return 0
     }
 }
