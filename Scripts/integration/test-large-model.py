@@ -56,16 +56,16 @@ def check_clients(home: Home) -> None:
     home.serve("desk")
     body: JSON = {"model": "big", "prompt": "Hi", "seed": 1, "max_tokens": 8}
     check("the API responds", home.call("desk", "/v1/completions", body).get("choices"))
-        for machine in MACHINES[:2]:
+    for machine in MACHINES[:2]:
         text = f"{machine} has asked this"
         home.run(machine, "prompt", text, "--model", "big", "--max-tokens", "1", "--as", "owner")
         usage = home.call("desk", "/v1/completions", body | {"prompt": text})["usage"]
         is_cached = usage["prompt_tokens_details"]["cached_tokens"] > 10
         check(f"it shares a cache with {machine}: {is_cached}", is_cached == (machine == "desk"))
-home.call("desk", "/api/generate", {"model": "big", "keep_alive": 0})
+    home.call("desk", "/api/generate", {"model": "big", "keep_alive": 0})
     until("the model is unloaded", lambda: "big" not in home.run("laptop", "ps"))
     body = {"model": "big", "prompt": "Hi", "stream": False, "options": {"num_predict": 1}}
-    check("a response reports its loading", home.call("desk", "/api/generate", body)["load_duration"])
+    check("a response times its load", home.call("desk", "/api/generate", body)["load_duration"])
     home.run("laptop", "stop", "big")
     home.call("desk", "/api/generate", {"model": "big"})
     check("and unloads and loads the model", "big" in home.run("desk", "ps"))
@@ -103,7 +103,7 @@ def check_lost_source(home: Home) -> None:
 
     plan = said("model", "plan", "big")
     check("a plan says what is missing", "not counted: desk" in plan and "no running node" in plan)
-    check("and so does a prompt", "bored: desk has left" in said(*PROMPT))
+    check("and so does a prompt", "desk has left" in said(*PROMPT).splitlines()[-1])
     check("the layers that stay loaded are shown", "Parts of big" in said("ps"))
 
 
