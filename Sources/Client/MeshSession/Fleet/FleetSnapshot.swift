@@ -40,8 +40,7 @@ public struct FleetSnapshot: Sendable {
         let states = node.knownStates.filter {
             $0.state.presence != .leaving && !node.isSilent($0.state.id, at: now)
         }.map { $0.adding(node.ownerLayers(on: $0.state.id)) }
-        for id in node.circleMembers.map(\.id)
-        where names[id] != nil {
+        for id in node.circleMembers.map(\.id) where names[id] != nil {
             let signed = states.first { $0.state.id == id }
             var inventory = inventories.first { $0.node == id } ?? Inventory(of: id)
             inventory.name = names.label(of: id)

@@ -65,8 +65,8 @@ public struct MeshCapacity {
             computers = session.loop.node.layoutComputers(
                 for: model, localNode: localNode, at: SystemClock.now())
         }
-        offlineNames = session.loop.node.names.absences.filter { $0.presence == .leaving }.map(
-            \.name)
+        let absences = session.loop.node.names.absences
+        offlineNames = absences.filter { $0.presence == .leaving }.map(\.name)
         try session.leave()
         let isInterrupted = session.isInterrupted
         session.finish()

@@ -86,7 +86,7 @@ public struct ModelPlan: Sendable {
 
     /// Whether a stage's node must unload other models to hold its layers.
     public func displacesOthers(_ stage: MeshPlan.Stage) -> Bool {
-        min(byteCount(of: stage.layers), stage.node.memoryByteCount) > stage.node.memoryByteCount
-            - stage.node.otherModelsByteCount
+        let memory = stage.node.memoryByteCount
+        return min(byteCount(of: stage.layers), memory) > memory - stage.node.otherModelsByteCount
     }
 }

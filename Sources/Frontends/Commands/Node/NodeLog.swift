@@ -68,9 +68,8 @@ struct NodeLog {
         case .chosen(let model, let layers):
             write("chosen", "\(model) layers \(layers.inclusiveText)")
         case .fetching(let model, let count):
-            write(
-                "fetching",
-                "\(counted(count, "piece")) of \(model)" + (isCurated ? "" : " from peers"))
+            let source = isCurated ? "" : " from peers"
+            write("fetching", "\(counted(count, "piece")) of \(model)\(source)")
         case .ready(let model, let layers):
             write("ready", "\(model) layers \(layers.inclusiveText)")
         case .readyForOwner(let model, let layers):
