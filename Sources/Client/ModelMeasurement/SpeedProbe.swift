@@ -18,8 +18,9 @@ public final class SpeedProbe {
         var hiddenSize: Int
     }
 
-    /// The most weights that a speed probe allocates, which is more than a CPU cache holds.
-    private static let byteLimit = 256 << 20
+    /// The most weights that a speed probe allocates, which is more than a CPU cache holds. On
+    /// a small computer it takes less, or the node there would make room and offer less memory.
+    private static let byteLimit = min(256 << 20, Int(clamping: MachineMemory.byteCount / 16))
 
     public init(kernels: Kernels, pool: ThreadPool) {
         self.kernels = kernels
@@ -37,7 +38,9 @@ public final class SpeedProbe {
         let format =
             WeightFormat.allCases.max { byteCounts[$0] ?? 0 < byteCounts[$1] ?? 0 } ?? .float16
         let block = max(64, format.blockInputCount)
-        let width = min(2_048, (outline.shape.hiddenSize + block - 1) / block * block)
+        var width = min(2_048, (outline.shape.hiddenSize + block - 1) / block * block)
+        // A layer has about 11 square matrices' worth of weights, of up to two bytes.
+        while width > block, 22 * width * width > Self.byteLimit { width -= block }
         let sample = Sample(format: format, hiddenSize: width)
         if let known = speeds[sample] { return known }
         let speed = try measure(sample, byteCount: byteCounts.values.reduce(0, +))
@@ -73,7 +76,7 @@ public final class SpeedProbe {
         }
         let formats = WeightFormats(all: sample.format)
         let single = PieceLayout.layer(0, of: try shape(layerCount: 1), formats: formats)
-        let total = min(byteCount, Self.byteLimit, Int(clamping: MachineMemory.byteCount / 8))
+        let total = min(byteCount, Self.byteLimit)
         let whole = try shape(layerCount: min(64, max(1, total / single.byteCount)))
         let layers = try (0..<whole.layerCount).map { index in
             let layout = PieceLayout.layer(index, of: whole, formats: formats)
