@@ -41,6 +41,27 @@ import Wire
         #expect(home.ask(home.addClient()) == [0, 1, 2] && home.loaded() == [2, 1, 3, 0])
     }
 
+    @Test func `use the layers that a repeated import has restored`() {
+        let home = SmallFleet([3, 3])
+        let (client, model) = (home.addClient(isOwner: false), home.models[0])
+        func store(_ indices: Range<Int>, on index: Int) {
+            var inventory = Inventory(of: home.network.nodes[index].node.id)
+            inventory.copies = [
+                ModelCopy(of: model.digest, name: "one", hasPiece: (0...6).map(indices.contains))
+            ]
+            home.network.nodes[index].disk = Set(model.pieces[indices].map(\.root))
+            home.network.act(index) { $0.setInventory(inventory, at: $1, into: &$2) }
+        }
+        for (index, kept) in [(0, 0..<3), (1, 4..<7), (client, 0..<1)] {
+            home.network.give(model, to: index, isServed: false)
+            store(0..<7, on: index)
+            store(kept, on: index)
+        }
+        #expect(home.ask(client).isEmpty)
+        store(0..<4, on: 0)
+        #expect(home.ask(client) == [0, 1])
+    }
+
     @Test func `let a second model wait for a long response`() {
         let home = SmallFleet([4, 4])
         let client = home.addClient()

@@ -31,13 +31,28 @@ extension Node {
             let (new, entry) = (inventory.copy(of: old.model), catalog[old.model])
             if new == nil, inventory.isWritable, entry?.isShared != false || old.isImported {
                 forget(deleted: old.model, at: now)
-            } else if let entry, new?.isWhole == true, !old.isWhole, !entry.hasAllPieces {
-                emit(.storeManifest(entry.manifest))
+            } else if let entry, let new, new.hasPiece != old.hasPiece {
+                reconcile(entry, with: new, at: now)
             }
         }
         for node in circle.connectedNodes { shareInventory(with: node) }
         emit(event: .inventoriesChanged)
         settle(at: now, into: &outbox)
+    }
+
+    /// Catches up with the pieces that a pull or an import has added to a model, or handed off.
+    private mutating func reconcile(_ entry: ModelEntry, with copy: ModelCopy, at now: Instant) {
+        var (pieces, hasNews) = (entry.pieces, false)
+        for (index, isStored) in zip(pieces.indices, copy.hasPiece) {
+            if isStored, pieces[index] != .complete {
+                hasNews =
+                    hasNews || copy.isWhole || !catalog.awaits(pieceIndex: index, of: copy.model)
+            } else if !isStored, pieces[index] == .complete, !entry.uses(piece: index) {
+                pieces[index] = .absent
+            }
+        }
+        if pieces != entry.pieces { apply(catalog.piecesFound(pieces, of: copy.model), at: now) }
+        if hasNews { emit(.storeManifest(entry.manifest)) }
     }
 
     // MARK: driver interface, as a client
