@@ -106,7 +106,7 @@ import Wire
             let time = zip(after, all).reduce(0) {
                 $0 + Double($1.0.held.count) / Double($1.1.speed)
             }
-            #expect(least / time >= 0.89, "\(all)")
+            #expect(least / time >= 0.95, "\(all)")
             #expect(Layout.plan(layers, on: after)?.isCurrent == true)
             // After `bored stop`, only the disks remember it.
             for index in after.indices { after[index].held = LayerRange(0, 0) }

@@ -37,8 +37,8 @@ public struct Layout: Hashable, Sendable {
     public static let leastByteCount: UInt64 = 256 << 20
     /// The context for whose KV cache a layout leaves room, if the model fits with it.
     public static let positionCount = 16_384
-    /// Speeds are noisy, and clients differ in their round trips. So layers are moved or copied for
-    /// speed only if that cuts the cost to this part.
+    /// Speeds are noisy, and clients differ in their round trips. So layers are moved for speed
+    /// only if that cuts the cost to this part.
     private static let worthwhileRatio = 0.9
 
     public internal(set) var stages: [ChainStage] = []
@@ -65,8 +65,9 @@ public struct Layout: Hashable, Sendable {
         let search = LayoutSearch(layers, computers.sorted { $0.id < $1.id })
         guard var current = search.current else {
             if let local = search.local { return local }
-            guard let best = search.best, let frugal = search.frugal else { return nil }
-            return best.cost < frugal.cost * worthwhileRatio ? best : frugal
+            guard let first = search.first, let frugal = search.frugal else { return nil }
+            let isKept = frugal.copiedByteCount == 0 && first.cost >= frugal.cost * worthwhileRatio
+            return isKept ? frugal : first
         }
         current.isCurrent = true
         guard current.stages.count > 1 && !isUrgent || current.copiedByteCount > 0,

@@ -48,6 +48,10 @@ struct LayoutSearch {
 
     var best: Layout? { best(copyWeight: 1) }
 
+    /// The cheapest layout for a model that can't run yet. The user waits for its copy, which
+    /// therefore counts three times.
+    var first: Layout? { best(copyWeight: 3) }
+
     /// The cheapest of the layouts that copy the least.
     var frugal: Layout? { best(copyWeight: 1e6) }
 
