@@ -268,6 +268,26 @@ import Wire
         #expect(network.nodes.prefix(2).map(\.disk.count) == [4, 4])
     }
 
+    @Test func `a hand-off goes on after the importer was unreachable`() {
+        node("desk")
+        let (importer, target, piece) = (client(), id(0), large.pieces[1])
+        func offer() {
+            network.act(importer) { node, now, outbox in
+                node.handOff(piece, to: target, at: now, into: &outbox)
+            }
+        }
+        offer()
+        network.run(for: .milliseconds(2))
+        network.nodes[importer].side = 1
+        network.run(for: .seconds(25))
+        network.nodes[importer].side = 0
+        for _ in 0..<6 where network.nodes[importer].handedOff.isEmpty {
+            offer()
+            network.run(for: .seconds(10))
+        }
+        #expect(network.nodes[importer].handedOff[piece.root] == true)
+    }
+
     @Test(arguments: [false, true])
     func `a client that has been idle fetches the ends of a model that came later`(isMember: Bool) {
         for name in ["desk", "laptop"] { node(name) }

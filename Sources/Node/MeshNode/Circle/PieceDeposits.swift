@@ -75,8 +75,11 @@ struct PieceDeposits: Sendable {
         _ piece: PieceEntry, from importer: NodeID, isPermitted: Bool, fits: Bool, at now: Instant
     ) -> [DepositEvent] {
         let known = deposits[piece.root]
-        // An importer repeats its offer until it has an answer.
-        if let known, known.importer == importer, known.phase != .stored { return [] }
+        // An importer repeats its offer until it has an answer. A download that has lost it as a
+        // source meanwhile gets it back.
+        if let known, known.importer == importer, known.phase != .stored {
+            return known.phase == .downloading ? [.download(known.piece, from: importer)] : []
+        }
         guard isPermitted, fits || known != nil, add(piece, from: importer, .checking, at: now)
         else { return [.answer(root: piece.root, isKept: false, to: importer)] }
         return [.check(piece)]
