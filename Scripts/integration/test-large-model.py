@@ -4,7 +4,7 @@
 usage: Scripts/integration/test-large-model.py BORED [full]
 
 With `full`, a dense model of 14 GB runs on computers of 8 GB, which takes 22 GB of memory and
-30 GB of disk. Otherwise both are over 20 times smaller. The weights are random. Needs root.
+30 GB of disk. Otherwise both are about 20 times smaller. The weights are random. Needs root.
 """
 
 import contextlib
@@ -144,7 +144,7 @@ def main() -> None:
     if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["full"]):
         sys.exit(__doc__)
     # The small model fills all three computers, so that noisy speeds leave it one split.
-    sizes = (40, 14_336, 8 * 10**9) if sys.argv[2:] else (15, 1_664, 336 << 20)
+    sizes = (40, 14_336, 8 * 10**9) if sys.argv[2:] else (15, 2_080, 400 << 20)
     with isolated("tc", "curl"), Lab(Path(sys.argv[1]), ROOT / ".build/large-model-logs") as lab:
         run(Home(lab, *sizes))
 

@@ -34,11 +34,13 @@ HARDWARE = [
     Hardware(6 << 30, cores=[0, 1], link=CABLE),
 ]
 BY_HAND = {
+    "the fast ones filled to 80%": (8, 9, 14),
+    "the fast ones filled to 85%": (6, 10, 15),
     "in proportion to memory": (16, 6, 9),
     "without Wi-Fi": (19, 0, 12),
-    "the fast ones filled to 70%": (11, 8, 12),
-    "the fast ones filled to 85%": (6, 10, 15),
 }
+# These computers share their cores, so a helper would only take its leader's.
+NO_HELPERS = ("--tensor-parallel", "off")
 
 
 def throttle(lab: Lab) -> None:
@@ -70,7 +72,7 @@ def run(home: Household) -> None:
     lab.computers["laptop"].hardware = dataclasses.replace(HARDWARE[1], link=WIFI)
     for machine in ["laptop", *random.Random(1).choices(MACHINES, k=9)]:
         lab.computers[machine].stop()
-        home.boot(machine)
+        home.boot(machine, *NO_HELPERS)
         home.await_all()
         home.run("desk", "model", "load", "big", "--no-pin")
     own = speed(home, "by default", expected)
@@ -83,7 +85,7 @@ def run(home: Household) -> None:
         for machine in MACHINES:
             lab.computers[machine].stop()
         for machine, count in zip(MACHINES, counts, strict=True):
-            home.boot(machine, "--memory", f"{count * 339 + 50}M")
+            home.boot(machine, "--memory", f"{count * 339 + 50}M", *NO_HELPERS)
         home.await_all()
         print(f"        the default reaches {own / speed(home, label, expected):.2f} of that")
 

@@ -173,7 +173,7 @@ private final class ScriptedActions {
         // The owner's limit counts, however much memory the computer has.
         #expect(ModelBudget(nodes: nodes, localNode: "own", machineByteCount: 32 << 30) == pooled)
         let large = ModelBudget(nodes: nodes, localNode: nil, machineByteCount: 32 << 30)
-        #expect((large.mebibyteCount, large.computerCount, large.isLocal) == (22_937, 1, true))
+        #expect((large.mebibyteCount, large.computerCount, large.isLocal) == (24_576, 1, true))
     }
 }
 

@@ -33,6 +33,10 @@ import Testing
         budget.update(available: 7_500, wanted: [0], at: .origin + .seconds(5))
         #expect(budget.offer == 1_900)
         budget.update(available: 7_500, wanted: [0], at: .origin + .seconds(20))
-        #expect(budget.offer == 5_600)
+        #expect(budget.offer == 5_900)
+    }
+
+    @Test func `takes three quarters of a computer that runs nothing else`() {
+        #expect(budget(available: 7_900).offer == 6_000)
     }
 }

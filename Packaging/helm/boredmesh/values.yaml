@@ -37,7 +37,7 @@ node:
   lowPriority: false
   # An existing PriorityClass, instead of lowPriority.
   priorityClassName: ""
-  # By default, a node uses up to 70% of its memory limit for weights.
+  # By default, a node uses up to 75% of its memory limit for weights.
   resources:
     requests: {cpu: 1}
     limits: {memory: 8Gi}

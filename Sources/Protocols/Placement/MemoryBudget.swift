@@ -18,7 +18,7 @@ public struct MemoryBudget: Sendable {
     private var restsUntil = Instant.origin
 
     /// What a node offers by default on a computer that runs nothing else.
-    public static func ceiling(of total: UInt64) -> UInt64 { total / 10 * 7 }
+    public static func ceiling(of total: UInt64) -> UInt64 { total / 4 * 3 }
 
     /// - Parameters:
     ///   - available: The memory that would be available if the node used none.

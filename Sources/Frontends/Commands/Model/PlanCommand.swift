@@ -21,7 +21,7 @@ enum PlanCommand: ModelManagingCommand {
                 .init("alone", .flag, "plan for this computer only, without a mesh"),
                 .init(
                     "memory", .value("SIZE"),
-                    "this computer's memory for weights if no node runs (default: 70% of RAM)"),
+                    "this computer's memory for weights if no node runs (default: 75% of RAM)"),
                 .init(
                     "wait", .value("SECONDS"), "how long to wait for a first response",
                     standard: "5"),

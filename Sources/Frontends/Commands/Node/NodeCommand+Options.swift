@@ -40,7 +40,7 @@ extension NodeCommand {
                 "model to serve, by name or digest (default: the built-in model)"),
             .init(
                 "memory", .value("SIZE"),
-                "memory for weights (default: what other programs leave, up to 70% of RAM)"),
+                "memory for weights (default: what other programs leave, up to 75% of RAM)"),
             .init(
                 "expert-memory", .value("PERCENT"),
                 "for MoE models larger than --memory: keep this share of each layer in memory, "
