@@ -296,6 +296,7 @@ ci-curated:
 	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
 ci-large-model:
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-large-model.py $(BIN)/bored
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-long-prompts.py $(BIN)/bored
 ci-install:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored

@@ -416,7 +416,9 @@ let package = Package(
         tests("Trust", ["Primitives", "Wire", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Groups", ["Primitives", "Identity", "Wire", "Groups", "TestVectors"]),
-        tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
+        tests(
+            "Pipelines",
+            ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork", "TestVectors"]),
         tests(
             "MeshNode",
             [
@@ -535,7 +537,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Pipelines", "MeshNode", "Tensors",
                 "Transformers", "Platform", "Engine", "TestModels", "Checkpoints", "TestVectors",
-                "Groups", "Exchanges", "Networking", "CAllocations",
+                "Groups", "Exchanges", "Networking", "CAllocations", "Store", "TestHost",
             ]),
         tests(
             "Runtime",

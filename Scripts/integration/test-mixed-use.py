@@ -25,7 +25,7 @@ from lab.errors import Failure, expect
 from lab.household import CABLE, MACHINES, Household, check, response
 from lab.isolation import isolated
 
-PROMPTS = ("The three primary colors are", "def fibonacci(n):", "Once upon a time, " * 6)
+PROMPTS = ("The three primary colors are", "def fibonacci(n):", "Once upon a time, " * 28)
 TOKEN_COUNT = 12
 
 
@@ -63,6 +63,8 @@ def disturb(home: Household, chance: random.Random) -> str:
 def usage(home: Household) -> dict[str, int]:
     pieces = [piece for machine in MACHINES for piece in home.pieces(machine)]
     found = {"MiB of weights on disk": sum(map(size, pieces)) >> 20}
+    caches = [Path(home.lab.data(machine), "kv-cache") for machine in MACHINES]
+    found["MiB of KV caches on disk"] = sum(map(size, caches)) >> 20
     for name, process in (("node", home.lab.nodes["desk"].process), ("server", home.servers["desk"])):
         proc = Path(f"/proc/{process.pid}")
         kibibytes = re.findall(r"RssAnon:\s+(\d+)", (proc / "status").read_text())[0]

@@ -58,7 +58,7 @@ import Testing
         "rendezvous": "queries timeouts malformed announcements",
         "groups": "exchanges outputsReceived outputsTakenOver wrongResults malformed",
         "engine": """
-        batchesRun rowsRun rowsShared batchesHeld stepsGivenUp
+        batchesRun rowsRun rowsShared rowsRestored batchesHeld stepsGivenUp
         """,
         "energy": "positions busyMilliseconds millijoules",
     ]

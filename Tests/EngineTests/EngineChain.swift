@@ -4,6 +4,7 @@ import MeshNode
 import Pipelines
 import Platform
 import Primitives
+import Store
 import Tensors
 import Transformers
 import Wire
@@ -20,7 +21,7 @@ final class EngineChain {
 
         init(
             _ number: Int, layers: LayerRange, cacheByteLimit: Int, keepTime: Interval,
-            isOlder: Bool = false
+            isOlder: Bool = false, disk: DiskCache? = nil
         ) throws {
             let keys = NodeKeys.make(
                 entropy: Array(repeating: UInt8(number + 1), count: 64), puzzleBitCount: 0,
@@ -29,12 +30,12 @@ final class EngineChain {
                 keys: keys, sequence: 1,
                 addresses: [PeerAddress(127, 0, 0, 1, port: UInt16(7_000 + number))],
                 flags: .linkAware, reach: Reach(),
-                capabilities: [.quantizedCache, isOlder ? [] : .tentativeSteps])
+                capabilities: [.quantizedCache, .restoresPrefixes, isOlder ? [] : .tentativeSteps])
             self.layers = layers
             core = PipelineCore(keys: keys, record: record, puzzleBitCount: 0, firstNumber: 1)
             engine = StageEngine(
                 kernels: Kernels(level: .detected), pool: try ThreadPool(threadCount: 1),
-                cacheByteLimit: cacheByteLimit, keepTime: keepTime)
+                cacheByteLimit: cacheByteLimit, keepTime: keepTime, disk: disk)
         }
 
         var assignment: StageAssignment { StageAssignment(record: record, layers: layers) }
@@ -58,7 +59,14 @@ final class EngineChain {
 
     // The entry's request.
     private(set) var id: RequestID?
-    private var generation: Generation
+    private(set) var generation: Generation
+    private let stageCount: Int
+    var cacheKey: Digest?
+    private var tags: TagSequence?
+    /// The length of each prefix that the stages have restored.
+    private(set) var restoredCounts: [Int] = []
+    /// Runs once, when a stage is in the middle of restoring.
+    var whileRestoring: ((EngineChain) -> Void)?
     private var drafter: (any Drafter)?
     /// The generation's clock, by which a round trip is long and the stages are fast.
     private var draftTime = Instant.origin
@@ -70,9 +78,12 @@ final class EngineChain {
     /// - Parameters:
     ///   - holderCount: how many nodes hold each third of the layers.
     ///   - olderMembers: the members that predate tentative steps.
+    ///   - disk: the cache that all stages share. With it, the entry uses cache tags.
+    ///   - bounds: where the stages begin and end, if not at thirds.
     init(
         _ model: LocalModel, pieces: [WeightBytes], holderCount: Int = 2, olderMembers: [Int] = [],
-        cacheByteLimit: Int = 1 << 28, keepTime: Interval = .zero
+        cacheByteLimit: Int = 1 << 28, keepTime: Interval = .zero, disk: DiskCache? = nil,
+        bounds: [Int]? = nil
     ) throws {
         shape = model.shape
         ends = model.ends
@@ -80,12 +91,13 @@ final class EngineChain {
         var members = [
             try Member(0, layers: shape.layers, cacheByteLimit: 1, keepTime: .zero)
         ]
-        for number in 0..<3 * holderCount {
-            let third = number % 3
-            let layers = LayerRange(count * third / 3, count * (third + 1) / 3)
+        let bounds = bounds ?? (0...3).map { count * $0 / 3 }
+        (stageCount, cacheKey) = (bounds.count - 1, disk.map { _ in Self.model })
+        for number in 0..<stageCount * holderCount {
+            let layers = LayerRange(bounds[number % stageCount], bounds[number % stageCount + 1])
             let member = try Member(
                 number + 1, layers: layers, cacheByteLimit: cacheByteLimit, keepTime: keepTime,
-                isOlder: olderMembers.contains(number + 1))
+                isOlder: olderMembers.contains(number + 1), disk: disk)
             _ = try member.engine.load(
                 Self.model, shape: shape, layers: layers, pieces: Array(pieces[layers.range]))
             let holding = Holding(
@@ -164,7 +176,7 @@ final class EngineChain {
         id = speak(0) { core, now, outgoing in
             let id = core.client.newRequest()
             core.client.open(
-                id, model: Self.model, chain: members[1...3].map(\.assignment),
+                id, model: Self.model, chain: members[1...stageCount].map(\.assignment),
                 hiddenSize: shape.rowSize, imageValueCount: imageValueCount, positionLimit: limit,
                 precision: settings.precision, at: now, into: &outgoing)
             return id
@@ -175,6 +187,7 @@ final class EngineChain {
             turnCount += 1
         }
         if let id {
+            sendTags(upTo: generation.acceptedCount, of: id)
             speak(0) { core, now, outgoing in core.client.close(id, at: now, into: &outgoing) }
         }
         for _ in 0..<100 { turn() }
@@ -221,6 +234,10 @@ final class EngineChain {
     }
 
     private func finish(_ result: StageResult, by number: Int) {
+        if case .blocksMissing(let id, _) = result {
+            whileRestoring.take()?(self)
+            members[number].engine.resumeRestoring(id)
+        }
         speak(number) { core, now, outgoing in
             core.finish(result, at: now, into: &outgoing)
         }
@@ -243,7 +260,12 @@ final class EngineChain {
     private func take(_ event: PipelineEvent, of number: Int) {
         switch event {
         case .stage(let work): start(work, by: number)
-        case .opened: sendRows()
+        case .opened(let id): begin(id)
+        case .repaired(let id): sendTags(upTo: 0, of: id)
+        case .restored(_, let count):
+            restoredCounts.append(count)
+            generation.skip(count)
+            sendRows()
         case .stepDone(let step): receive(step)
         case .broken(_, let losses):
             self.losses += losses
@@ -259,10 +281,10 @@ final class EngineChain {
                     id, from: node, to: successor.assignment, at: now, into: &outgoing)
             }
         case .migrated: migrationCount += 1
-        case .rewound:
+        case .rewound(let id):
             (inFlight, waiting) = ([], nil)
             generation.rewind()
-            sendRows()
+            begin(id)
         default: break
         }
     }
@@ -313,7 +335,21 @@ final class EngineChain {
             let position = engine.take(bytes, at: from, for: id)
             finish(.cacheImported(id, position: position), by: number)
         case .closeCache(let id): engine.close(id)
+        case .tagRows(let tags): engine.tag(tags)
         }
+    }
+
+    private func begin(_ id: RequestID) {
+        tags = cacheKey.map(TagSequence.init)
+        tags?.extend(to: generation.ids.count, of: generation)
+        guard let tags else { return sendRows() }
+        speak(0) { $0.client.restorePrefix(of: id, tags: tags.tags, at: $1, into: &$2) }
+    }
+
+    private func sendTags(upTo count: Int, of id: RequestID) {
+        tags?.extend(to: count, of: generation)
+        guard let tags else { return }
+        speak(0) { $0.client.tag(id, with: tags.tags, on: { _ in true }, into: &$2) }
     }
 
     private func sendRows() {

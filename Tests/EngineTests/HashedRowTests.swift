@@ -107,30 +107,6 @@ import Transformers
         #expect(!isKnown(stage, named(stage, request(3), rowsOf: request(1), 0..<32)))
     }
 
-    @Test func `work in a shared cache, once their client has sent the rows`() throws {
-        let stage = try Stage(keepTime: .seconds(600))
-        func open(_ id: RequestID, owner: RequestID = request(1, entry: 9)) throws -> Bool {
-            try stage.engine.open(
-                id, model: stage.model, layers: stage.layers, hiddenSize: stage.shape.hiddenSize,
-                positionLimit: 200, cacheOwner: owner.entry)
-        }
-        let (first, second, third) = (request(1), request(2, entry: 2), request(3, entry: 2))
-        #expect(try !open(first))
-        let expected = try stage.run(first, 0..<96)
-        stage.engine.close(first)
-        #expect(try !open(second) && !isKnown(stage, named(stage, second, rowsOf: first, 0..<64)))
-        _ = stage.engine.run(stage.step(second, rowsOf: first, 0..<64))
-        stage.engine.close(second)
-        #expect(try open(third))
-        let head = try #require(ask(stage, named(stage, third, rowsOf: first, 0..<64)))
-        #expect(!isKnown(stage, named(stage, third, rowsOf: first, 64..<96)))
-        let tail = try #require(stage.engine.run(stage.step(third, rowsOf: first, 64..<96)))
-        #expect(head + tail.output == expected && stage.engine.counters.rowsRun == 96)
-        let stranger = request(4, entry: 2)
-        #expect(try !open(stranger, owner: stranger))
-        #expect(!isKnown(stage, named(stage, stranger, rowsOf: first, 0..<64)))
-    }
-
     @Test func `are given up like others where the owner is back`() throws {
         let stage = try stage()
         try stage.open(request(2))

@@ -89,6 +89,9 @@ final class DiskNode: NetworkNode<PeerAddress> {
     var handedOff: [Digest: Bool] = [:]
     var opened: [RequestID: [StageAssignment]] = [:]
     var ended: [RequestID: RequestEnd] = [:]
+    var doneStepCount = 0
+    var busyUntil = Instant.origin
+    var blockWork: [BlockWork] = []
 
     init(node: consuming Node, address: PeerAddress) {
         self.node = node
@@ -106,6 +109,8 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
     var seed: UInt64 = 0
     /// How long a node takes to load layers.
     var loadTime = Interval.zero
+    /// How long a node takes for one layer and token, or nil if it computes nothing.
+    var layerTime: Interval?
 
     init(_ models: [PieceModel]) {
         self.models = models
@@ -173,14 +178,7 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
         switch effect {
         case .event(.note(let note)): host.notes.append(note)
         case .load(let model, let layers) where loadTime > .zero:
-            schedule(after: loadTime) { [unowned self] in
-                host.loaded[model] = layers
-                act(host) { node, now, outbox in
-                    node.layersLoaded(
-                        model: model, layers: layers, layerMicroseconds: 100, at: now, into: &outbox
-                    )
-                }
-            }
+            loadSlowly(layers, of: model, at: host)
         case .load(let model, let layers):
             if host.canLoad { host.loaded[model] = layers }
             host.node.layersLoaded(
@@ -208,7 +206,9 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
             host.node.pieceStored(
                 model: model, pieceIndex: pieceIndex, isWhole: host.hasDiskRoom, at: now,
                 into: &outbox)
-        case .stage(.openCache(let offer)): open(offer, at: host)
+        case .stage(let work): start(work, at: host)
+        case .blocks(let work): host.blockWork.append(work)
+        case .event(.stepDone): host.doneStepCount += 1
         case .event(.requestOpened(let request, let seats)),
             .event(.requestRepaired(let request, let seats)):
             host.opened[request] = seats
@@ -234,6 +234,28 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
                 piece, isComplete: host.disk.contains(piece.root), at: now, into: &outbox)
         case .event(.pieceHandedOff(let root, _, let isKept)): host.handedOff[root] = isKept
         default: break
+        }
+    }
+
+    private func loadSlowly(_ layers: LayerRange, of model: Digest, at host: DiskNode) {
+        schedule(after: loadTime) { [unowned self] in
+            host.loaded[model] = layers
+            act(host) {
+                $0.layersLoaded(
+                    model: model, layers: layers, layerMicroseconds: 100, at: $1, into: &$2)
+            }
+        }
+    }
+
+    private func start(_ work: StageWork, at host: DiskNode) {
+        if case .openCache(let offer) = work { open(offer, at: host) }
+        guard case .compute(let offer, let step) = work, let layerTime else { return }
+        host.busyUntil = max(now, host.busyUntil) + layerTime * (offer.layers.count * step.rowCount)
+        let output = Array(step.rows.prefix(4 * offer.hiddenSize * step.outputCount))
+        schedule(after: host.busyUntil.since(now)) { [unowned self] in
+            act(host) {
+                $0.finish(.computed(step, output: output, microseconds: 1), at: $1, into: &$2)
+            }
         }
     }
 

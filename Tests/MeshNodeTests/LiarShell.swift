@@ -112,6 +112,7 @@ final class ShelledNode {
         case .exportCache(let id, let from, let end):
             .cacheExported(
                 id, from: from, upTo: min(end, from + 2), bytes: fails ? nil : [1, 2, 3])
+        case .tagRows(let tags): .prefixRestored(tags.request, count: 0)
         case .importCache(let id, let from, _):
             .cacheImported(id, position: fails ? nil : from + 2)
         case .closeCache: preconditionFailure("it has no answer")

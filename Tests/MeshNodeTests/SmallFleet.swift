@@ -7,15 +7,16 @@ import Primitives
 import TestNetwork
 import Wire
 
-/// A home fleet with default budgets. Computer 0 stores two models of six layers.
+/// A home fleet with default budgets. Computer 0 stores  two models.
 struct SmallFleet {
     static let layer = UInt64(PieceModel.pieceByteCount)
-    let models = ["one", "two"].map { PieceModel(name: $0, layerCount: 6) }
+    let models: [PieceModel]
     let network: DiskNetwork
     private let isAlone: Bool
 
     /// - Parameter rooms: How many layers each computer holds when nothing else runs on it.
-    init(_ rooms: [UInt64]) {
+    init(_ rooms: [UInt64], layerCount: Int = 6) {
+        models = ["one", "two"].map { PieceModel(name: $0, layerCount: layerCount) }
         (network, isAlone) = (DiskNetwork(models), rooms.count == 1)
         for room in rooms { addNode(room: room) }
         network.nodes[0].manifests = models.map(\.signed)
@@ -30,7 +31,7 @@ struct SmallFleet {
         network.add {
             ($0.circle.key, $0.circle.isHome, $0.circle.takesLayers) = (.fleet, true, takesLayers)
             ($0.memoryByteCount, $0.weightsPerSecond) = (room * Self.layer, speed * Self.layer)
-            $0.expertMemoryPercent = expertPercent
+            ($0.expertMemoryPercent, $0.restoresPrefixes) = (expertPercent, takesLayers)
             $0.residentByteCounts = { manifest, percent in
                 manifest.layerPieces.map { $0.byteCount * UInt64(percent) / 100 }
             }
@@ -45,6 +46,7 @@ struct SmallFleet {
         let client = network.add(on: isOwner ? 0 : nil) {
             ($0.flags, $0.circle.key, $0.circle.isHome) = ([.transient], .fleet, true)
             ($0.runsOwnLayers, $0.placement.largeModelByteCount) = (true, 0)
+            $0.restoresPrefixes = true
             $0.memoryByteCount =
                 isOwner ? network.nodes[0].node.settings.memoryByteCount * 4 / 3 : 0
         }
@@ -52,13 +54,14 @@ struct SmallFleet {
         return client
     }
 
-    func open(_ client: Int, model: Int = 0) -> RequestID {
-        var (load, requests) = (RequestLoad(), [RequestID]())
+    func open(_ client: Int, model: Int = 0, load: RequestLoad = RequestLoad()) -> RequestID {
+        var (load, requests) = (load, [RequestID]())
         load.localNode = network.nodes[0].node.id
         network.act(client) {
             requests.append(
                 $0.openRequest(
-                    model: models[model].digest, positionLimit: 8, load: load,
+                    model: models[model].digest, positionLimit: 8 + load.promptTokenCount,
+                    load: load,
                     patience: .seconds(15), allowed: isAlone ? load.localNode.map { [$0] } : nil,
                     at: $1, into: &$2))
         }

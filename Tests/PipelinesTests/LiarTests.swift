@@ -138,6 +138,8 @@ private struct Victim: ~Copyable {
             let upTo = from + 1 + below(max(1, end - from))
             core.finish(
                 .cacheExported(id, from: from, upTo: upTo, bytes: bytes), at: now, into: &outgoing)
+        case .tagRows(let tags):
+            core.finish(.prefixRestored(tags.request, count: 0), at: now, into: &outgoing)
         case .importCache(let id, let from, _):
             let position = below(10) == 0 ? nil : from + 1 + below(3)
             core.finish(.cacheImported(id, position: position), at: now, into: &outgoing)

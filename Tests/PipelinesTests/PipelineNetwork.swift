@@ -238,6 +238,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
             let bytes = member.caches[id]?.bytes(of: from..<end)
             member.core.finish(
                 .cacheExported(id, from: from, upTo: end, bytes: bytes), at: now, into: &outgoing)
+        case .restored, .stage(.tagRows): break
         case .stage(.importCache(let id, let from, let bytes)):
             let position = member.caches[id]?.append(bytes, at: from)
             inheritedPositions += (position ?? from) - from

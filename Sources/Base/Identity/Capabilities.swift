@@ -19,6 +19,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let privateLayers = Capabilities(rawValue: 1 << 4)
     /// The node takes `holdLayers` from its circle: shares of a layout, and layers for its owner.
     public static let takesLayers = Capabilities(rawValue: 1 << 5)
+    /// The node's stages take cache tags, and it knows the messages about cache blocks.
+    public static let restoresPrefixes = Capabilities(rawValue: 1 << 6)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

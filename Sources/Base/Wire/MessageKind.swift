@@ -61,6 +61,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case packedStep = 0x59
     case hopReport = 0x5A
     case rowsCached = 0x5B
+    case tagRows = 0x5C
+    case prefixRestored = 0x5D
 
     // Reachability
     case openChannel = 0x60
@@ -124,10 +126,17 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case helpGranted = 0xB1
     case helpDeclined = 0xB2
 
+    // Cache blocks
+    case askBlocks = 0xC0
+    case blocksHeld = 0xC1
+    case askBlock = 0xC2
+    case blockPart = 0xC3
+    case eraseBlocks = 0xC4
+
     /// The protocol modules to which a node dispatches incoming messages.
     public enum Module: Sendable {
         case kademlia, gossip, pieces, pipelines, reachability, circle
-        case accounting, collection, policies, tasks, groups
+        case accounting, collection, policies, tasks, groups, blocks
     }
 
     /// The protocol that handles this kind of message.
@@ -144,7 +153,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .stageReceipt, .cancel, .relinkStage, .stageRelinked, .askStage, .stageStatus, .replay,
             .replayTaken, .hashedStep, .stageLeaving, .beginMigration, .cachePart, .cacheTaken,
             .endMigration, .layersWanted, .rowsWanted, .askTestimony, .testimony, .packedStep,
-            .hopReport, .rowsCached:
+            .hopReport, .rowsCached, .tagRows, .prefixRestored:
             .pipelines
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
             .certificates:
@@ -160,6 +169,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .askBlob, .blobPart, .sharesBlobs, .blobSource, .shareBlob, .blobProgress:
             .tasks
         case .askHelp, .helpGranted, .helpDeclined: .groups
+        case .askBlocks, .blocksHeld, .askBlock, .blockPart, .eraseBlocks: .blocks
         }
     }
 }

@@ -169,7 +169,11 @@ extension AnswerLoop {
             let reason = WaitText.words(
                 for: obstacle, model: model.traits.name, names: session.loop.node.names)
             request.reportWaiting(for: missing, because: reason)
+        case .prefixRestored, .requestRewound: request.readingForecast?.restart()
         case .stepDone(let step):
+            if place.answer == 0, step.resultCount == 0, answer(of: step.request) != nil {
+                request.reportReading(with: model.text.shape)
+            }
             let checkers = session.loop.node.checkers(of: step.request).filter {
                 $0 != request.localNode
             }
@@ -230,7 +234,7 @@ extension NodeEvent {
     fileprivate var request: RequestID? {
         switch self {
         case .requestOpened(let id, _), .requestRepaired(let id, _), .requestRewound(let id),
-            .requestFailed(let id, _), .requestWaiting(let id, _):
+            .requestFailed(let id, _), .requestWaiting(let id, _), .prefixRestored(let id, _):
             id
         case .stepDone(let step): step.request
         default: nil

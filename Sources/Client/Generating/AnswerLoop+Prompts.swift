@@ -141,6 +141,7 @@ extension AnswerLoop {
                 added.generation.preferredChain = recentChains.take(
                     of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                 added.generation.customer = request.customer
+                added.generation.cacheKey = residence?.cacheKey
                 if let asked = request.asked { added.follow(asked, model, promptIDs: prompt.ids) }
                 request.answers.append(added)
             } catch {

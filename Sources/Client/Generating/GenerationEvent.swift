@@ -13,6 +13,7 @@ public enum GenerationEvent: Sendable {
     indirect case modelOpened(OpenedModel)
     /// The vision encoder is working on a prompt's images.
     case encoding(ImageProgress)
+    case reading(PromptProgress)
     /// A request is waiting for a node that can run the listed layers. `reason` is a status line
     /// for the user.
     case waiting(missing: [LayerRange], reason: String)

@@ -3,8 +3,10 @@ import Images
 import MeshNode
 import MeshSession
 import Pipelines
+import Platform
 import Primitives
 import TextGeneration
+import Transformers
 
 /// An active request to the mesh client, and its responses. After it is submitted, only the thread
 /// of the client's event loop accesses it.
@@ -33,6 +35,7 @@ final class RunningRequest: @unchecked Sendable {
     /// The ID of the node that ran on this computer when the request was queued.
     var localNode: NodeID?
     var copyForecast = CopyForecast()
+    var readingForecast: ReadingForecast?
     /// A request's prompts while their images are being encoded, and the positions of each image's
     /// tokens, which are the same in all of them.
     var unencoded: (prompts: [TokenPrompt], positions: [[Int]], residence: Residence?)?
@@ -111,6 +114,19 @@ final class RunningRequest: @unchecked Sendable {
     func reportProgress(_ progress: ImageProgress) {
         emit(.encoding(progress))
         report(.encoding(progress))
+    }
+
+    /// Reports the progress of the first response's prompt, if that is due.
+    func reportReading(with shape: ModelShape) {
+        guard let generation = answers.first?.generation, !generation.hasFirstToken else { return }
+        readingForecast = readingForecast ?? ReadingForecast(shape.layerWork)
+        guard
+            let progress = readingForecast?.progress(
+                generation.readTokenCount, of: generation.answer.promptIDs.count,
+                at: SystemClock.now())
+        else { return }
+        emit(.reading(progress))
+        report(.reading(progress))
     }
 
     func reportWaiting(for missing: [LayerRange], because reason: String) {

@@ -26,6 +26,8 @@ public struct ClientSettings: Sendable {
     public var findCircleKey: @Sendable () -> CircleKey? = { nil }
     /// Returns the node currently running on this computer. It may read a file.
     public var findNode: @Sendable () -> RunningNode? = { nil }
+    /// Reads the key for cache tags. Without one, KV caches are kept only in memory.
+    public var findCacheKey: @Sendable () -> Digest? = { nil }
     /// Carries out the node's `HubOrder`s. It is called on each turn of the event loop.
     public var tendHub: (@Sendable (inout NodeLoop) -> Void)? {
         didSet { loop.node.usesHubAsClient = tendHub != nil }

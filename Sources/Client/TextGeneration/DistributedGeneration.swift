@@ -92,6 +92,15 @@ public final class DistributedGeneration {
     /// The customer that a response is billed to, and whose prefix cache it uses. Set before
     /// `begin`.
     public var customer = CustomerID.owner
+    /// The user's key for cache tags, or nil to use none. Set before `begin`.
+    public var cacheKey: Digest?
+    /// Nil unless the current chain has been given cache tags.
+    private var tags: TagSequence?
+    /// Whether steps have to wait: the chain is opening, or restoring a prefix.
+    private var isPreparing = false
+    private var moves: ChainMoves?
+    /// The tokens that the first chain restored.
+    private var restoredCount: Int?
     /// A response's steps and KV caches in the first and last layers, which `--private` runs in
     /// this process; nil without such layers.
     private var privateSequence: PrivateSequence?
@@ -160,7 +169,7 @@ public final class DistributedGeneration {
     /// long enough.
     public var draftDeadline: Instant {
         guard let drafts, !isHeld, !isResting, !isFinished, generation.failure == nil,
-            request != nil, waiting == nil
+            request != nil, waiting == nil, !isPreparing
         else { return .never }
         return drafts.hasResult ? .origin : generation.nextDeadline
     }
@@ -172,6 +181,8 @@ public final class DistributedGeneration {
     /// Whether a response has generated its last token, in which case the caller should close it.
     public var isFinished: Bool { generation.finishReason != nil }
     public var hasFirstToken: Bool { firstAt != nil }
+    /// The number of tokens that have passed through the chain, or were restored there.
+    public var readTokenCount: Int { generation.acceptedCount }
     public var generatedTokenCount: Int { generation.answerIDs.count }
     /// The logprobs of the tokens generated so far, if the settings request them.
     public var likelihoods: [LogProbabilities] { generation.likelihoods }
@@ -201,6 +212,7 @@ public final class DistributedGeneration {
         let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
+        (tags, isPreparing) = (nil, privateLayers == nil)
         var load = RequestLoad(
             precision: precision, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
@@ -255,23 +267,33 @@ public final class DistributedGeneration {
         case .requestOpened(request, let stages):
             if firstAt == nil {
                 try requireRoom(on: stages, loop.node)
-                answer.stats.loadMicroseconds = SystemClock.now().since(startedAt).microseconds
+                if restoredCount == nil {
+                    answer.stats.loadMicroseconds = SystemClock.now().since(startedAt).microseconds
+                }
             }
             take(stages)
             ownLastLayers =
                 privateLayers.map { LayerRange($0.between.upper, model.shape.layerCount) }
                 ?? stages.last.flatMap { $0.node == loop.node.id ? $0.layers : nil }
             packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
+            restorePrefix(on: &loop)
+            sendNext(on: &loop, &buffers)
+        case .prefixRestored(request, let count):
+            (isPreparing, restoredCount) = (false, restoredCount ?? count)
+            generation.skip(count)
+            if let chain = moves?.takeFallback(restoredCount: count) { move(to: chain, on: &loop) }
             sendNext(on: &loop, &buffers)
         case .requestRepaired(request, let stages):
             take(stages)
             answer.stats.repairCount += 1
+            sendTags(upTo: 0, on: &loop)
         case .requestRewound(request):
             // The steps in flight are lost, so the new chain recomputes the sequence so far.
             inFlight = []
             waiting = nil
             generation.rewind()
             restartPrivateSequence(on: loop)
+            restorePrefix(on: &loop)
             sendNext(on: &loop, &buffers)
         case .stepDone(let step) where step.request == request:
             if let failure = generation.failure { throw .generation(failure) }
@@ -344,12 +366,14 @@ public final class DistributedGeneration {
             .flatMap { rows[$0..<$0 + 4 * model.shape.rowSize] }
     }
 
-    /// Whether another step fits beside those in flight. Steps with image values can be so large
+    /// Whether another step fits beside those in flight. Some steps are so large
     /// that a full window of them would overflow a session's send queue.
     private func hasRoom(for rows: Generation.Rows) -> Bool {
-        guard imageValueCount > 0, !inFlight.isEmpty else { return true }
+        guard imageValueCount > 0 || rows.rowCount > Limits.promptStepRowCount, !inFlight.isEmpty
+        else { return true }
         let rowCount = inFlight.reduce(rows.rowCount) { $0 + $1.rows.rowCount }
-        return rowCount * rowByteCount <= PipelineSettings.imageFlightByteCount
+        return rowCount * rowByteCount <= PipelineSettings.flightByteCount
+            && (imageValueCount > 0 || inFlight.count <= max(1, answer.chain.count))
     }
 
     /// Samples a response's next tokens from the logits of the hidden states that its chain
@@ -373,18 +397,20 @@ public final class DistributedGeneration {
     /// stages busy.
     public func sendNext(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         if generation.failure != nil, let request { return loop.abandon(request) }
-        guard !isFinished, !isHeld, let request else { return }
+        guard !isFinished, !isHeld, !isPreparing, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
             // The sequence has outgrown its KV caches, so recompute it in larger ones.
-            (inFlight, waiting) = ([], nil)
-            generation.rewind()
-            return begin(on: &loop)
+            return move(to: preferredChain, on: &loop)
         }
         let now = SystemClock.now()
+        if let chain = betterChain(for: request, on: &loop, at: now) {
+            return move(to: chain, on: &loop)
+        }
         isResting = now < nextAt
         if isResting { return }
         if generation.hasPromptRows {
             generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: now)
+            generation.largeStepRowCount = largeStepRowCount(loop.node.conditions(of: request))
         }
         if let drafts {
             generation.draftConditions = draftConditions(loop.node.conditions(of: request))
@@ -405,6 +431,27 @@ public final class DistributedGeneration {
             waiting = nil
             inFlight.append((rows, SystemClock.now()))
         }
+    }
+
+    /// In a usual step, each expert of an MoE model gets so few tokens that reading its weights
+    /// takes most of the time. So a prompt that has its computers to itself takes larger steps.
+    private func largeStepRowCount(_ chain: ChainConditions) -> Int? {
+        let (experts, stageCount) = (model.shape.feedForward.experts, max(1, answer.chain.count))
+        guard experts.usedCount > 0, tags != nil || isLocal,
+            generation.stepRowLimit == .max, concurrentCount == 1, chain.requestCount < 2
+        else { return nil }
+        let left = inFlight.reduce(generation.ids.count - readTokenCount) { $0 - $1.rows.count }
+        // This size balances reading the experts against the time in which a pipeline drains.
+        let balanced = Double(2 * left * experts.count / experts.usedCount / max(1, stageCount - 1))
+        // Steps of a few seconds keep the wait of a new request short.
+        let limits = [
+            chain.rowsPerSecond == 0 ? 3 * Limits.promptStepRowCount : 3 * chain.rowsPerSecond,
+            stageCount == 1
+                ? left : Int(max(0, balanced).squareRoot()),
+            Step.rowCountMaximum(hiddenSize: rowByteCount / 4) - 1,
+            PipelineSettings.flightByteCount / rowByteCount / (stageCount + 1),
+        ]
+        return limits.min().map { $0 / Limits.promptPassRowCount * Limits.promptPassRowCount }
     }
 
     private func draftConditions(_ chain: ChainConditions) -> DraftConditions {
@@ -461,6 +508,7 @@ public final class DistributedGeneration {
     /// Cancels the response and releases the stages' resources. The text so far is kept.
     public func cancel(on loop: inout NodeLoop) {
         answer.finish = .cancelled
+        sendTags(upTo: generation.acceptedCount, on: &loop)
         privateSequence.take()?.end(on: loop)
         guard let old = request else { return }
         request = nil
@@ -487,12 +535,60 @@ public final class DistributedGeneration {
         }
         if let request {
             // The last token of a prompt never counts, because its logits are always computed.
+            let hasMoved = moves?.count ?? 0 > 0 || tags != nil && answer.stats.repairCount > 0
             answer.stats.cachedTokenCount = min(
-                loop.node.cachedTokenCount(of: request), generation.promptCount - 1)
+                hasMoved ? restoredCount ?? 0 : loop.node.cachedTokenCount(of: request),
+                generation.promptCount - 1)
+            sendTags(upTo: generation.acceptedCount, on: &loop)
             answer.stats.uploadTime = loop.node.promptUploadTime(of: request, at: end)
             loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
         }
         return answer
+    }
+}
+
+/// Starts a response after its cached prefix, and moves it between chains.
+extension DistributedGeneration {
+    /// Has a new chain restore what it can. Prompt logprobs and private layers need every token.
+    private func restorePrefix(on loop: inout NodeLoop) {
+        (tags, isPreparing) = (nil, false)
+        guard let cacheKey, let request, privateLayers == nil, !settings.keepsPromptLikelihoods,
+            openedPositionCount <= Limits.longCachePositionCount,
+            generation.ids.count <= openedPositionCount, loop.node.canRestorePrefix(of: request)
+        else { return }
+        var sequence = TagSequence(key: cacheKey)
+        sequence.extend(to: generation.ids.count, of: generation)
+        (tags, isPreparing) = (sequence, true)
+        moves = moves ?? ChainMoves(isKept: loop.node.settings.allowsPrefixCache)
+        loop.with { $0.restorePrefix(of: request, tags: sequence.tags, at: $1, into: &$2) }
+    }
+
+    private func sendTags(upTo count: Int, on loop: inout NodeLoop) {
+        tags?.extend(to: count, of: generation)
+        guard let tags, let request else { return }
+        loop.with { $0.tag(request, with: tags.tags, at: $1, into: &$2) }
+    }
+
+    private func betterChain(for request: RequestID, on loop: inout NodeLoop, at now: Instant)
+        -> [StageAssignment]?
+    {
+        guard tags != nil else { return nil }
+        let (read, left) = (readTokenCount, generation.ids.count - readTokenCount)
+        guard left > 1 || !hasFirstToken else {
+            return moves?.takeReturn(from: answer.chain, readCount: read)
+        }
+        guard moves?.takeLook(readCount: read, leftCount: left, at: now) == true,
+            let next = loop.with({ $0.readingChain(for: request, at: $1, into: &$2) })
+        else { return nil }
+        moves?.move(from: answer.chain, to: next, readCount: read, leftCount: left)
+        return next.stages
+    }
+
+    private func move(to chain: [StageAssignment], on loop: inout NodeLoop) {
+        sendTags(upTo: generation.acceptedCount, on: &loop)
+        (inFlight, waiting, preferredChain) = ([], nil, chain)
+        generation.rewind()
+        begin(on: &loop)
     }
 }
 

@@ -443,6 +443,10 @@ public struct GatewayServer: ~Copyable {
             exchanges[id]?.note(text, id, on: &http)
             return
         }
+        if case .reading(let progress) = event {
+            exchanges[id]?.note(progress.text, id, on: &http)
+            return
+        }
         metrics.note(event, of: id, at: now)
         if case .failed(let error) = event, !exchange.hasBegun,
             exchange.writer?.streams(error) != true

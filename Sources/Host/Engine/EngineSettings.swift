@@ -1,3 +1,5 @@
+import Primitives
+
 /// Constants that control how a stage forms batches.
 enum EngineSettings {
     /// The sizes, in tokens, of a stage's batches. Short steps (decoding) go first, up to
@@ -9,4 +11,8 @@ enum EngineSettings {
     /// How many of a stage's batches may pass over a waiting step before it goes first in the next
     /// one, so that no step starves.
     static let batchPatienceCount = 4
+    /// How many tokens of a prompt a CPU computes in the time of one generated token, roughly.
+    static let promptSpeedup = 4
+    /// How long a request reads its disk cache before a batch gets its turn.
+    static let restoreSliceTime = Interval.milliseconds(200)
 }

@@ -14,15 +14,16 @@ extension StageEngine.RequestCache {
 
     /// Computes, keeps and returns the prefix cache keys of a step's tokens, given which of them
     /// attend to the next one.
-    func addKeys(of step: Step, joins: [Bool]?, in state: StageEngine.State) -> [Digest] {
-        let known = state.translations
-        guard let joins else { return prefix.add(step, using: known) }
-        guard step.isHashed else { return prefix.add(step, joins: joins, using: known) }
+    func addKeys(of step: Step, joins: [Bool]?, in pool: KeyValuePool) -> [Digest] {
+        guard !prefix.isTagged else {
+            return Array(prefix.digests.dropFirst(step.position).prefix(step.rowCount))
+        }
+        guard let joins else { return prefix.add(step) }
+        guard step.isHashed else { return prefix.add(step, joins: joins) }
         // Hashes don't show whether a step is an image or text, so look for an image first. A wrong
         // guess can only miss.
-        let keys = prefix.add(
-            step, joins: (1...step.rowCount).map { $0 < step.rowCount }, using: known)
-        if let first = keys.first, state.pool.hasPage(of: first) { return keys }
-        return prefix.add(step, joins: Array(repeating: false, count: step.rowCount), using: known)
+        let keys = prefix.add(step, joins: (1...step.rowCount).map { $0 < step.rowCount })
+        if let first = keys.first, pool.hasPage(of: first) { return keys }
+        return prefix.add(step, joins: Array(repeating: false, count: step.rowCount))
     }
 }

@@ -84,7 +84,6 @@ extension StageEngine {
         let now = clock()
         guard next <= now else { return .wait(until: next) }
         state.pool.forget(at: now)
-        state.translations.forget(at: now)
         return .again
     }
 }
@@ -105,7 +104,13 @@ extension StageEngine.RequestCache {
     /// cache until the given time.
     func keepStates(until moment: Instant) {
         guard kvCache.hasStates else { return }
-        kvCache.keepStates(prefix.digests.prefix(kvCache.positionCount), until: moment)
+        var digests = prefix.digests.prefix(kvCache.positionCount)
+        // Rejected drafts have no tags, but the snapshot can resume before them.
+        let untaggedCount = kvCache.positionCount - digests.count
+        if prefix.isTagged, untaggedCount <= Limits.shortStepRowCount, let last = digests.last {
+            digests += repeatElement(Digest.of(last.bytes, for: .prefix), count: untaggedCount)
+        }
+        kvCache.keepStates(digests, until: moment)
     }
 
     /// Saves the input activations of tokens that a prefix cache hit skipped. Recurrent layers must
@@ -126,13 +131,15 @@ extension StageEngine.RequestCache {
         kvCache.truncate(to: kvCache.positionCount - rowCount)
     }
 
-    /// Adds a request's last, partly filled KV cache page to the prefix cache when the request
-    /// ends.
-    func publishEnd() {
-        let (page, rowCount) = kvCache.positionCount.quotientAndRemainder(
-            dividingBy: kvCache.pagePositionCount)
-        guard rowCount > 0 else { return }
-        publish(page, rows: kvCache.positionCount - rowCount..<kvCache.positionCount)
+    /// Adds the pages that no batch has published to the prefix cache: those that were restored or
+    /// tagged later, and the last one, which is partly filled.
+    func publishRest() {
+        let (count, size) = (
+            min(kvCache.positionCount, prefix.digests.count), kvCache.pagePositionCount
+        )
+        for start in stride(from: 0, to: count, by: size) {
+            publish(start / size, rows: start..<min(start + size, count))
+        }
     }
 }
 

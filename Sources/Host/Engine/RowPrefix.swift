@@ -9,12 +9,15 @@ struct RowPrefix {
     /// The root of a request's prefix cache keys: a hash shared by all requests from one client and
     /// customer to the same layers.
     let origin: Digest
-    private(set) var hashes: PrefixHashes
-    /// In a cache that several clients share, the hashes by which this one knows the same rows.
-    private(set) var clientHashes: PrefixHashes?
+    private var hashes: PrefixHashes
     /// A request's prefix cache keys: for each position, the hash of all input activations up to
     /// it. Empty if the KV cache migrated from another node.
     private(set) var digests: [Digest] = []
+    /// The root of the keys that come from cache tags. Tags are secret, so it names no client.
+    let tagOrigin: Digest
+    private let layers: LayerRange
+    /// Whether the keys come from cache tags. They then run ahead of a prompt, and lag a response.
+    private(set) var isTagged = false
 
     /// Starts the chain of prefix cache keys for a request, seeded with its client, that client's
     /// customer, the model and the layers.
@@ -24,18 +27,15 @@ struct RowPrefix {
     ///     the same activations.
     ///   - hasImageValues: whether the request's tokens carry image values, which makes their
     ///     cached outputs wider.
-    ///   - cacheOwner: the ID that stands for the client in a shared cache.
     init(
         _ request: RequestID, model: Digest, layers: LayerRange, precision: Precision,
-        isLong: Bool, hasImageValues: Bool, customer: CustomerID, cacheOwner: NodeID?
+        isLong: Bool, hasImageValues: Bool, customer: CustomerID
     ) {
         hashes = PrefixHashes(
-            entry: cacheOwner ?? request.entry, model: model, layer: layers.lower,
+            entry: request.entry, model: model, layer: layers.lower,
             precision: precision)
-        if cacheOwner != nil {
-            clientHashes = PrefixHashes(
-                entry: request.entry, model: model, layer: layers.lower, precision: precision)
-        }
+        let format = [precision.rawValue, isLong ? 1 : 0, hasImageValues ? 1 : 0]
+        (tagOrigin, self.layers) = (Digest.of(model.bytes + format, for: .prefix), layers)
         var scope = ByteWriter()
         scope.write(Digest.of(hashes.origin, layers.upper, for: .prefix))
         scope.write(customer.rawValue)
@@ -46,8 +46,8 @@ struct RowPrefix {
 
     /// Computes and returns the prefix cache keys for a step's tokens from their activations,
     /// replacing the request's keys from the step's position on.
-    mutating func add(_ step: Step, using known: HashTranslations) -> [Digest] {
-        guard hash(step, using: known) else { return [] }
+    mutating func add(_ step: Step) -> [Digest] {
+        guard hash(step) else { return [] }
         for hash in hashes.digests[step.position...] {
             // Mix in the origin, so that no client can look up pages with another client's hashes.
             digests.append(Digest.of(origin.bytes + hash.bytes, for: .prefix))
@@ -57,8 +57,8 @@ struct RowPrefix {
 
     /// Computes and returns the prefix cache keys for a step in which some tokens attend to the
     /// next one (`joins`). Each key covers all activations up to the end of its token's image.
-    mutating func add(_ step: Step, joins: [Bool], using known: HashTranslations) -> [Digest] {
-        guard hash(step, using: known) else { return [] }
+    mutating func add(_ step: Step, joins: [Bool]) -> [Digest] {
+        guard hash(step) else { return [] }
         var last = -1
         for row in joins.indices {
             if last < row { last = joins[row...].firstIndex(of: false) ?? joins.count - 1 }
@@ -72,24 +72,30 @@ struct RowPrefix {
         return Array(digests[step.position...])
     }
 
+    /// Extends the keys by cache tags. The first tags replace any keys from activations.
+    mutating func add(tags: [UInt64]) {
+        if !exchange(&isTagged, with: true) { digests = [] }
+        let first = Digest.of(tagOrigin, layers.lower << 16 | layers.upper, for: .prefix)
+        for tag in tags {
+            var link = ByteWriter(reserving: 40)
+            link.write(digests.last ?? first)
+            link.write(tag)
+            digests.append(Digest.of(link.bytes, for: .prefix))
+        }
+    }
+
     /// Replaces the hashes from a step's position on. Returns false if they can't be known.
-    private mutating func hash(_ step: Step, using known: HashTranslations) -> Bool {
+    private mutating func hash(_ step: Step) -> Bool {
         guard step.position <= digests.count else { return false }
         truncate(to: step.position)
-        var shared = step
-        if step.isHashed, clientHashes != nil {
-            guard let translated = known.translate(step, in: self) else { return false }
-            shared.hashes = translated
-        }
-        hashes.add(shared)
-        clientHashes?.add(step)
+        hashes.add(step)
         return true
     }
 
     /// Removes a request's prefix cache keys from `position` on, when its tokens are rolled back.
     mutating func truncate(to position: Int) {
+        guard !isTagged else { return }
         hashes.truncate(to: position)
-        clientHashes?.truncate(to: position)
         digests.removeLast(max(0, digests.count - position))
     }
 }

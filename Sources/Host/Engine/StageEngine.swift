@@ -2,6 +2,7 @@ import CLinux
 public import Pipelines
 public import Platform
 public import Primitives
+public import Store
 import Synchronization
 public import Tensors
 public import Transformers
@@ -39,6 +40,8 @@ public struct EngineCounters: NamedCounters, Hashable {
     public var rowsRun: UInt64 = 0
     /// The number of tokens that were served from the prefix cache instead of being computed.
     public var rowsShared: UInt64 = 0
+    /// The number of tokens whose keys and values were read from the disk cache.
+    public var rowsRestored: UInt64 = 0
     /// Batches that were delayed so that steps of other requests could join them.
     public var batchesHeld: UInt64 = 0
     /// The number of inference steps that were abandoned because the machine's owner started using
@@ -52,6 +55,7 @@ public struct EngineCounters: NamedCounters, Hashable {
             "batchesRun": batchesRun,
             "rowsRun": rowsRun,
             "rowsShared": rowsShared,
+            "rowsRestored": rowsRestored,
             "batchesHeld": batchesHeld,
             "stepsGivenUp": stepsGivenUp,
         ]
@@ -89,6 +93,9 @@ public final class StageEngine: Sendable {
         let rowByteCount: Int
         var prefix: RowPrefix
         var recent: RecentOutput
+        /// Nil unless the request has cache tags and the engine has a disk cache.
+        var blocks: CacheBlocks?
+        var restoration: Restoration?
         /// The input activations of the latest tokens that a prefix cache hit skipped and that the
         /// recurrent layers have not processed yet.
         var lateRows: [UInt8] = []
@@ -116,7 +123,7 @@ public final class StageEngine: Sendable {
         init(
             _ loaded: LoadedLayers, _ forward: Forward, model: Digest, workspace: Workspace,
             kvCache: RequestKVCache, request: RequestID, customer: CustomerID, number: UInt64,
-            place: Place, hiddenSize: Int, cacheOwner: NodeID?
+            place: Place, hiddenSize: Int
         ) {
             self.place = place
             rowByteCount = hiddenSize * 4
@@ -125,8 +132,7 @@ public final class StageEngine: Sendable {
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
                 precision: kvCache.precision, isLong: forward.isLong(kvCache),
-                hasImageValues: hiddenSize > forward.shape.rowSize, customer: customer,
-                cacheOwner: cacheOwner)
+                hasImageValues: hiddenSize > forward.shape.rowSize, customer: customer)
             recent = RecentOutput(rowByteCount: rowByteCount, pageSize: kvCache.pagePositionCount)
             self.workspace = workspace
             self.model = model
@@ -173,7 +179,6 @@ public final class StageEngine: Sendable {
         /// When the KV pages that finished requests left in the prefix cache expire, keyed by a
         /// hash of the client and layers.
         var keptOrigins = OrderedTable<Digest, Instant>()
-        var translations = HashTranslations()
         /// Requests whose KV caches were evicted to make room for new requests, and whose eviction
         /// is yet to be reported.
         var displaced: [RequestID] = []
@@ -194,6 +199,7 @@ public final class StageEngine: Sendable {
     public let pool: ThreadPool
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     let keepTime: Interval
+    public let disk: DiskCache?
     let clock: @Sendable () -> Instant
     private let positionCountMaximum: Int
     let state: Mutex<State>
@@ -212,11 +218,12 @@ public final class StageEngine: Sendable {
     ///   - cacheByteLimit: the memory for all KV caches combined. Requests beyond it are refused.
     ///   - keepTime: how long a finished request's pages stay in the prefix cache, unless their
     ///     memory is needed sooner.
+    ///   - disk: where requests with cache tags also keep their KV caches.
     ///   - positionCountMaximum: the most tokens in one request. Longer requests are refused.
     ///   - clock: the time by which batches are scheduled and cached pages expire.
     public init(
         kernels: Kernels, pool: ThreadPool, cacheByteLimit: Int,
-        keepTime: Interval = Limits.cacheKeepTimeDefault,
+        keepTime: Interval = Limits.cacheKeepTimeDefault, disk: DiskCache? = nil,
         positionCountMaximum: Int = Limits.longCachePositionCount,
         clock: @escaping @Sendable () -> Instant = SystemClock.now
     ) {
@@ -224,6 +231,7 @@ public final class StageEngine: Sendable {
         self.kernels = kernels
         self.pool = pool
         self.keepTime = keepTime
+        self.disk = disk
         self.positionCountMaximum = positionCountMaximum
         state = Mutex(State(cacheByteLimit: cacheByteLimit))
     }
@@ -350,7 +358,7 @@ extension StageEngine {
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
             precision: offer.precision, party: offer.party, customer: offer.customer,
-            isEntryLocal: offer.isEntryLocal, cacheOwner: offer.cacheOwner)
+            isEntryLocal: offer.isEntryLocal)
     }
 
     /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
@@ -363,7 +371,7 @@ extension StageEngine {
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
         resumePosition: Int = 0, allowsPrefixCache: Bool = true,
         precision: Precision = .full, party: Party? = nil, customer: CustomerID = .owner,
-        isEntryLocal: Bool = false, cacheOwner: NodeID? = nil
+        isEntryLocal: Bool = false
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -387,14 +395,13 @@ extension StageEngine {
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
                     request: id,
                     customer: customer, number: state.openedCount,
-                    place: Place(of: party, at: clock()), hiddenSize: hiddenSize,
-                    cacheOwner: cacheOwner)
+                    place: Place(of: party, at: clock()), hiddenSize: hiddenSize)
                 (cache.allowsPrefixCache, cache.isEntryLocal) = (allowsPrefixCache, isEntryLocal)
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
                 // Recurrent layers may need the activations, not just their hashes.
-                return !memory.hasStates && state.translations.mayKnow(cache.prefix)
+                return !memory.hasStates
                     && state.keepsPages(of: cache.prefix.origin, at: clock())
             } catch {
                 throw .memory(error)
@@ -414,11 +421,11 @@ extension StageEngine {
                 state.models[cache.model] != nil
             {
                 let until = clock() + keepTime
-                cache.publishEnd()
+                cache.publishRest()
+                cache.saveBlocks()
                 cache.keepStates(until: until)
                 cache.kvCache.keepPages(until: until)
-                state.keep(cache.prefix.origin, until: until)
-                state.translations.keep(cache.prefix, until: until)
+                if !cache.prefix.isTagged { state.keep(cache.prefix.origin, until: until) }
             }
             state.caches[id] = nil
             state.shareBatches()
@@ -465,7 +472,7 @@ extension StageEngine {
         }
         let (answers, round) = state.withLock { state -> ([StageResult], ComputeRound) in
             var answers = exchange(&state.displaced, with: []).map(StageResult.cacheDropped)
-            answers += accept(arrived, &state)
+            answers += accept(arrived, &state) + restore(&state)
             var held: Instant?
             if pool.isAbandoned {
                 answers += giveUp(&state)
@@ -481,7 +488,9 @@ extension StageEngine {
             state.counters.rowsShared = state.pool.figures.sharedRowCount
             shownCounters.withLock { $0 = state.counters }
             if let held { return (answers, .wait(until: held)) }
-            let isBusy = !(state.queue.entries.isEmpty && state.following.isEmpty)
+            let isBusy =
+                !(state.queue.entries.isEmpty && state.following.isEmpty)
+                || state.caches.values.contains { $0.restoration?.isWaiting == false }
             if isBusy || !answers.isEmpty { return (answers, .again) }
             return (answers, forget(&state))
         }
@@ -559,15 +568,15 @@ extension StageEngine {
         guard state.takeBack(step.request, to: step.position) else {
             return .cacheDropped(step.request)
         }
-        cache.isLast = step.isLast
+        (cache.isLast, cache.restoration) = (step.isLast, nil)
         let group = StepGroup(model: cache.model, layers: cache.kvCache.layers)
         state.scheduler.came(
             step.request, rowCount: step.rowCount, group: group, at: cameAt)
-        let digests = cache.addKeys(of: step, joins: joins, in: state)
+        let digests = cache.addKeys(of: step, joins: joins, in: state.pool)
         state.queue.add(
             step, group: group, network: cache.place.party.network,
             digests: digests,
-            isIndivisible: joins?.contains(true) == true)
+            isIndivisible: joins?.contains(true) == true, stops: cache.blocks?.statePositions ?? [])
         return nil
     }
 
@@ -580,6 +589,11 @@ extension StageEngine {
     }
 
     private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {
+        // Nobody else waits for a large batch, in which each expert's weights serve more tokens.
+        let isLarge =
+            state.caches.count == 1
+            && state.caches.values[0].forward.shape.feedForward.experts.usedCount > 0
+        state.queue.partRowCount = isLarge ? Limits.rowsPerStep : EngineSettings.batchFillRowCount
         let parts = state.queue.nextBatch(shortLimit: shortLimit)
         let caches = parts.compactMap { state.caches[state.queue.entries[$0.index].step.request] }
         guard let lead = caches.first else { return [] }
@@ -636,6 +650,7 @@ extension StageEngine {
         }
         publish(parts, outputs, &state)
         keepStates(parts, &state)
+        for cache in caches { cache.saveBlocks(withStates: true) }
         let isShort = parts.allSatisfy { state.queue.entries[$0.index].isShort }
         let group = state.queue.entries[parts[0].index].group
         if isShort { state.scheduler.took(end.since(start), rowCount: rowCount, of: group) }

@@ -19,6 +19,8 @@ struct StepQueue: Sendable {
         var digests: [Digest] = []
         /// Whether a waiting step must run as one batch, because its tokens attend to later ones.
         var isIndivisible = false
+        /// The positions at which a batch has to end, so that the recurrent state can be saved.
+        var stops: [Int] = []
         /// How many of a waiting step's tokens have already been computed or found in the prefix
         /// cache.
         var rowCount = 0
@@ -85,14 +87,17 @@ struct StepQueue: Sendable {
     /// How many short (decoding) steps, and how many long (prefill) steps, the clients of one
     /// network may have in a batch.
     private var stepShare = Int.max
+    /// The most tokens of one long step in a batch.
+    var partRowCount = EngineSettings.batchFillRowCount
 
     mutating func add(
-        _ step: Step, group: StepGroup, network: UInt64, digests: [Digest], isIndivisible: Bool
+        _ step: Step, group: StepGroup, network: UInt64, digests: [Digest], isIndivisible: Bool,
+        stops: [Int]
     ) {
         entries.append(
             Entry(
                 step: step, group: group, network: network, digests: digests,
-                isIndivisible: isIndivisible))
+                isIndivisible: isIndivisible, stops: stops))
     }
 
     mutating func share(among networkCount: Int) {
@@ -183,8 +188,10 @@ struct StepQueue: Sendable {
         if entry.isIndivisible {
             return Part(index: index, rowCount: leftCount <= room ? leftCount : 0)
         }
+        let start = entry.step.position + entry.rowCount - entry.earlierRowCount
+        let stop = entry.stops.first { $0 > start } ?? .max
         return Part(
-            index: index, rowCount: min(leftCount, room, EngineSettings.batchFillRowCount),
+            index: index, rowCount: min(leftCount, room, stop - start, partRowCount),
             isEarlier: entry.earlierRowCount > 0)
     }
 

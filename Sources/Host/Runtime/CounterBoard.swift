@@ -6,6 +6,7 @@ import Networking
 import Platform
 public import Primitives
 import Sensors
+import Store
 import Synchronization
 
 /// A snapshot of the event loop's counters for the thread that serves the control socket.
@@ -16,6 +17,7 @@ public final class CounterBoard: Sendable {
         var reach: Reach?
         var isCutOff = false
         var group: String?
+        var diskCache: DiskCache?
         var socket = DatagramSocket.Counters()
         var engine = EngineCounters()
         var next = Instant.origin
@@ -37,7 +39,8 @@ public final class CounterBoard: Sendable {
             guard latest.next <= now else { return }
             latest = Latest(
                 node: node.metrics, reach: node.record.reach, isCutOff: node.isCutOffFromInternet,
-                group: node.groupSentence, socket: socket, engine: engine.counters,
+                group: node.groupSentence, diskCache: engine.disk, socket: socket,
+                engine: engine.counters,
                 next: now + RuntimeSettings.metricsInterval)
         }
     }
@@ -50,6 +53,8 @@ public final class CounterBoard: Sendable {
 
     /// Whose matmuls the node shares, and why.
     var group: String? { latest.withLock { $0.group } }
+
+    var diskCache: DiskCache? { latest.withLock { $0.diskCache } }
 
     /// The energy of the node's work, which the idle detection thread measures for the ledger.
     var energyUse: EnergyUse {

@@ -51,6 +51,7 @@ public struct NodeLoop: ~Copyable {
     let disk: WorkerThread
     private let loader: LayerLoader
     var memory: MemoryWatch
+    var nextTidying = Instant.origin
     public let engine: StageEngine
     let leader: GroupLeader
     let helper: GroupHelper
@@ -90,6 +91,7 @@ public struct NodeLoop: ~Copyable {
         case helpPrepared(link: UInt32, port: UInt16?)
         case exchanges(ExchangeReport)
         case stage(StageResult)
+        case blocks(BlockMessage, to: NodeID)
         case disk(DiskAnswer)
         case presence(PresenceChange)
         case routerPort(PeerAddress?)
@@ -245,6 +247,7 @@ public struct NodeLoop: ~Copyable {
         tellPieceBudget(at: now)
         updateLedger(at: now)
         checkWeights(at: now)
+        tidyDiskCache(at: now)
         storeWatch?.look(for: node.id, on: disk, at: now, answers: answers)
         return takeEvents()
     }
@@ -393,6 +396,7 @@ extension NodeLoop {
         case .stage(let work): start(work)
         case .task(let work): start(work)
         case .group(let work): start(work)
+        case .blocks(let work): start(work)
         case .readChunk(let token, let piece, let index):
             submit(disk, otherwise: .disk(.chunk(token, nil))) { [store] answers in
                 let bytes = (try? store?.readChunk(index, of: piece)) ?? nil
@@ -496,6 +500,10 @@ extension NodeLoop {
                 [engine] answers in
                 let position = engine.take(bytes, at: from, for: id)
                 answers.post(.stage(.cacheImported(id, position: position)))
+            }
+        case .tagRows(let tags):
+            submit(compute, otherwise: .stage(.cacheDropped(tags.request))) { [engine] _ in
+                engine.tag(tags)
             }
         case .closeCache(let id):
             if openedCaches.close(id) { compute.require { [engine] in engine.close(id) } }
@@ -635,6 +643,8 @@ extension NodeLoop {
                 compute.require { [store] in store?.doubtPieces(of: manifest) }
             }
             boxedNode.value.layersLost(model: model, at: now, into: &outbox)
+            // Wrong results may have reached the caches of this stage and of those after it.
+            boxedNode.value.eraseCaches(at: now, into: &outbox)
         case .notFinite(let model): weightChecks.doubt(model, because: .notFinite)
         case .weightsChecked: weightChecks.finish(at: now)
         case .helpPrepared(let link, let port):
@@ -642,6 +652,8 @@ extension NodeLoop {
         case .exchanges(let report):
             boxedNode.value.exchangesMeasured(report, at: now, into: &outbox)
         case .stage(let result): give(result, at: now)
+        case .blocks(let message, let peer):
+            boxedNode.value.reply(message, to: peer, at: now, into: &outbox)
         case .disk(let answer): give(answer, at: now)
         case .presence(.verdict(let verdict)):
             boxedNode.value.setPresence(verdict, at: now, into: &outbox)

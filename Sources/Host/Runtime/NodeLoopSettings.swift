@@ -26,6 +26,8 @@ public struct NodeLoopSettings: Sendable {
     public var isCacheFixed = true
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     public var cacheKeepTime = Limits.cacheKeepTimeDefault
+    /// Where the KV caches of the household's own requests last beyond that time.
+    public var diskCache: DiskCache?
     /// The most tokens, prompt and response together, in a request whose layers run on this node.
     public var positionCountMaximum = Limits.longCachePositionCount
     /// The idle detection settings, which decide when the node works for others. Nil for a client,
@@ -88,6 +90,7 @@ public struct NodeLoopSettings: Sendable {
         shared.group = leader
         let engine = StageEngine(
             kernels: shared, pool: pool, cacheByteLimit: cacheByteLimit, keepTime: cacheKeepTime,
+            disk: diskCache,
             positionCountMaximum: positionCountMaximum)
         let helper = GroupHelper(
             beside: listen, kernels: kernels, pool: pool, isBackground: isBackground)
@@ -101,6 +104,7 @@ public struct NodeLoopSettings: Sendable {
         let isVolunteer = node.curatedSwarm != nil && presence != nil
         settings.taskSlotCount = hasStore && !isVolunteer ? threadCount : 0
         settings.ownerRules = ownerRules
+        settings.restoresPrefixes = true
         settings.cacheByteCount = cacheByteLimit
         settings.hasGPU = kernels.device != nil
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2

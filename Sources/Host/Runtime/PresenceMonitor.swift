@@ -68,6 +68,11 @@ struct PresenceMonitor: ~Copyable {
                 report.add(board.reach)
                 report.add(ledgerProblem: board.ledgerProblem)
                 if board.isCutOff { report.signals.append(PresenceReport.cutOffSignal) }
+                if let usage = board.diskCache?.sentence {
+                    report.signals.append(
+                        SignalReading(
+                            name: PresenceReport.cacheSignal, value: usage, source: "disk"))
+                }
                 if let group = board.group {
                     report.signals.append(
                         SignalReading(

@@ -43,6 +43,7 @@ public struct PresenceReport: Hashable, Sendable {
     public static let reachSignal = "calls from outside"
     /// The label of the sentence on the node's tensor-parallel groups.
     public static let groupSignal = "tensor parallelism"
+    public static let cacheSignal = "prompt cache"
 
     /// The line that `bored presence` shows while none of the node's bootstrap peers on the
     /// internet responds.

@@ -18,6 +18,8 @@ public import Platform
 ///     presence.sock  the running node's socket: see ControlSocket
 ///     pause          `until resumed`, or `until SECONDS` since 1970; absent if not paused
 ///     traffic        `DAY BYTES`: the local day since 1970, and the bytes sent and received in it
+///     kv-cache/      see DiskCache
+///     cache-key      the secret that encrypts this user's KV caches on all computers
 ///     models/        see ModelStore
 ///     prompters/     a directory with a key for each `bored prompt --as NAME`
 public struct DataDirectory: Sendable {

@@ -279,13 +279,17 @@ extension CacheLayer {
 extension KeyValueCache {
     /// Serializes the keys and values of `positions` in little-endian order: by position, then by
     /// layer, with the keys of all heads before the values. The result does not depend on paging.
-    public func bytes(of positions: Range<Int>) -> [UInt8] {
+    ///
+    /// - Parameter layers: the layers to include, or nil for all.
+    public func bytes(of positions: Range<Int>, layers: [Int]? = nil) -> [UInt8] {
+        let layers = layers ?? Array(layout.layers.indices)
         precondition(positions.lowerBound >= 0 && positions.upperBound <= count)
-        var bytes = [UInt8](repeating: 0, count: positions.count * layout.positionByteCount)
+        var bytes = [UInt8](
+            repeating: 0, count: positions.count * layout.positionByteCount(of: layers))
         unsafe bytes.withUnsafeMutableBytes { target in
             guard let start = target.baseAddress else { return }
             // In bounds: the size was computed for exactly these positions.
-            forEachLayer(at: positions) { unsafe $0.save($1, to: start + $2) }
+            forEach(layers, at: positions) { unsafe $0.save($1, to: start + $2) }
         }
         return bytes
     }
@@ -297,24 +301,31 @@ extension KeyValueCache {
         let (rowCount, rest) = bytes.count.quotientAndRemainder(
             dividingBy: max(1, layout.positionByteCount))
         guard rest == 0, rowCount <= pagedCount - count else { return false }
-        unsafe bytes.withUnsafeBytes { source in
-            guard let start = source.baseAddress else { return }
-            // In bounds: `rowCount` was derived from the byte count.
-            forEachLayer(at: count..<count + rowCount) { unsafe $0.load($1, from: start + $2) }
-        }
+        write(bytes[...], layers: Array(layout.layers.indices), rowCount: rowCount)
         count += rowCount
         return true
     }
 
-    /// Visits each position of each layer in serialization order, with its byte offset.
-    private func forEachLayer(
-        at positions: Range<Int>, _ body: (CacheLayer, _ position: Int, _ offset: Int) -> Void
+    /// Writes some layers' serialized keys and values for new positions, which `advance` commits.
+    public mutating func write(_ bytes: ArraySlice<UInt8>, layers: [Int], rowCount: Int) {
+        precondition(bytes.count >= rowCount * layout.positionByteCount(of: layers))
+        unsafe bytes.withUnsafeBytes { source in
+            guard let start = source.baseAddress else { return }
+            // In bounds: checked above.
+            forEach(layers, at: count..<count + rowCount) { unsafe $0.load($1, from: start + $2) }
+        }
+    }
+
+    /// Visits each position of some layers in serialization order, with its byte offset.
+    private func forEach(
+        _ layers: [Int], at positions: Range<Int>,
+        _ body: (CacheLayer, _ position: Int, _ offset: Int) -> Void
     ) {
         var offset = 0
         for position in positions {
-            for (index, heads) in layout.layers.enumerated() {
+            for index in layers {
                 body(layer(index), position, offset)
-                offset += heads.positionByteCount
+                offset += layout.layers[index].positionByteCount
             }
         }
     }

@@ -95,6 +95,10 @@ public struct KeyValueLayout: Hashable, Sendable {
     /// The size of one position's keys and values across all layers, without padding.
     public var positionByteCount: Int { layers.reduce(0) { $0 + $1.positionByteCount } }
 
+    public func positionByteCount(of some: [Int]) -> Int {
+        some.reduce(0) { $0 + layers[$1].positionByteCount }
+    }
+
     public func pageCount(ofPositions count: Int) -> Int {
         (count + pagePositionCount - 1) / pagePositionCount
     }

@@ -63,6 +63,7 @@ struct CoreWiring: Sendable {
         visit(duties)
         visit(pieces)
         visit(pipelines)
+        visit(blocks)
         visit(circle)
         visit(groups)
         visit(workerSearch)
@@ -222,6 +223,16 @@ extension CoreWiring {
                     node.deliver(message, at: now, into: &outbox)
                 }
                 return true
+            })
+    }
+
+    @inline(__always) private static var blocks: CoreWiring {
+        CoreWiring(
+            messages: Messages(accepts: { $0.module == .blocks }) { node, message, now, _ in
+                node.receiveBlockMessage(message.bytes, from: message.peer, at: now)
+            },
+            timers: Timers(nextDeadline: { $0.blockFetcher.nextDeadline }) { node, now, _ in
+                node.apply(node.blockFetcher.fire(at: now, into: &node.outgoing))
             })
     }
 

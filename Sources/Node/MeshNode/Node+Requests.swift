@@ -147,7 +147,8 @@ extension Node {
                 pipelines.client.acceptsTentativeSteps($0)
             },
             isMetered: record.isMetered || stages.contains { $0.record.isMetered },
-            requestCount: Double(demand ?? 0) / 10)
+            requestCount: Double(demand ?? 0) / 10,
+            rowsPerSecond: pipelines.client.rowsPerSecond(of: id))
     }
 
     /// The number of a request's leading tokens that came from the prefix caches of its chain.
@@ -176,6 +177,9 @@ extension Node {
         _ result: StageResult, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
         let isHere = pipelines.finish(result, at: now, into: &outgoing)
+        if isHere, case .blocksMissing(let id, let missing) = result {
+            fetch(missing, for: id, at: now)
+        }
         // A KV cache that the driver refused to open is never closed.
         if !isHere, case .cacheOpened(let id, _, _, _) = result {
             account(for: .closeCache(id), at: now)
@@ -221,6 +225,7 @@ extension Node {
             .successorLost(let id, _, _), .migrated(let id, _, _):
             // Ignore requests that were closed or canceled in the meantime.
             if router.contains(id) { handle(event, of: id, at: now) }
+        case .restored(let id, let count): emit(event: .prefixRestored(id, count: count))
         case .stepDone(let step):
             guard router.contains(step.request) else { return }
             router.stepDone(in: step.request)
@@ -243,8 +248,12 @@ extension Node {
         case .testimony(let attestation, let peer):
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let asked):
+            if case .tagRows(let tags) = asked, !sharesCaches(with: tags.request.entry) {
+                pipelines.finish(.prefixRestored(tags.request, count: 0), at: now, into: &outgoing)
+                return
+            }
             account(for: asked, at: now)
-            let work = sharingOwnersCache(sharing.aliases.resolve(asked))
+            let work = sharing.aliases.resolve(asked)
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):
@@ -271,13 +280,14 @@ extension Node {
             leadLayers(of: offer.model, at: now)
             respectPrivacy()
         case .compute(let offer, _): leadLayers(of: offer.model, at: now)
-        case .closeCache:
+        case .closeCache(let request):
+            blockFetcher.cancel(request)
             respectPrivacy()
             updateStageCounts(at: now)
             note(ofPeer: .stageClosed, at: now)
             // With the last stage gone, a pending release of layers can happen now.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }
-        case .exportCache, .importCache: break
+        case .exportCache, .importCache, .tagRows: break
         }
     }
 
@@ -289,6 +299,7 @@ extension Node {
             leadAsClient(for: id, at: now)
             considerCheck(of: id, at: now)
             reviewLayout(for: id, at: now)
+            surveyReaders(for: id, at: now)
         case .overdue: askSpares(of: id, at: now)
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)
         case .leaving(_, let node, let layers):

@@ -34,6 +34,7 @@ public struct Node: ~Copyable, Core {
     var placement: PlacementCore
     var pieceCore: PieceCore
     var pipelines: PipelineCore
+    var blockFetcher = BlockFetcher()
     var tasks: TaskCore
     var workerSearch = WorkerSearch()
     var accounting: NodeAccounts

@@ -52,6 +52,7 @@ public enum NodeEffect: Sendable {
     case discardDeposit(PieceEntry)
     /// Read a page of vouchers from the ledger for a collector, then call `Node.vouchersRead`.
     case readVouchers(after: VoucherPosition, for: NodeID)
+    case blocks(BlockWork)
 
     // Computation.
 

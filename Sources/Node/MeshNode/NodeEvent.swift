@@ -33,6 +33,8 @@ public enum NodeEvent: Sendable {
     /// A request's chain has lost its KV caches, so the caller must resend all steps from position
     /// 0. Steps in flight will not return.
     case requestRewound(RequestID)
+    /// A request's stages have so many of its positions, after which its first step starts.
+    case prefixRestored(RequestID, count: Int)
     case stepDone(Step)
     case requestFailed(RequestID, RequestEnd)
     case receiptArrived(StageReceipt)
@@ -50,6 +52,9 @@ public enum NodeEvent: Sendable {
     case keepSeeds([NodeRecord])
     /// A node of the fleet has sent a page of its ledger to the client that collects vouchers.
     case vouchersArrived(VoucherPage, from: NodeID)
+
+    /// A node has erased its prefix cache, as `Node.eraseCaches` asked.
+    case cachesErased(by: NodeID)
 
     // The log.
 

@@ -105,7 +105,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         case .kademlia: kademlia += count
         case .gossip: gossip += count
         case .pieces: pieces += count
-        case .pipelines: pipelines += count
+        case .pipelines, .blocks: pipelines += count
         case .reachability: reachability += count
         case .circle, .groups: circle += count
         case .accounting, .collection: accounting += count

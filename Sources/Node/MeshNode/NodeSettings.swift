@@ -61,6 +61,8 @@ public struct NodeSettings: Sendable {
     /// Whether this client may send more prompts under the same key, so that stages should keep a
     /// prefix cache for it.
     public var allowsPrefixCache: Bool
+    /// Whether the driver's stages take cache tags.
+    public var restoresPrefixes = false
     /// The minimum time that a request waits for a silent stage with no replacement, as in a tunnel
     /// or a cell handover. It must expire before the stages give up on an offline entry.
     public var outagePatience = Interval.seconds(40)
@@ -114,6 +116,7 @@ public struct NodeSettings: Sendable {
             expertMemoryPercent < 100 ? .readsExperts : [],
             trust.privateLayerCount > 0 ? .privateLayers : [],
             circle.takesLayers && circle.takesModels ? .takesLayers : [],
+            restoresPrefixes ? .restoresPrefixes : [],
         ]
     }
 

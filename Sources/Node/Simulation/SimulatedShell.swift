@@ -32,7 +32,7 @@ extension World {
         case .readChunkList(let token, let piece):
             let digests = pieceIndex(piece).map(model.chunkDigests)
             simulated.machine?.node.chunkListRead(token, digests: digests, at: now, into: &outbox)
-        case .readVouchers: break
+        case .readVouchers, .blocks: break
         case .completePiece(_, let pieceIndex, _): download(pieceIndex, index: index)
         case .storeManifest(let manifest) where model.size != nil:
             simulated.machine?.node.manifestStored(
@@ -66,7 +66,7 @@ extension World {
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed, .pieceHandedOff, .inventoriesChanged, .modelUnloaded, .receiptArrived,
             .hopMeasured,
-            .groupReported, .statesArrived, .note:
+            .groupReported, .statesArrived, .prefixRestored, .cachesErased, .note:
             break
         }
     }
@@ -88,6 +88,7 @@ extension World {
             simulated.caches.update(id) { position = $0.take(bytes) }
             simulated.machine?.node.finish(
                 .cacheImported(id, position: position), at: now, into: &outbox)
+        case .tagRows: break
         case .closeCache(let id): simulated.caches[id] = nil
         }
     }
@@ -121,7 +122,9 @@ extension World {
                 simulated.caches.update(step.request) { next = $0.next(after: step) }
             case .rowsNotKnown(let step):
                 simulated.caches.update(step.request) { _ = $0.next(after: step) }
-            case .cacheOpened, .cacheDropped, .cacheExported, .cacheImported: break
+            case .cacheOpened, .cacheDropped, .cacheExported, .cacheImported, .prefixRestored,
+                .blocksMissing:
+                break
             }
             if let next { compute(next, index: index) }
             simulated.machine?.node.finish(result, at: now, into: &outbox)

@@ -205,6 +205,9 @@ public struct ChainClient: ~Copyable {
         case .stageLeaving: receiveLeaving(try StageLeaving(from: &reader), from: peer, at: now)
         case .stageReceipt: try receiveReceipt(&reader, bytes, from: peer)
         case .rowsCached: receiveRowsCached(try SeatMessage(from: &reader, kind), from: peer)
+        case .prefixRestored:
+            receiveRestored(
+                try SeatMessage(from: &reader, kind), from: peer, at: now, into: &outgoing)
         case .hopReport: receiveReport(try HopReport(from: &reader, sender: peer))
         default: throw .invalid
         }
@@ -429,6 +432,8 @@ struct AssignedStage: Sendable {
     var hasCachedRows = false
     /// The number of the request's leading tokens that a stage says it took from its prefix cache.
     var cachedRowCount = 0
+    /// The number of positions whose cache tags a stage has been sent.
+    var taggedCount = 0
     /// The bytes that a first stage has granted for caching token embeddings, so that the entry
     /// sends each only once; nil if the stage has not announced support for packed activations.
     var tableByteCount: Int?
@@ -520,6 +525,9 @@ struct ClientRequest: Sendable {
     /// Whether a request must restart from its first token because the activations needed for a
     /// failover were evicted. The driver reruns all positions once the chain is connected.
     var isRewinding = false
+    /// Set while the stages restore a cached prefix.
+    var search: PrefixSearch?
+    var promptTagCount = 0
     var nextStepIndex = 0
     var nextPosition = 0
     /// The steps (forward passes) of a request that were sent and have no result yet, oldest first.
@@ -582,7 +590,7 @@ struct ClientRequest: Sendable {
 
     /// Whether the entry is waiting for a step's result, or for a request's chain to be set up or
     /// repaired.
-    var isWaiting: Bool { !inFlight.isEmpty || phase != .running }
+    var isWaiting: Bool { !inFlight.isEmpty || phase != .running || search != nil }
 
     var nextDeadline: Instant {
         var earliest = min(askAt, idleDeadline)

@@ -178,9 +178,11 @@ extension ChainClient {
             return
         }
         let resumeIndex = request.resumePoint(before: 0).index
-        guard request.supportsTentativeSteps || request.history.lastTentativeIndex < resumeIndex
+        guard request.search == nil,
+            request.supportsTentativeSteps || request.history.lastTentativeIndex < resumeIndex
         else {
-            // An older stage can't resend a step that a later one has overwritten.
+            // An older stage can't resend a step that a later one has overwritten, and a search for
+            // a prefix may have lost a question or an answer.
             requests[number] = request
             return rewind(number, at: now)
         }

@@ -197,6 +197,7 @@ extension ChainClient {
         guard var request = requests[number] else { return }
         counters.requestsRewound += 1
         request.isRewinding = true
+        request.search = nil
         request.inFlight = []
         request.arrived = OrderedTable()
         request.nextPosition = 0

@@ -44,8 +44,8 @@ struct HopSender: Sendable {
     mutating func beginTable(byteCount: Int?) { packer.beginTable(byteCount: byteCount) }
 
     /// Allows prefix cache hashes to be sent to the next stage instead of activations, starting at
-    /// position 0.
-    mutating func beginHashing(_ hashes: PrefixHashes) { self.hashes = hashes }
+    /// position 0. Nil forbids it.
+    mutating func beginHashing(_ hashes: PrefixHashes?) { self.hashes = hashes }
 
     /// Starts sending a request's activations midway, after a migration: another node sent those
     /// before this position and step.

@@ -121,7 +121,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
             guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
             switch kind {
             case .stageOpened, .stageRefused, .stageRelinked, .stageStatus, .stageLeaving,
-                .stageReceipt, .stepDone, .stepFailed, .hopReport, .rowsCached:
+                .stageReceipt, .stepDone, .stepFailed, .hopReport, .rowsCached, .prefixRestored:
                 try client.receive(kind, &reader, bytes, from: peer, at: now, into: &outgoing)
             case .replayTaken, .rowsWanted:
                 // These go to the sender of the activations, which is the client if the seat is 0.

@@ -19,6 +19,8 @@ public enum PipelineEvent: Sendable {
     /// A request's chain is connected again after a failover, but its KV caches are empty, so the
     /// entry must rerun all tokens from position 0.
     case rewound(RequestID)
+    /// All stages have restored so many positions, after which the request's first step starts.
+    case restored(RequestID, count: Int)
     /// A stage is about to leave a request. If the entry knows another node for its layers, it
     /// calls `migrate` to move the KV cache there.
     case leaving(RequestID, NodeID, LayerRange)

@@ -7,9 +7,9 @@ public enum PipelineSettings {
     /// unconfirmed, and the maximum size of each.
     static let replayWindowCount = 4
     static let replayByteCount = 1_024 * 1_024
-    /// The most bytes of activations that a request with image values has in flight, unless they
+    /// The most bytes of activations that a request with large steps has in flight, unless they
     /// are a single step. Together with a replay, they fit in a session's send queue.
-    public static let imageFlightByteCount = 8 * 1_024 * 1_024
+    public static let flightByteCount = 8 * 1_024 * 1_024
     /// The most halves of a request's large steps that wait for their other half.
     static let waitingHalfCount = 4
     /// A node that is alive but leaves the entry's offer to run a stage unanswered for this long

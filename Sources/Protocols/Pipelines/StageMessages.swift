@@ -115,8 +115,6 @@ public struct StageOffer: Hashable, Sendable {
     public var party: Party?
     /// Whether the entry runs on the stage's computer. The stage fills this in too.
     public var isEntryLocal = false
-    /// The ID under which one computer's clients share a prefix cache. Not on the wire.
-    public var cacheOwner: NodeID?
 
     /// The most tokens that a stage accepts in one step of the request.
     var stepRowLimit: Int {
@@ -374,11 +372,12 @@ struct SeatMessage: Hashable, Sendable {
     var request: RequestID
     /// The number of the stage that a pipeline control message concerns: the recipient
     /// (`closeStage`, `cancel`, `askStage`, `replayTaken`, `rowsWanted`) or the sender
-    /// (`stageRelinked`, `rowsCached`).
+    /// (`stageRelinked`, `rowsCached`, `prefixRestored`).
     var seat: Int
     /// The value in a pipeline control message: the new previous stage's number for
     /// `stageRelinked`, the token position reached for `replayTaken` and `cacheTaken`, the step
-    /// index for `rowsWanted`, the number of tokens for `rowsCached`, and 0 otherwise.
+    /// index for `rowsWanted`, the number of tokens for `rowsCached` and `prefixRestored`, and 0
+    /// otherwise.
     var number = 0
 
     func encode(_ kind: MessageKind) -> [UInt8] {
@@ -387,7 +386,7 @@ struct SeatMessage: Hashable, Sendable {
         request.write(into: &writer)
         writer.writeVarint(seat)
         switch kind {
-        case .stageRelinked, .replayTaken, .cacheTaken, .rowsWanted, .rowsCached:
+        case .stageRelinked, .replayTaken, .cacheTaken, .rowsWanted, .rowsCached, .prefixRestored:
             writer.writeVarint(number)
         default: break
         }
@@ -405,7 +404,8 @@ struct SeatMessage: Hashable, Sendable {
         seat = try reader.readCount(limit: Limits.seatNumber)
         switch kind {
         case .stageRelinked: number = try reader.readCount(limit: Limits.seatNumber)
-        case .replayTaken, .rowsCached: number = try reader.readCount(limit: Limits.positionCount)
+        case .replayTaken, .rowsCached, .prefixRestored:
+            number = try reader.readCount(limit: Limits.positionCount)
         case .cacheTaken: number = try reader.readCount(limit: Limits.cachePartPosition)
         case .rowsWanted: number = try reader.readCount(limit: Limits.stepIndex)
         default: break

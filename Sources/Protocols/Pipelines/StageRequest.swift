@@ -53,6 +53,10 @@ struct StageRequest: Sendable {
     var waitingReplays = OrderedTable<Int, Step>()
     /// Whether the stage has run a step that yields results, which marks the end of the prompt.
     var hasRunPrompt = false
+    /// The number of positions for which the entry has sent cache tags.
+    var taggedCount = 0
+    /// Whether the driver is filling the KV cache with a cached prefix.
+    var isRestoring = false
     var receipt: StageReceipt
     var transcript = Transcript()
     var unpacker: RowUnpacker

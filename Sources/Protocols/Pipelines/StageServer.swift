@@ -105,6 +105,8 @@ public struct StageServer: ~Copyable {
         case .rowsNotKnown(let step): rowsNotKnown(step, into: &outgoing)
         case .cacheExported(let id, let position, let end, let bytes):
             cacheExported(id, from: position, upTo: end, bytes: bytes, into: &outgoing)
+        case .prefixRestored(let id, let count): prefixRestored(id, count: count, into: &outgoing)
+        case .blocksMissing: break
         case .cacheImported(let id, let position):
             cacheImported(id, position: position, into: &outgoing)
         }
@@ -127,6 +129,7 @@ public struct StageServer: ~Copyable {
             receiveRows(try Step(from: &reader, kind), from: peer, at: now, into: &outgoing)
         case .relinkStage:
             receiveRelink(try StageRelink(from: &reader), from: peer, at: now, into: &outgoing)
+        case .tagRows: receiveTags(try RowTags(from: &reader), from: peer)
         case .beginMigration:
             let message = try BeginMigration(from: &reader)
             receiveBeginMigration(message, from: peer, into: &outgoing)
@@ -641,8 +644,8 @@ public struct StageServer: ~Copyable {
     }
 
     /// Ends a request on this stage, and sends the entry a signed statement of the activations
-    /// received and produced. A stage that got its KV cache by migration cannot vouch for it and
-    /// sends none.
+    /// received and produced. A stage that got its KV cache by migration or by tags cannot vouch
+    /// for it and sends none.
     private mutating func testify(
         _ message: SeatMessage, to peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -651,7 +654,7 @@ public struct StageServer: ~Copyable {
         if !disputedModels.contains(offer.model), disputedModels.count < Limits.modelsPerNode {
             disputedModels.append(offer.model)
         }
-        if offer.source == nil {
+        if offer.source == nil, request.taggedCount == 0 {
             let testimony = Attestation(
                 request: offer.request, model: offer.model, layers: offer.layers,
                 positionLimit: offer.positionLimit, precision: offer.precision,

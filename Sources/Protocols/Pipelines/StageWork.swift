@@ -13,6 +13,8 @@ public enum StageWork: Sendable {
     case exportCache(RequestID, from: Int, upTo: Int)
     /// Asks the driver to append keys and values that arrived by migration to a request's KV cache.
     case importCache(RequestID, from: Int, bytes: [UInt8])
+    /// Gives the driver a request's cache tags. It answers only if it is to restore a prefix.
+    case tagRows(RowTags)
     /// Asks the driver to free a request's KV cache on this stage.
     case closeCache(RequestID)
 }
@@ -39,11 +41,16 @@ public enum StageResult: Sendable {
     /// The driver has appended a migrated part to a request's KV cache. `position` is the new end
     /// of the cache, or nil if the bytes did not fit.
     case cacheImported(RequestID, position: Int?)
+    /// A request's KV cache now has so many positions from the prefix cache.
+    case prefixRestored(RequestID, count: Int)
+    /// Restoring a prefix waits for the node to fetch what it can of these blocks.
+    case blocksMissing(RequestID, MissingBlocks)
 
     public var request: RequestID {
         switch self {
         case .cacheOpened(let id, _, _, _), .cacheExported(let id, _, _, _),
-            .cacheImported(let id, _), .cacheDropped(let id):
+            .cacheImported(let id, _), .cacheDropped(let id), .prefixRestored(let id, _),
+            .blocksMissing(let id, _):
             id
         case .computed(let step, _, _), .rowsNotKnown(let step): step.request
         }

@@ -59,7 +59,7 @@ extension MessageKind {
     /// for inference steps, which are already limited per admitted request.
     fileprivate func workMicroseconds(byteCount: Int) -> Int? {
         switch self {
-        case .findNodes, .findAds, .askStates, .askManifest, .askChunkList, .askChunk,
+        case .findNodes, .findAds, .askStates, .askManifest, .askChunkList, .askChunk, .askBlock,
             .layersWanted, .openChannel, .circleHello, .circleMembers, .serveModel, .modelPins,
             .keepPiece:
             30
@@ -69,7 +69,8 @@ extension MessageKind {
             30 + byteCount / 2
         case .revocations, .policy: 100 + byteCount / 100
         case .claim, .voucher, .groupClaim, .askHelp: 100
-        case .askVouchers: 1_000
+        case .askVouchers, .eraseBlocks: 1_000
+        case .askBlocks: 30 + byteCount / 100
         case .policyVersion, .askPolicy, .askStatus, .keepModel: 30
         case .askWorker, .askInventory, .askCapacity, .capacity, .holdLayers, .ownerLayers: 300
         case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
@@ -87,7 +88,7 @@ extension MessageKind {
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
             .askBlob, .blobPart, .sharesBlobs, .blobProgress, .rowsCached, .helpGranted,
-            .helpDeclined:
+            .helpDeclined, .tagRows, .prefixRestored, .blocksHeld, .blockPart:
             nil
         }
     }

@@ -12,12 +12,14 @@ struct Residence: Sendable {
     let pieces: [PieceStatus]
     /// The ID of the node that runs on this computer, if there is one.
     let localNode: NodeID?
+    let cacheKey: Digest?
     private let audience: Audience
 
     /// Reads the state of a model's pieces and of the local node from disk.
     init(of model: ModelManifest, _ settings: ClientSettings) {
         pieces = settings.store.statuses(of: model)
         localNode = settings.findNode()?.id
+        cacheKey = settings.findCacheKey()
         let byteCount = model.layerPieces.reduce(0) { $0 + $1.byteCount }
         let canRunHere =
             settings.loop.node.runsOwnLayers && byteCount <= settings.loop.node.ownLayersByteCount

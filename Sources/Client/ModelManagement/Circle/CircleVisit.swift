@@ -128,5 +128,18 @@ public struct CircleVisit: ~Copyable {
         throw ModelManagementError.unconfirmed
     }
 
+    /// Erases the prefix caches of the running nodes, and returns their names.
+    public mutating func eraseCaches() throws -> (erased: [String], silent: [String]) {
+        let asked = session.loop.with { $0.eraseCaches(at: $1, into: &$2) }
+        let end = SystemClock.now() + timeout
+        var silent = asked
+        while !silent.isEmpty, SystemClock.now() < end {
+            for case .cachesErased(let node) in try turn() { silent.removeAll { $0 == node } }
+        }
+        return (
+            asked.filter { !silent.contains($0) }.map(names.label).sorted(), silent.map(names.label)
+        )
+    }
+
     public mutating func leave() throws { try session.leave() }
 }

@@ -12,7 +12,7 @@ struct ChatAnswer {
     private let start = SystemClock.now()
     private var showsWaiting = false
     private var bar = ProgressBar()
-    private var isEncoding = false
+    private var showsBar = false
 
     /// The text of a chat response so far, excluding the model's reasoning.
     var text: String { spoken.text }
@@ -20,7 +20,7 @@ struct ChatAnswer {
     /// How many milliseconds a chat waits for a response's first text before it shows a waiting
     /// indicator, or -1 for no timeout.
     var timeoutMilliseconds: Int32 {
-        Console.isScreen && spoken.last.isEmpty && !showsWaiting && !isEncoding ? 1_000 : -1
+        Console.isScreen && spoken.last.isEmpty && !showsWaiting && !showsBar ? 1_000 : -1
     }
 
     /// Shows a waiting indicator in the chat if a response has produced no text after one second.
@@ -57,7 +57,11 @@ struct ChatAnswer {
         case .encoding(let progress):
             if showsWaiting { hideWaiting() }
             bar.show(progress)
-            isEncoding = progress.share < 1
+            showsBar = progress.share < 1
+        case .reading(let progress):
+            if showsWaiting { hideWaiting() }
+            bar.show(progress)
+            showsBar = true
         case .prompt, .repaired: break
         }
     }

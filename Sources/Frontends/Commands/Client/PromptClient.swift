@@ -100,7 +100,11 @@ final class PromptClient {
                     service.interrupt(id)
                     continue
                 }
-                if case .encoding(let progress) = event { bar.show(progress) } else { bar.clear() }
+                switch event {
+                case .encoding(let progress): bar.show(progress)
+                case .reading(let progress): bar.show(progress)
+                default: bar.clear()
+                }
                 if case .failed(let error) = event { throw commandError(error) }
                 if case .held = event {
                     testHold?.wait()

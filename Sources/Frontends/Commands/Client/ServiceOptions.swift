@@ -62,6 +62,12 @@ enum ServiceOptions {
         if let swarm = settings.curatedSwarm { _ = try settings.catalog(of: swarm) }
         let session = try session(settings, as: identity, isAlone: isAlone)
         var answering = AnswerSettings(session)
+        // A batch would push the user's conversations out of the disk cache.
+        if !settings.flag("alone"), settings.command.name != "batch" {
+            let directory = try settings.dataDirectory()
+            answering.session.findCacheKey = { directory.cacheKey() }
+            answering.session.loop.diskCache = DiskCache(in: directory)
+        }
         if settings.curatedSwarm != nil {
             let hub = try HubFetcher(
                 into: settings.dataDirectory(), environment: CuratedNodeOptions.environment)

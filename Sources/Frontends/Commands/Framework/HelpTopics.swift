@@ -28,7 +28,7 @@ struct HelpTopic {
             name: "computer", summary: "this computer's limits, and finding faults",
             commands: [
                 "service set", "service unset", "service show", "node", "leave", "doctor", "health",
-                "presence", "counters", "devices", "key",
+                "presence", "counters", "devices", "key", "clear-cache",
             ]),
         HelpTopic(
             name: "operators", summary: "members, policies and billing of a fleet; curated swarms",

@@ -57,8 +57,8 @@ struct Checkup {
         if let running {
             mesh.isHeld = running.presence != Presence.idle.word && !servesFleet
             mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)
-            findings += groupFindings(running)
         }
+        findings += activity(running, here)
         if let fleet { findings.append(fleet.finding) }
         if fleet?.isShutOut != true { findings += Diagnosis.mesh(mesh) }
         if ServiceMembership.isLeftOut(by: settings), here.directory?.runningNode() == nil {
@@ -94,9 +94,15 @@ struct Checkup {
         )
     }
 
-    private static func groupFindings(_ report: PresenceReport) -> [Finding] {
-        report.signals.filter { $0.name == PresenceReport.groupSignal }
-            .map { Finding("this node", .good, $0.value) }
+    /// The node's tensor-parallel groups and disk cache. Without a node, commands keep a cache.
+    private static func activity(_ report: PresenceReport?, _ here: Surroundings) -> [Finding] {
+        let subject = PresenceReport.cacheSignal
+        let sentence =
+            report?.signals.first { $0.name == subject }?.value
+            ?? here.directory.flatMap { DiskCache(in: $0).sentence }
+        let groups = report?.signals.filter { $0.name == PresenceReport.groupSignal } ?? []
+        return groups.map { Finding("this node", .good, $0.value) }
+            + (sentence.map { [Finding(subject, .good, $0)] } ?? [])
     }
 
     private static func storeFaults(_ here: Surroundings, _ own: FleetSnapshot.Member?) -> [Finding]

@@ -56,7 +56,7 @@ extension NodeCommand {
             ),
             .init(
                 "keep", .value("SECONDS"),
-                "how long to keep a request's KV cache for the same client's next request",
+                "how long a request's KV cache stays in memory; if set, none is kept on disk",
                 standard: "600"),
             .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
             .jobs, .threads, .kernel, .tensorParallel,
@@ -112,6 +112,8 @@ extension NodeCommand {
         if let seconds = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum) {
             loop.cacheKeepTime = .seconds(seconds)
         }
+        let disk = DiskCache(in: directory)
+        if settings.isSet("keep") { disk.erase() } else { loop.diskCache = disk }
         var presence = try settings.presence()
         presence.watts = try settings.watts()
         presence.threadCount = loop.threadCount

@@ -45,7 +45,7 @@ final class AnswerPrinter {
         case .nodesNamed(let known): names = known
         case .chainOpened(let chain), .chainRepaired(let chain): show(chain: chain)
         case .waiting(_, let reason): Console.note("(\(reason))")
-        case .notice, .encoding, .modelOpened, .held, .finished, .failed: break
+        case .notice, .encoding, .reading, .modelOpened, .held, .finished, .failed: break
         }
     }
 

@@ -1,6 +1,7 @@
 import JSON
 import MeshSession
 import Primitives
+import Runtime
 import Store
 
 /// `bored status`: says on one screen whether the user's computers work, and what to do if not.
@@ -31,7 +32,7 @@ enum StatusCommand: Command {
             + (listing.computers.count > 1 ? ["other nodes"] : [])
         let warnings = [
             "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
-            CuratedNode.subject,
+            CuratedNode.subject, PresenceReport.cacheSignal,
         ]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)

@@ -1,3 +1,4 @@
+import Chats
 import Glibc
 import Platform
 import Primitives
@@ -18,6 +19,12 @@ public struct ProgressBar {
         if let shownAt, now.since(shownAt) < .milliseconds(100), share < 1 { return }
         shownAt = now
         Self.write("\r" + Self.line(share, words, width: Self.width) + "\u{1B}[K")
+    }
+
+    mutating func show(_ progress: PromptProgress) {
+        guard Self.isPossible else { return }
+        Console.flush()
+        show(progress.share, progress.text)
     }
 
     /// Erases the progress bar from the terminal if it is shown.

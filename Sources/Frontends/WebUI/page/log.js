@@ -140,7 +140,7 @@ function loadProgress(model) {
 
 function progress({ phase, obstacle: error, answer, caughtUp, wroteAt, encoded, status }) {
   if (phase === "waiting") return obstacle(answer.model, error);
-  if (status?.at > Math.max(wroteAt, Date.now() - 6000)) return status.text.replace(/^copying/, "Copying");
+  if (status?.at > Math.max(wroteAt, Date.now() - 6000)) return status.text.replace(/^copying/, "Copying").replace(/^reading/, "Reading");
   if (phase === "asking") return Date.now() - answer.asked > 1500 ? obstacle(answer.model) : "";
   if (phase === "encoding") return `Encoding images: ${Math.floor(100 * encoded)}%`;
   if (phase === "reading") return Date.now() - answer.asked > 1500 ? "Processing prompt…" : "";

@@ -6,6 +6,8 @@ public enum AnswerUpdate<Failure: Error>: Sendable {
     case encoding(ImageProgress)
     /// The chain of nodes for a response is ready, and prefill has started.
     case began(answer: Int, AnswerBeginning)
+    /// A long prompt is being processed.
+    case reading(PromptProgress)
     /// The logprobs of the prompt's tokens, if the request asked for them. The first token has no
     /// probability.
     case prompt(answer: Int, [TokenReport])
@@ -25,6 +27,7 @@ public enum AnswerUpdate<Failure: Error>: Sendable {
     public func mapFailure<Other>(_ convert: (Failure) -> Other) -> AnswerUpdate<Other> {
         switch self {
         case .encoding(let progress): .encoding(progress)
+        case .reading(let progress): .reading(progress)
         case .began(let answer, let beginning): .began(answer: answer, beginning)
         case .prompt(let answer, let tokens): .prompt(answer: answer, tokens)
         case .text(let answer, let text, let tokens): .text(answer: answer, text, tokens)

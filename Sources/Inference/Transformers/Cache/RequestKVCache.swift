@@ -218,10 +218,11 @@ public final class RequestKVCache {
     ///   - digests: for each upcoming token, the hash of the input up to and including it.
     ///   - silentCount: how many of the leading tokens need no output activations.
     ///   - rowByteCount: the size of one token's output activations.
+    ///   - needsStates: whether to skip pages that lead to no snapshot of the recurrent state.
     /// - Returns: the number of tokens reused and the outputs of those that need one, or nil on a
     ///   cache miss.
     public func share(
-        _ digests: ArraySlice<Digest>, silentCount: Int, rowByteCount: Int
+        _ digests: ArraySlice<Digest>, silentCount: Int, rowByteCount: Int, needsStates: Bool = true
     ) -> (rowCount: Int, output: ArraySlice<UInt8>)? {
         guard let pool else { return nil }
         let (index, first) = positionCount.quotientAndRemainder(dividingBy: pagePositionCount)
@@ -234,7 +235,7 @@ public final class RequestKVCache {
                 states.map {
                     pool.leadsToStates(digest, at: positionCount + rowCount, from: $0.positionCount)
                 } ?? true
-            guard isUseful, let key = pool.pageKey(of: digest),
+            guard isUseful || !needsStates, let key = pool.pageKey(of: digest),
                 let output = pool.output(of: key, rows: wanted, rowByteCount: rowByteCount)
             else { continue }
             usePage(key, at: index)

@@ -74,7 +74,7 @@ public struct Generation: Sendable {
     /// The number of sequence positions that have been handed out for a forward pass.
     private var issuedCount = 0
     /// The number of sequence positions whose forward pass has completed.
-    private var acceptedCount = 0
+    public private(set) var acceptedCount = 0
     private var speculation = Speculation()
     /// When each step in flight was handed out, oldest first.
     private var issueTimes: [Instant] = []
@@ -83,6 +83,8 @@ public struct Generation: Sendable {
     /// The maximum number of prompt tokens in each upcoming step. Affects speed but never the
     /// output.
     public var stepRowLimit = Int.max
+    /// The size of the steps of a prompt but its last, if it is not left to the settings.
+    public var largeStepRowCount: Int?
     /// The number of tokens drafted, and how many of them were accepted.
     public var draftedCount: Int { speculation.draftedCount }
     public var heldDraftCount: Int { speculation.acceptedCount }
@@ -166,6 +168,10 @@ public struct Generation: Sendable {
     private mutating func dueRows(at now: Instant) -> Rows? {
         let start = issuedCount
         var count = settings.rowCount(left: ids.count - start, limit: stepRowLimit)
+        if let largeStepRowCount {
+            count = max(
+                count, min(largeStepRowCount, ids.count - start - Limits.promptLastStepRowCount))
+        }
         let foretellsPrompt =
             settings.keepsPromptLikelihoods && start < promptCount - 1
             && promptLikelihoods.count < promptCount - 1
@@ -335,6 +341,12 @@ public struct Generation: Sendable {
 
     /// Ends the response early because no KV cache memory is available for more tokens.
     public mutating func cut() { finishReason = .length }
+
+    /// Starts the forward passes after a prefix that is in the KV caches already.
+    public mutating func skip(_ count: Int) {
+        precondition(issuedCount == 0 && count < ids.count)
+        (issuedCount, acceptedCount) = (count, count)
+    }
 
     /// Restarts a response's forward passes from position 0 but keeps its tokens, so that new KV
     /// caches are filled and the response continues unchanged.

@@ -19,6 +19,7 @@ struct CapacityRounds: Sendable {
         var capacities = OrderedTable<NodeID, Capacity>()
         var isOpen = true
         var isForWaiting: Bool
+        var hasRecruited = false
         var verdict = Verdict.arranged
     }
 
@@ -61,6 +62,15 @@ struct CapacityRounds: Sendable {
     func isRipe(_ model: Digest, at now: Instant) -> Bool {
         guard let round = rounds[model], round.isOpen else { return false }
         return round.awaited.isEmpty || round.isForWaiting && round.askedAt + Self.answerTime <= now
+    }
+
+    /// Whether to recruit readers for a prompt now, which is once a round, when it has its answers.
+    mutating func takeRecruitingTurn(_ model: Digest, at now: Instant) -> Bool {
+        guard let round = rounds[model], !round.hasRecruited,
+            round.awaited.isEmpty || round.askedAt + Self.answerTime <= now
+        else { return false }
+        rounds.update(model) { $0.hasRecruited = true }
+        return true
     }
 
     mutating func conclude(_ model: Digest, _ verdict: Verdict) {

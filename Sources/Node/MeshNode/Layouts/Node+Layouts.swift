@@ -117,7 +117,7 @@ extension Node {
         return nodes.isEmpty ? nil : nodes
     }
 
-    private mutating func ask(
+    mutating func ask(
         _ nodes: [NodeID], about model: Digest, isWaiting: Bool, at now: Instant
     ) {
         capacities.begin(model, asking: nodes, isWaiting: isWaiting, at: now)
@@ -195,7 +195,8 @@ extension Node {
                 }
                 continue
             }
-            let isNews = share != old && !(layout.isCurrent && old.isEmpty)
+            // Layers beyond the current layout stay, since they help to read long prompts.
+            let isNews = share != old && !layout.isCurrent
             guard isNews || purpose == .now && !share.isEmpty else { continue }
             circle.send(
                 .layers(.holdLayers(share, of: model, purpose)), to: computer.id, into: &outgoing)

@@ -105,20 +105,6 @@ extension Node {
         tellOwners()
     }
 
-    /// Lets the clients of one computer share a prefix cache: this one's, or any of a household's.
-    /// A customer's number means something only to its own gateway.
-    func sharingOwnersCache(_ work: StageWork) -> StageWork {
-        guard case .openCache(var offer) = work, !isTransient, offer.customer == .owner else {
-            return work
-        }
-        if settings.circle.isHome, !isManaged {
-            offer.cacheOwner = member(of: offer.request.entry)
-        } else if owner.clients.contains(offer.request.entry) {
-            offer.cacheOwner = id
-        }
-        return .openCache(offer)
-    }
-
     // MARK: giving layers back
 
     /// The driver holds one range of a model, so the owner's ends when placement loads another.

@@ -1,0 +1,54 @@
+package import MeshNode
+package import Pipelines
+package import Primitives
+
+/// Decides when a response changes its chain: to one that reads a long prompt faster, and back if
+/// that one generates slower. A move is a new request that restores the old one's KV cache, and is
+/// undone if it restores too little.
+package struct ChainMoves: Sendable {
+
+    private static let lookInterval = Interval.milliseconds(250)
+    private static let moveLimit = 4
+
+    /// Whether the stages keep a request's KV cache when it ends.
+    private let isKept: Bool
+    private var nextLook = Instant.origin
+    package private(set) var count = 0
+    private var fallback: (chain: [StageAssignment], leastCount: Int)?
+    private var generatingChain: [StageAssignment]?
+
+    package init(isKept: Bool) { self.isKept = isKept }
+
+    /// Whether to look for a better chain now.
+    package mutating func takeLook(readCount: Int, leftCount: Int, at now: Instant) -> Bool {
+        guard leftCount >= ReadingChain.leastTokenCount, nextLook <= now, count < Self.moveLimit,
+            isKept || readCount <= leftCount / 4
+        else { return false }
+        nextLook = now + Self.lookInterval
+        return true
+    }
+
+    package mutating func move(
+        from chain: [StageAssignment], to next: ReadingChain, readCount: Int, leftCount: Int
+    ) {
+        count += 1
+        fallback = (chain, readCount - leftCount / 4)
+        if next.generatesSlower, isKept { generatingChain = generatingChain ?? chain }
+    }
+
+    /// The chain to move to once the response has begun, if any.
+    package mutating func takeReturn(from chain: [StageAssignment], readCount: Int)
+        -> [StageAssignment]?
+    {
+        guard let next = generatingChain.take() else { return nil }
+        fallback = (chain, readCount - 2 * Limits.blockPositionCount)
+        return next
+    }
+
+    /// The chain to go back to for good, if the last move has lost too much.
+    package mutating func takeFallback(restoredCount: Int) -> [StageAssignment]? {
+        guard let (chain, least) = fallback.take(), restoredCount < least else { return nil }
+        (count, generatingChain) = (Self.moveLimit, nil)
+        return chain
+    }
+}

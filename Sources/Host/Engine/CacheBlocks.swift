@@ -1,0 +1,165 @@
+import Identity
+import Pipelines
+import Platform
+import Primitives
+import Store
+import Transformers
+
+/// One request's files in the disk cache: for each block of positions, one for each layer.
+///
+/// A file's key and name follow from the cache tags up to its end, which are never stored. See
+/// "Cache blocks" in Protocol.md.
+struct CacheBlocks {
+    private enum Kind: Int { case keyValues, state }
+
+    private struct BlockFile {
+        let key: Digest
+        var name: Digest { Digest.of(key.bytes, for: .prefix) }
+    }
+
+    private static let size = Limits.blockPositionCount
+    /// The positions between the recurrent states that are saved within a prompt.
+    private static let stateInterval = 2_048
+    /// Chat templates may rewrite so many of a prompt's last tokens in the next turn.
+    private static let promptEndCount = 32
+
+    private let disk: DiskCache
+    private let parts: [RequestKVCache.Part]
+    private let stateParts: [RequestKVCache.StatePart]
+    private let usedAt: Int
+    /// The origin, and then the secret of each whole block.
+    private var secrets: [Digest]
+    private var lastTags = ByteWriter()
+    private var savedCount = 0
+    private var isRefused = false
+    /// Where the recurrent state is saved, in ascending order.
+    private(set) var statePositions: [Int] = []
+
+    init(of cache: RequestKVCache, shape: ModelShape, origin: Digest, on disk: DiskCache) {
+        (parts, stateParts) = (cache.parts(of: shape), cache.stateParts(of: shape))
+        (self.disk, usedAt, secrets) = (disk, disk.calendar(), [origin])
+    }
+
+    mutating func add(_ message: RowTags) {
+        for (position, tag) in zip(message.position..., message.tags) {
+            lastTags.write(tag)
+            guard (position + 1) % Self.size == 0, let last = secrets.last else { continue }
+            secrets.append(Digest.of(last.bytes + lastTags.bytes, for: .prefix))
+            lastTags = ByteWriter()
+        }
+        let end = (message.tags.count - Self.promptEndCount) / Self.size * Self.size
+        guard message.position == 0, !stateParts.isEmpty, end > 0 else { return }
+        statePositions = stride(from: Self.stateInterval, to: end, by: Self.stateInterval) + [end]
+    }
+
+    private func file(_ kind: Kind, layer: Int, block: Int) -> BlockFile {
+        BlockFile(key: Digest.of(secrets[block + 1], 2 * layer + kind.rawValue, for: .prefix))
+    }
+
+    // MARK: saving
+
+    /// Saves the blocks that have become complete, and marks those on disk as used.
+    mutating func save(_ cache: RequestKVCache) {
+        while !isRefused, savedCount < min(cache.positionCount / Self.size, secrets.count - 1) {
+            let (block, start) = (savedCount, savedCount * Self.size)
+            isRefused = !parts.allSatisfy { part in
+                keep(file(.keyValues, layer: part.layer, block: block), block) {
+                    cache.bytes(of: part, at: start..<start + Self.size)
+                }
+            }
+            savedCount += 1
+        }
+    }
+
+    /// Saves the recurrent state if a batch has just ended at one of `statePositions`.
+    mutating func saveStates(_ cache: RequestKVCache) {
+        guard !isRefused, statePositions.contains(cache.positionCount) else { return }
+        let block = cache.positionCount / Self.size - 1
+        isRefused = !stateParts.allSatisfy { part in
+            keep(file(.state, layer: part.layer, block: block), block) { cache.bytes(of: part) }
+        }
+    }
+
+    private func keep(_ file: BlockFile, _ block: Int, _ bytes: () -> [UInt8]) -> Bool {
+        if disk.touch(file.name, at: usedAt, block: block) { return true }
+        let nonce = SystemEntropy.bytes(RandomNonceSealing.nonceByteCount)
+        let sealed = RandomNonceSealing.seal(
+            bytes(), authenticating: [], key: SealingKey(file.key.bytes), nonce: nonce)
+        return disk.write(nonce + sealed, as: file.name)
+            && disk.touch(file.name, at: usedAt, block: block)
+    }
+
+    // MARK: restoring
+
+    /// The files that neither a KV cache nor the disk has, for the blocks that start below a limit.
+    func missing(from cache: RequestKVCache, below limit: Int) -> [MissingBlocks.Block] {
+        let first = (cache.positionCount - cache.lateRowCount) / Self.size
+        let most = Limits.blockNameCount / max(1, parts.count + stateParts.count)
+        let blocks = (0..<secrets.count - 1).dropFirst(first).prefix(most)
+        return blocks.prefix {
+            max($0 * Self.size, cache.positionCount - cache.lateRowCount) < limit
+        }.map { block in
+            func absent(_ kind: Kind, _ layers: [Int]) -> [Digest] {
+                layers.map { file(kind, layer: $0, block: block).name }.filter {
+                    !disk.contains($0)
+                }
+            }
+            let isInMemory = (block + 1) * Self.size <= cache.positionCount
+            return MissingBlocks.Block(
+                keyValues: isInMemory ? [] : absent(.keyValues, parts.map(\.layer)),
+                states: absent(.state, stateParts.map(\.layer)))
+        }
+    }
+
+    /// Appends the next block's keys and values to a KV cache. Returns false if there are no more.
+    func restoreNext(into cache: RequestKVCache, below limit: Int) -> Bool {
+        let (block, skipped) = cache.positionCount.quotientAndRemainder(dividingBy: Self.size)
+        let rowCount = min(Self.size - skipped, limit - cache.positionCount)
+        guard rowCount > 0, block < secrets.count - 1,
+            parts.allSatisfy({ disk.contains(file(.keyValues, layer: $0.layer, block: block).name) }
+            )
+        else { return false }
+        return cache.append(rowCount: rowCount, parts: parts) { part in
+            read(part, of: block)?.dropFirst(skipped * part.positionByteCount)
+        }
+    }
+
+    /// Brings the recurrent state as close to the end of the keys and values as the disk allows.
+    func restoreStates(of cache: RequestKVCache) {
+        let first = (cache.positionCount - cache.lateRowCount) / Self.size
+        for block in (first..<cache.positionCount / Self.size).reversed() {
+            let names = stateParts.map { file(.state, layer: $0.layer, block: block).name }
+            guard names.allSatisfy({ disk.touch($0, at: usedAt, block: block) }) else { continue }
+            let isRestored = cache.restoreStates(at: (block + 1) * Self.size, parts: stateParts) {
+                read(file(.state, layer: $0.layer, block: block), byteCount: $0.byteCount, block)
+            }
+            if isRestored { return }
+        }
+    }
+
+    private func read(_ part: RequestKVCache.Part, of block: Int) -> [UInt8]? {
+        read(
+            file(.keyValues, layer: part.layer, block: block),
+            byteCount: Self.size * part.positionByteCount, block)
+    }
+
+    private func read(_ file: BlockFile, byteCount: Int, _ block: Int) -> [UInt8]? {
+        let nonceCount = RandomNonceSealing.nonceByteCount
+        let size = nonceCount + byteCount + Sealing.tagByteCount
+        guard let bytes = disk.read(file.name, count: size) else { return nil }
+        let plain = RandomNonceSealing.open(
+            Array(bytes.dropFirst(nonceCount)), authenticating: [],
+            key: SealingKey(file.key.bytes), nonce: Array(bytes.prefix(nonceCount)))
+        if plain?.count == byteCount { return plain }
+        // A power cut damages many files, and all from here on are about to be computed anyway.
+        for later in block..<secrets.count - 1 {
+            for part in parts {
+                disk.remove(self.file(.keyValues, layer: part.layer, block: later).name)
+            }
+            for part in stateParts {
+                disk.remove(self.file(.state, layer: part.layer, block: later).name)
+            }
+        }
+        return nil
+    }
+}

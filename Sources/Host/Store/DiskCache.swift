@@ -1,0 +1,198 @@
+import Glibc
+import Platform
+public import Primitives
+import Synchronization
+
+/// The directory in which stages keep encrypted blocks of KV caches, within limits.
+///
+/// Any file may be lost or damaged, so nothing is synced and no error is reported. All state is on
+/// disk, because a node and its owner's commands may use the directory together.
+public final class DiskCache: Sendable {
+    /// What the cache may take of a disk.
+    public struct Allowance: Sendable {
+        public var byteCount: Int
+        public var dailyByteCount: Int
+        /// The free space that the cache leaves, and gives back.
+        public var spareByteCount: Int
+
+        public init(diskByteCount: Int) {
+            byteCount = min(diskByteCount / 10, 32 << 30)
+            dailyByteCount = byteCount
+            spareByteCount = min(max(diskByteCount / 10, 1 << 30), 16 << 30)
+        }
+    }
+
+    /// The contents of the file `usage`.
+    public struct Usage: Hashable, Sendable {
+        var day = 0
+        public var writtenByteCount = 0
+        public var byteCount = 0
+    }
+
+    /// Small files count as this much, which limits their number.
+    private static let leastFileByteCount = 128 << 10
+    private static let keepSeconds = 30 * 86_400
+
+    public let path: String
+    public let allowance: Allowance
+    /// The time in seconds since 1970.
+    public let calendar: @Sendable () -> Int
+    private let lock = Mutex(())
+
+    public init(
+        in directory: DataDirectory, allowance: Allowance? = nil,
+        calendar: (@Sendable () -> Int)? = nil
+    ) {
+        let whole = Files.diskRoom(at: directory.path)?.whole ?? 0
+        path = directory.file("kv-cache")
+        self.calendar = calendar ?? { time(nil) }
+        self.allowance = allowance ?? Allowance(diskByteCount: Int(clamping: whole))
+    }
+
+    private func path(of name: Digest) -> String { "\(path)/\(name)" }
+
+    // MARK: files
+
+    public func contains(_ name: Digest) -> Bool { Files.byteCount(path(of: name)) != nil }
+
+    /// Up to `count` bytes of a file, or nil if it can't be read.
+    public func read(_ name: Digest, at offset: Int = 0, count: Int) -> [UInt8]? {
+        try? File(path(of: name), O_RDONLY).read(at: offset, count: count)
+    }
+
+    public func remove(_ name: Digest) { try? Files.remove(path(of: name)) }
+
+    /// Marks a file as used, and returns whether it exists. Of files with the same time, those of
+    /// later blocks are evicted first, because a block is useless without those before it.
+    @discardableResult
+    public func touch(_ name: Digest, at seconds: Int, block: Int) -> Bool {
+        let time = timespec(tv_sec: seconds, tv_nsec: 999_999_000 - 1_000 * block)
+        // The C string and the array outlive the call.
+        return unsafe utimensat(AT_FDCWD, path(of: name), [time, time], 0) == 0
+    }
+
+    /// Adds a file, and evicts others if needed. Returns false if a limit or the disk forbids it.
+    @discardableResult
+    public func write(_ bytes: [UInt8], as name: Digest) -> Bool {
+        lock.withLock { _ in
+            let size = max(bytes.count, Self.leastFileByteCount)
+            var usage = tidied(adding: size)
+            guard usage.writtenByteCount + bytes.count <= allowance.dailyByteCount,
+                excess(usage, adding: size) <= 0
+            else { return false }
+            usage.writtenByteCount += bytes.count
+            usage.byteCount += size
+            do {
+                try prepare()
+                try save(usage)
+                try Files.write(
+                    bytes, to: path(of: name), mode: 0o600, isDurable: false, isShared: true)
+            } catch { return false }
+            return true
+        }
+    }
+
+    // MARK: limits
+
+    public var usage: Usage {
+        let numbers = (Files.text(path + "/usage") ?? "").split(separator: " ").compactMap {
+            Int($0).flatMap { (0..<1 << 50).contains($0) ? $0 : nil }
+        }
+        guard numbers.count == 3 else { return Usage() }
+        return Usage(day: numbers[0], writtenByteCount: numbers[1], byteCount: numbers[2])
+    }
+
+    /// The cache's size for people, and what keeps it from growing. Nil if there is nothing to say.
+    public var sentence: String? {
+        let usage = usage
+        guard usage.byteCount > 0 else {
+            guard excess(usage, adding: 0) > 0 else { return nil }
+            return "Only in memory, because less than "
+                + "\(sizeText(allowance.spareByteCount)) of the disk is free."
+        }
+        let isSpent = usage.writtenByteCount >= allowance.dailyByteCount / 100 * 99
+        return "\(sizeText(usage.byteCount)) of at most \(sizeText(allowance.byteCount)) "
+            + "on this computer's disk. "
+            + (isSpent ? "It has used up today's writes. " : "")
+            + "To erase it, run bored clear-cache."
+    }
+
+    /// Deletes expired files, and gives space back if the disk has filled up.
+    public func tidy() { lock.withLock { _ in _ = tidied(adding: 0) } }
+
+    /// Deletes all blocks, and returns whether that worked.
+    @discardableResult
+    public func erase() -> Bool {
+        lock.withLock { _ in
+            var usage = usage
+            usage.byteCount = evict(toFit: 0)
+            try? save(usage)
+            return usage.byteCount == 0
+        }
+    }
+
+    private func excess(_ usage: Usage, adding size: Int) -> Int {
+        let free = Int(clamping: Files.diskRoom(at: Files.parent(of: path))?.free ?? 0)
+        return size + max(usage.byteCount - allowance.byteCount, allowance.spareByteCount - free)
+    }
+
+    private func tidied(adding size: Int) -> Usage {
+        var usage = usage
+        let (day, excess) = (calendar() / 86_400, excess(usage, adding: size))
+        guard usage.day != day || excess > 0 && usage.byteCount > 0 else { return usage }
+        if usage.day != day { (usage.day, usage.writtenByteCount) = (day, 0) }
+        // A tenth more goes, so that the directory is seldom listed.
+        usage.byteCount = evict(
+            toFit: excess > 0 ? (usage.byteCount - excess) / 10 * 9 : allowance.byteCount)
+        try? save(usage)
+        return usage
+    }
+
+    /// Keeps the most recently used files up to a size, and returns what is left.
+    private func evict(toFit limit: Int) -> Int {
+        let files = Files.list(path).filter { $0.utf8.count >= 64 }.compactMap { name in
+            Files.stamp("\(path)/\(name)").map { (name: name, stamp: $0) }
+        }.sorted {
+            ($0.stamp.seconds, $0.stamp.nanoseconds) > ($1.stamp.seconds, $1.stamp.nanoseconds)
+        }
+        var (sum, left) = (0, 0)
+        for (name, stamp) in files {
+            let size = max(stamp.byteCount, Self.leastFileByteCount)
+            sum += size
+            let isKept = sum <= limit && calendar() - Self.keepSeconds < stamp.seconds
+            if isKept || (try? Files.remove("\(path)/\(name)")) == nil { left += size }
+        }
+        return left
+    }
+
+    /// Overwrites the file in place, since replacing it would make some file systems flush it.
+    private func save(_ usage: Usage) throws(SystemError) {
+        let text = "\(usage.day) \(usage.writtenByteCount) \(usage.byteCount)"
+        let line = Array(text.utf8) + repeatElement(0x20, count: 64 - text.utf8.count)
+        try File(path + "/usage", O_WRONLY | O_CREAT, mode: 0o600).write(line, at: 0)
+    }
+
+    private func prepare() throws(SystemError) {
+        guard !Files.isDirectory(path) else { return }
+        try Files.makeDirectory(path, mode: 0o700)
+        // Backup programs skip a directory with this tag.
+        let tag = "Signature: 8a477f597d28d172789f06886806bc55\n"
+        try Files.write(Array(tag.utf8), to: path + "/CACHEDIR.TAG", isDurable: false)
+    }
+}
+
+extension DataDirectory {
+    /// The secret from which this user's cache tags are made; nil if it can't be saved. Without it,
+    /// no computer can find or decrypt the user's blocks.
+    public func cacheKey() -> Digest? {
+        let path = file("cache-key")
+        if let size = Files.byteCount(path), size != 32 { try? Files.remove(path) }
+        if Files.byteCount(path) == nil {
+            _ = try? Files.create(SystemEntropy.bytes(32), at: path, mode: 0o600)
+        }
+        guard let bytes = try? Files.read(path, limit: 32), bytes.count == 32 else { return nil }
+        return Digest(Bytes32(bytes))
+    }
+
+    public func removeCacheKey() throws { try Files.remove(file("cache-key")) }
+}

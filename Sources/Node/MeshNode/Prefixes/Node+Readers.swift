@@ -1,0 +1,143 @@
+internal import Circle
+internal import Gossip
+internal import Identity
+public import Pipelines
+internal import Placement
+public import Primitives
+internal import Sessions
+internal import Trust
+internal import Wire
+
+/// A chain that reads the rest of a prompt faster than a request's own.
+public struct ReadingChain: Hashable, Sendable {
+    /// Fewer tokens are not worth loading layers for.
+    public static let leastTokenCount = 1_024
+
+    public var stages: [StageAssignment]
+    /// Whether the response is then worth moving back.
+    public var generatesSlower: Bool
+
+    public init(_ stages: [StageAssignment], generatesSlower: Bool) {
+        (self.stages, self.generatesSlower) = (stages, generatesSlower)
+    }
+}
+
+/// Lets a household's idle computers share a long prompt.
+extension Node {
+    private typealias Reader = PromptPipeline.Reader
+
+    /// The least gain in speed for which a request changes its chain.
+    private static let worthwhileGain = 1.15
+
+    /// Looks for a better chain for a long prompt among the loaded layers, and has idle computers
+    /// load a share, so that a later call finds more.
+    public mutating func readingChain(for id: RequestID, at now: Instant, into outbox: inout Outbox)
+        -> ReadingChain?
+    {
+        defer { settle(at: now, into: &outbox) }
+        guard surveyReaders(for: id, at: now), let request = router[id] else { return nil }
+        let chain = pipelines.client.chain(of: id).map {
+            ChainStage(id: $0.node, layers: $0.layers)
+        }
+        let (holders, spares) = readers(for: request, on: chain, at: now)
+        guard chain.allSatisfy({ stage in holders.contains { $0.id == stage.id } }),
+            let pipeline = PromptPipeline(layerCount: request.layerCount, readers: holders)
+        else { return nil }
+        // The last stage has the least to do, so it stays with the computer that has the model.
+        if !spares.isEmpty,
+            let best = PromptPipeline(layerCount: request.layerCount, readers: spares + holders),
+            best.gain(over: pipeline.stages) >= Self.worthwhileGain
+        {
+            recruit(
+                best.stages.filter { stage in spares.contains { $0.id == stage.id } },
+                for: request.model, at: now)
+        }
+        let stages = pipeline.stages.compactMap { stage in
+            (stage.id == self.id ? record : knownRecord(of: stage.id)).map {
+                StageAssignment(record: $0, layers: stage.layers)
+            }
+        }
+        guard pipeline.gain(over: chain) >= Self.worthwhileGain,
+            stages.count == pipeline.stages.count
+        else { return nil }
+        func tokenTime(_ chain: [ChainStage]) -> Double {
+            let hops = chain.compactMap { sessions.minimumRoundTrip(to: $0.id)?.seconds }
+            return (pipeline.times(of: chain) + hops).reduce(0, +)
+        }
+        return ReadingChain(
+            stages,
+            generatesSlower: tokenTime(pipeline.stages) >= tokenTime(chain) * Self.worthwhileGain)
+    }
+
+    /// Keeps the computers' speeds and free memory fresh. Returns false if a request has to stay on
+    /// its chain. Concurrent ones do, since they keep the computers busy anyway.
+    @discardableResult
+    mutating func surveyReaders(for id: RequestID, at now: Instant) -> Bool {
+        guard let request = router[id],
+            request.load.promptTokenCount >= ReadingChain.leastTokenCount,
+            !request.needsStages, !request.isLocal, request.allowedPeers == nil,
+            router.ids.count == 1,
+            hasLayouts(request.model), settings.trust.privateLayerCount == 0,
+            let nodes = layoutNodes(for: request.model, at: now)
+        else { return false }
+        if capacities.isDue(request.model, isWaiting: false, at: now) {
+            ask(nodes, about: request.model, isWaiting: false, at: now)
+            capacities.conclude(request.model, .arranged)
+        }
+        return true
+    }
+
+    /// The computers that have layers loaded, and those that could load some into unused memory.
+    private func readers(for request: RoutedRequest, on chain: [ChainStage], at now: Instant) -> (
+        holders: [Reader], spares: [Reader]
+    ) {
+        guard let manifest = manifest(request.model)?.manifest else { return ([], []) }
+        let needs = settings.needs(of: manifest, positionCount: 0)
+        let size = needs.reduce(1) { max($0, $1.byteCount) }
+        let weightCount = needs.reduce(1) { $0 + Double($1.weightCount) } / Double(needs.count)
+        let candidates = planner(for: request, at: now).candidates()
+        var (holders, spares) = ([Reader](), [Reader]())
+        for computer in layoutComputers(
+            for: request.model, localNode: request.load.localNode, at: now)
+        {
+            // A client that runs layers itself has the cores of its computer's node.
+            let node = computer.isLocal && chain.contains { $0.id == id } ? id : computer.id
+            guard chain.contains(where: { $0.id == node }) || isFreeToRead(node, at: now) else {
+                continue
+            }
+            let capacity = computer.capacity
+            let time = weightCount / Double(max(1, capacity.weightsPerSecond))
+            if let held = candidates.first(where: { $0.id == node })?.holding.layers {
+                holders.append(Reader(node, layers: held, layerTime: time))
+                continue
+            }
+            let layers = computer.held.isEmpty ? request.layers : computer.held
+            let room = min(
+                capacity.freeByteCount,
+                layers.range.allSatisfy(capacity.stores) ? .max : capacity.diskByteCount / 2)
+            let limit = min(capacity.layerLimit, Int(clamping: room / size))
+            spares.append(Reader(node, layers: layers, layerLimit: limit, layerTime: time))
+        }
+        return (holders, spares)
+    }
+
+    private func isFreeToRead(_ node: NodeID, at now: Instant) -> Bool {
+        guard let signed = gossip.known[node]?.signed else { return false }
+        let isNear =
+            relation(to: node).isNearby
+            || sessions.minimumRoundTrip(to: node) ?? .zero < .wideAreaRoundTrip
+        // A state may still count the request before this one.
+        return !isAway(node, at: now) && signed.state.activeRequestCount <= 1 && isNear
+            && signed.record.capabilities.contains(.restoresPrefixes)
+    }
+
+    private mutating func recruit(_ stages: [ChainStage], for model: Digest, at now: Instant) {
+        for stage in stages { gossip.askOwnState(of: stage.id, into: &outgoing) }
+        guard capacities.takeRecruitingTurn(model, at: now) else { return }
+        askToOffer(model, at: now)
+        for stage in stages {
+            circle.send(
+                .layers(.holdLayers(stage.layers, of: model, .now)), to: stage.id, into: &outgoing)
+        }
+    }
+}

@@ -1,0 +1,158 @@
+import Engine
+import Identity
+import Pipelines
+import Platform
+import Primitives
+import Store
+import Tensors
+import TestHost
+import TestModels
+import TestVectors
+import Testing
+import Transformers
+import Wire
+
+@Suite struct `a prefix that is restored by its cache tags` {
+    private typealias Families = `a model split over three stages`
+    private typealias Model = (model: LocalModel, pieces: [WeightBytes])
+
+    private let folder = Scratch()
+    private let disk: DiskCache
+    private let prompt = (0..<170).map { 3 + $0 * $0 % 211 }
+
+    init() throws {
+        var allowance = DiskCache.Allowance(diskByteCount: 1 << 40)
+        allowance.spareByteCount = 0
+        disk = DiskCache(in: try DataDirectory(folder.path), allowance: allowance)
+    }
+
+    private var files: [String] {
+        Files.list(disk.path).filter { $0.count == 64 }.map { "\(disk.path)/\($0)" }
+    }
+
+    private func small(_ kind: ImageModel.Kind = .plain) throws -> Model {
+        let made = try ImageModel(kind)
+        return (made.model, made.pieces)
+    }
+
+    /// Stages that have just started, and share only the disk with earlier ones.
+    private func chain(_ model: Model, bounds: [Int]? = nil) throws -> EngineChain {
+        try EngineChain(
+            model.model, pieces: model.pieces, keepTime: .seconds(600), disk: disk, bounds: bounds)
+    }
+
+    /// Compares a response and its logprobs with one process's, and returns the restored tokens.
+    @discardableResult
+    private func ask(
+        _ chain: EngineChain, _ model: Model, _ ids: [Int],
+        _ adjust: (inout GenerationSettings) -> Void = { _ in }
+    ) throws -> Int? {
+        var settings = GenerationSettings(
+            sampling: try SamplingSettings(temperature: 1, seed: 5), maximumTokenCount: 12,
+            likelihoodCount: 5)
+        adjust(&settings)
+        let shape = model.model.shape
+        var alone = try Generation(
+            promptIDs: ids, settings: settings, vocabularySize: shape.vocabularySize,
+            contextLength: shape.contextLength, shape: shape)
+        var run = LocalRun(
+            model.model, kernels: Kernels(level: .detected),
+            positionCount: alone.cachePositionCount,
+            rowCountMaximum: 64, precision: settings.precision)
+        run.run(&alone)
+        _ = try chain.answer(to: ids, settings: settings, draftedBy: CarelessDrafter(alone.ids))
+        #expect(
+            chain.generation.ids == alone.ids && chain.generation.likelihoods == alone.likelihoods)
+        return chain.restoredCounts.last
+    }
+
+    @Test(
+        .reference,
+        arguments: Families.names.map { ($0, CacheFormat.f16) }
+            + Families.quantizedNames.map { ($0, .q8) })
+    func `survives a restart with any split, and stays in memory`(name: String, cache: CacheFormat)
+        throws
+    {
+        let model = try ReferenceModels.random(name)
+        let count = model.model.shape.layerCount
+        func adjust(_ settings: inout GenerationSettings) {
+            settings.precision = Precision(activations: cache == .q8 ? .q8 : .f32, cache: cache)
+        }
+        #expect(try ask(chain(model), model, prompt, adjust) == 0)
+        for bounds in [[0, count], [0, count - 1, count], [0, 1, count]] {
+            let chain = try chain(model, bounds: bounds)
+            #expect(try ask(chain, model, prompt, adjust) == 128)
+            let history = chain.generation.ids
+            #expect(try ask(chain, model, history + [5, 6, 7], adjust) == history.count - 1)
+            #expect(chain.losses.isEmpty)
+        }
+    }
+
+    @Test(arguments: ImageModel.Kind.allCases)
+    func `ends within an image, but not within another one`(kind: ImageModel.Kind) throws {
+        let made = try ImageModel(kind)
+        let model = (made.model, made.pieces)
+        try ask(chain(model), model, prompt) { $0.images = made.images }
+        #expect(
+            try ask(chain(model, bounds: [0, 3]), model, prompt) { $0.images = made.images } == 128)
+        let other = [made.images[0], made.image(at: 40..<140, last: 2)]
+        #expect(try ask(chain(model), model, prompt) { $0.images = other } == 0)
+    }
+
+    @Test func `includes a response, but no rejected draft`() throws {
+        let model = try small()
+        let first = try chain(model)
+        try ask(first, model, prompt) { $0.maximumTokenCount = 100 }
+        #expect(try ask(chain(model), model, first.generation.ids + [9]) == 256)
+    }
+
+    @Test func `is found only with its key and its precision`() throws {
+        let model = try small()
+        let chain = try chain(model)
+        try ask(chain, model, prompt)
+        #expect(try ask(chain, model, prompt) { $0.precision.cache = .q8 } == 0)
+        chain.cacheKey = Digest(.zero)
+        #expect(try ask(chain, model, prompt) == 0 && chain.sharedRowCount == 0)
+        #expect(chain.members.allSatisfy { $0.engine.eraseCaches() } && files.isEmpty)
+        #expect(try ask(chain, model, prompt) == 0)
+    }
+
+    @Test(arguments: [ImageModel.Kind.plain, .recurrent])
+    func `is computed and saved again where a file is damaged`(kind: ImageModel.Kind) throws {
+        let (model, ids) = (try small(kind), prompt + prompt)
+        var random = SeededRandom(seed: 1)
+        try ask(chain(model), model, ids)
+        for (index, path) in files.enumerated() {
+            var bytes = try #require(try Files.read(path, limit: 1 << 20))
+            switch index % 3 {
+            case 0: bytes[random.below(bytes.count)] ^= 1
+            case 1: bytes.removeLast(1 + random.below(bytes.count))
+            default: bytes = try #require(try Files.read(files[0], limit: 1 << 20))
+            }
+            try Files.write(bytes, to: path, isDurable: false)
+            #expect(try ask(chain(model), model, ids) ?? 256 < 256)
+            #expect(try ask(chain(model), model, ids) == 256)
+        }
+    }
+
+    @Test(arguments: [ImageModel.Kind.plain, .recurrent], 0..<3)
+    func `is restored again when a stage is lost`(kind: ImageModel.Kind, stage: Int) throws {
+        let model = try small(kind)
+        try ask(chain(model), model, prompt)
+        let chain = try chain(model)
+        chain.whileRestoring = { $0.kill(stage: (stage + 2) % 3) }
+        chain.plan = [(4, { $0.kill(stage: stage) }), (20, { $0.reclaim(stage: (stage + 1) % 3) })]
+        try ask(chain, model, prompt + prompt) { $0.maximumTokenCount = 40 }
+        #expect(chain.restoredCounts == [128, 256] && chain.migrationCount == 1)
+    }
+
+    @Test func `has the file names and keys of the specification`() throws {
+        let (model, vectors) = (try small(), try ByteVectors("blocks.json"))
+        try ask(chain(model), model, prompt)
+        let bytes = try #require(disk.read(Digest(try vectors.raw("name")), count: 1 << 20))
+        let plain = RandomNonceSealing.open(
+            Array(bytes[24...]), authenticating: [], key: SealingKey(try vectors["key"]),
+            nonce: Array(bytes[..<24]))
+        #expect(plain?.count == 128 * 64)
+    }
+}

@@ -1,0 +1,38 @@
+import Chats
+import Generating
+import MeshNode
+import Pipelines
+import Primitives
+import Testing
+import TextGeneration
+
+@Suite struct `a client with a long prompt` {
+    private let slower = ReadingChain([], generatesSlower: true)
+
+    @Test(arguments: [(896, false), (0, true)])
+    func `undoes a move that has lost its cache`(restoredCount: Int, isUndone: Bool) {
+        var moves = ChainMoves(isKept: true)
+        moves.move(from: [], to: slower, readCount: 1_000, leftCount: 2_000)
+        #expect((moves.takeFallback(restoredCount: restoredCount) != nil) == isUndone)
+        #expect(moves.takeLook(readCount: 1_000, leftCount: 2_000, at: .origin) != isUndone)
+        #expect((moves.takeReturn(from: [], readCount: 3_000) == nil) == isUndone)
+    }
+
+    @Test func `moves only early if nothing is kept, and never back`() {
+        var moves = ChainMoves(isKept: false)
+        let looks = [1_000, 100].map {
+            moves.takeLook(readCount: $0, leftCount: 2_000, at: .origin)
+        }
+        moves.move(from: [], to: slower, readCount: 100, leftCount: 2_000)
+        #expect(looks == [false, true] && moves.takeReturn(from: [], readCount: 2_100) == nil)
+    }
+
+    /// The first thousand tokens cost 1.5 million multiply-adds, and the second 2.5 million.
+    @Test func `expects later tokens to take longer`() {
+        var forecast = ReadingForecast([LayerWork(weightCount: 1_000, attentionCount: 1)])
+        let texts = [(0, 0), (90, 1), (1_000, 15)].map {
+            forecast.progress($0, of: 2_000, at: .origin + .seconds($1))?.text
+        }
+        #expect(texts == [nil, nil, "reading 1000 of 2000 tokens, 25 s left"])
+    }
+}

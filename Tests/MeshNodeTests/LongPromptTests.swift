@@ -1,0 +1,86 @@
+import Circle
+import MeshNode
+import Pipelines
+import Primitives
+import TestNetwork
+import Testing
+import Wire
+
+@Suite struct `a long prompt in a household` {
+    private let load = RequestLoad(promptTokenCount: 1_200)
+
+    /// Looks for a better chain for ten seconds, as a client does while it reads.
+    private func readingChain(_ home: SmallFleet, _ client: Int, _ request: RequestID)
+        -> ReadingChain?
+    {
+        var found: ReadingChain?
+        for _ in 0..<10 {
+            home.network.act(client) { found = $0.readingChain(for: request, at: $1, into: &$2) }
+            home.network.run(for: .seconds(1))
+        }
+        return found
+    }
+
+    private func readingTime(_ home: SmallFleet, _ client: Int, _ request: RequestID) -> Double {
+        let (host, start) = (home.network.nodes[client], home.network.now)
+        let rows = [UInt8](repeating: 0, count: 30 * 4 * home.models[0].signed.manifest.hiddenSize)
+        var position = 0
+        (host.doneStepCount, home.network.layerTime) = (0, .milliseconds(2))
+        while host.doneStepCount < 40, home.network.now < start + .minutes(1) {
+            home.network.act(client) {
+                while position < 1_200,
+                    $0.step(
+                        request, position: position, rowCount: 30, resultCount: 0, rows: rows,
+                        at: $1, into: &$2)
+                {
+                    position += 30
+                }
+            }
+            home.network.run(for: .milliseconds(20))
+        }
+        #expect(host.doneStepCount == 40)
+        return home.network.now.since(start).seconds
+    }
+
+    @Test func `is read by four computers, although the model fits on one`() throws {
+        let home = SmallFleet([9, 9, 9, 9], layerCount: 8)
+        let client = home.addClient()
+        let first = home.open(client, load: load)
+        let alone = readingTime(home, client, first)
+        let better = try #require(readingChain(home, client, first))
+        #expect(home.loaded() == [8, 2, 2, 2, 0] && !better.generatesSlower)
+        home.close(first, client)
+        var load = load
+        load.preferredChain = better.stages
+        #expect(alone / readingTime(home, client, home.open(client, load: load)) >= 3.2)
+    }
+
+    @Test func `leaves out a paused computer, and gives a fast one more layers`() throws {
+        let home = SmallFleet([7, 7])
+        home.addNode(room: 7, speed: 2)
+        home.set(.paused, of: 1)
+        let client = home.addClient()
+        let better = try #require(readingChain(home, client, home.open(client, load: load)))
+        #expect(better.stages.map(\.layers.count) == [4, 2] && home.loaded()[1] == 0)
+    }
+
+    @Test(arguments: [CustomerID.owner, CustomerID(rawValue: 5)])
+    func `has cache tags unless it is a customer's`(customer: CustomerID) {
+        let home = SmallFleet([3, 3])
+        let client = home.addClient()
+        var load = load
+        load.customer = customer
+        let request = home.open(client, load: load)
+        let canRestore = home.network.nodes[client].node.canRestorePrefix(of: request)
+        #expect(home.chain(of: request, client) == [0, 1] && canRestore == (customer == .owner))
+    }
+
+    @Test func `is erased only on nodes that belong to the household`() {
+        let home = SmallFleet([3, 3])
+        home.network.add { $0.restoresPrefixes = true }
+        home.network.run(for: .seconds(5))
+        home.network.act(0) { $0.eraseCaches(at: $1, into: &$2) }
+        home.network.run(for: .seconds(1))
+        #expect(home.network.nodes.map(\.blockWork.count) == [1, 1, 0])
+    }
+}
