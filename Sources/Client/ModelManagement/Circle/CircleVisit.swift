@@ -128,8 +128,10 @@ public struct CircleVisit: ~Copyable {
         throw ModelManagementError.unconfirmed
     }
 
-    /// Erases the prefix caches of the running nodes, and returns their names.
+    /// Erases the prefix caches of the running nodes. Returns their names, and those of the
+    /// computers that are off or have not confirmed it.
     public mutating func eraseCaches() throws -> (erased: [String], silent: [String]) {
+        let off = try session.takeStock().members.filter { $0.state == nil }.map(\.inventory.node)
         let asked = session.loop.with { $0.eraseCaches(at: $1, into: &$2) }
         let end = SystemClock.now() + timeout
         var silent = asked
@@ -137,7 +139,8 @@ public struct CircleVisit: ~Copyable {
             for case .cachesErased(let node) in try turn() { silent.removeAll { $0 == node } }
         }
         return (
-            asked.filter { !silent.contains($0) }.map(names.label).sorted(), silent.map(names.label)
+            asked.filter { !silent.contains($0) }.map(names.label).sorted(),
+            (silent + off.filter { !asked.contains($0) }).map(names.label)
         )
     }
 

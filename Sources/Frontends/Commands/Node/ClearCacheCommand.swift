@@ -11,9 +11,9 @@ enum ClearCacheCommand: ModelManagingCommand {
         "clear-cache", "erase the cached prompts on your computers",
         options: OptionSpecification.circleVisit,
         notes: [
-            "Models and saved chats stay. Your key is erased too, so your prompts can't be "
-                + "decrypted on a computer that is off now.",
-            "exit codes: 0 erased, 1 a running node has not confirmed it.",
+            "Models and saved chats stay. This data directory's key is erased too, so no computer "
+                + "can decrypt what is left of the prompts that were sent with it.",
+            "exit codes: 0 erased, 1 a computer is off or has not confirmed it.",
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
@@ -32,11 +32,13 @@ enum ClearCacheCommand: ModelManagingCommand {
         var line = JSONLine()
         line.add("erased", erased)
         line.add("unconfirmed", silent)
-        let places = erased.isEmpty ? "this computer" : erased.joined(separator: ", ")
+        let own = erased.isEmpty || settings.askedNode(directory) == nil ? ["this computer"] : []
+        let places = (own + erased).joined(separator: ", ")
         Console.line(settings.wantsJSON ? line.text : "Erased the cached prompts on \(places).")
         guard silent.isEmpty else {
             throw CommandError(
-                "No confirmation from \(silent.joined(separator: ", ")). Try again, or there."
+                "Not erased on \(silent.joined(separator: ", ")), where no node responds. Run "
+                    + "bored clear-cache there, or again when it is back."
             )
         }
         return 0
