@@ -77,6 +77,12 @@ class Home(Household):
         self.serve("desk")
 
 
+def check_other_client(home: Home) -> None:
+    """So far, `desk` has loaded the model only for its own clients."""
+    home.run("laptop", "prompt", letters(2_000), *OPTIONS)
+    until("it is asked to help all the same", lambda: "chosen    big" in home.lab.log("desk"))
+
+
 def check_restarts(home: Home) -> None:
     # The other computers join once they have copied their layers, however long that takes.
     home.run("desk", "prompt", letters(2_000), *OPTIONS)
@@ -85,10 +91,9 @@ def check_restarts(home: Home) -> None:
     check("an anonymous prompt leaves nothing on disk", not home.blocks())
     home.prompt(text := letters(1_450))
     check("several computers read a prompt", home.blocks(*MACHINES[1:]))
+    check_other_client(home)
     home.cut_power()
     check("it is cached after a power cut", home.cached(text) == 1_408)
-    check("status shows the cache", "prompt cache: " in home.lab.run(
-        "desk", "status", "--data", home.lab.data("desk")).stdout)
     home.serve("laptop")
     check("another user can't tell", home.cached(text[:300], "laptop") == 0)
     folder = Path(home.lab.data("attic"), "kv-cache")
@@ -105,6 +110,8 @@ def check_restarts(home: Home) -> None:
         path.write_bytes(data)
     home.cut_power()
     check("flipped bits are noticed", home.cached(text[:300]) == 0)
+    status = home.lab.run("desk", "status", "--data", home.lab.data("desk")).stdout
+    check("status shows the cache", "prompt cache: " in status)
     home.run("laptop", "clear-cache")
     check("one command erases all", not home.blocks() and home.cached(text[:300]) == 0)
 
@@ -146,6 +153,13 @@ def check_without_disk(home: Home) -> None:
     check("and so it is on a full disk", home.cached(text) >= 299 and not home.blocks())
 
 
+def check_absent_computer(home: Home) -> None:
+    home.lab.nodes["attic"].process.terminate()
+    home.lab.nodes["attic"].process.wait()
+    done = home.lab.run("desk", "clear-cache", "--data", home.lab.data("desk"), "--wait", "5")
+    check(f"erasing says: {done.stderr.strip()}", done.returncode == 1 and "attic" in done.stderr)
+
+
 def main() -> None:
     if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
@@ -159,6 +173,7 @@ def main() -> None:
         check_restarts(home)
         check_kills(home, int(sys.argv[2]) if sys.argv[2:] else 3)
         check_without_disk(home)
+        check_absent_computer(home)
 
 
 if __name__ == "__main__":

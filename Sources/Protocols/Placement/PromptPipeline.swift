@@ -67,10 +67,12 @@ public struct PromptPipeline: Hashable, Sendable {
         return stages
     }
 
-    /// The time of each stage of a chain on these readers.
+    /// The time that each reader spends on a token of a chain.
     public func times(of chain: [ChainStage]) -> [Double] {
-        chain.map { stage in
-            Double(stage.layers.count) * (readers.first { $0.id == stage.id }?.layerTime ?? 0)
+        readers.map { reader in
+            chain.filter { $0.id == reader.id }.reduce(0) {
+                $0 + Double($1.layers.count) * reader.layerTime
+            }
         }
     }
 

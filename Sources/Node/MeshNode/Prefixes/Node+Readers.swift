@@ -36,22 +36,30 @@ extension Node {
     {
         defer { settle(at: now, into: &outbox) }
         guard surveyReaders(for: id, at: now), let request = router[id] else { return nil }
-        let chain = pipelines.client.chain(of: id).map {
+        var chain = pipelines.client.chain(of: id).map {
             ChainStage(id: $0.node, layers: $0.layers)
         }
+        // A client and its node have the same cores.
+        if let local = request.load.localNode, chain.contains(where: { $0.id == local }),
+            let own = chain.firstIndex(where: { $0.id == self.id })
+        {
+            chain[own].id = local
+        }
         let (holders, spares) = readers(for: request, on: chain, at: now)
-        guard chain.allSatisfy({ stage in holders.contains { $0.id == stage.id } }),
-            let pipeline = PromptPipeline(layerCount: request.layerCount, readers: holders)
-        else { return nil }
+        guard chain.allSatisfy({ stage in holders.contains { $0.id == stage.id } }) else {
+            return nil
+        }
+        let pipeline = PromptPipeline(layerCount: request.layerCount, readers: holders)
         // The last stage has the least to do, so it stays with the computer that has the model.
         if !spares.isEmpty,
             let best = PromptPipeline(layerCount: request.layerCount, readers: spares + holders),
-            best.gain(over: pipeline.stages) >= Self.worthwhileGain
+            best.gain(over: pipeline?.stages ?? chain) >= Self.worthwhileGain
         {
             recruit(
                 best.stages.filter { stage in spares.contains { $0.id == stage.id } },
                 for: request.model, at: now)
         }
+        guard let pipeline else { return nil }
         let stages = pipeline.stages.compactMap { stage in
             (stage.id == self.id ? record : knownRecord(of: stage.id)).map {
                 StageAssignment(record: $0, layers: stage.layers)
