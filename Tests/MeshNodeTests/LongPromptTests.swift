@@ -64,6 +64,18 @@ import Wire
         #expect(better.stages.map(\.layers.count) == [4, 2] && home.loaded()[1] == 0)
     }
 
+    @Test func `leaves a share that grows when its computer needs the whole model`() {
+        let home = SmallFleet([12, 12])
+        let (client, desk) = (home.addClient(), home.network.nodes[0].node.id)
+        home.network.run(for: .seconds(2))
+        home.network.act(client) {
+            $0.ask(desk, toServe: home.models[0].digest, share: LayerRange(0, 2), at: $1, into: &$2)
+        }
+        home.network.run(for: .seconds(10))
+        #expect(home.loaded() == [2, 0, 0])
+        #expect(home.ask(client) == [0] && home.loaded() == [6, 0, 0])
+    }
+
     @Test(arguments: [CustomerID.owner, CustomerID(rawValue: 5)])
     func `has cache tags unless it is a customer's`(customer: CustomerID) {
         let home = SmallFleet([3, 3])

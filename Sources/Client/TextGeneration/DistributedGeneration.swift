@@ -366,8 +366,8 @@ public final class DistributedGeneration {
             .flatMap { rows[$0..<$0 + 4 * model.shape.rowSize] }
     }
 
-    /// Whether another step fits beside those in flight. Some steps are so large
-    /// that a full window of them would overflow a session's send queue.
+    /// Whether another step fits beside those in flight. A full window of large steps would
+    /// overflow a session's send queue, and one more than there are stages keeps all busy.
     private func hasRoom(for rows: Generation.Rows) -> Bool {
         guard imageValueCount > 0 || rows.rowCount > Limits.promptStepRowCount, !inFlight.isEmpty
         else { return true }
@@ -446,8 +446,7 @@ public final class DistributedGeneration {
         // Steps of a few seconds keep the wait of a new request short.
         let limits = [
             chain.rowsPerSecond == 0 ? 3 * Limits.promptStepRowCount : 3 * chain.rowsPerSecond,
-            stageCount == 1
-                ? left : Int(max(0, balanced).squareRoot()),
+            stageCount == 1 ? left : Int(max(0, balanced).squareRoot()),
             Step.rowCountMaximum(hiddenSize: rowByteCount / 4) - 1,
             PipelineSettings.flightByteCount / rowByteCount / (stageCount + 1),
         ]

@@ -74,7 +74,7 @@ extension Node {
 
     }
 
-    private mutating func hold(
+    mutating func hold(
         _ layers: LayerRange, of model: Digest, _ purpose: LayerMessage.Purpose, for client: NodeID,
         at now: Instant
     ) {

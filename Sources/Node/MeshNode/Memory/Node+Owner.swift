@@ -55,6 +55,7 @@ extension Node {
     ) -> OwnerHolding.State {
         let (model, entry) = (signed.manifest.digest, ownerEntry(layers, of: signed, at: now))
         guard owner.entries[model]?.layers.contains(layers) != true else { return .loading }
+        guard !widenShare(to: entry, at: now) else { return .loading }
         guard !isPlaced(model), sharing.aliases.resolve(model) == model,
             layers.count <= settings.layerLimit ?? .max,
             !owner.isStarved || layers.count < signed.manifest.layerCount
@@ -70,6 +71,18 @@ extension Node {
         updateBudget()
         emit(.load(model: model, layers: layers))
         return .loading
+    }
+
+    /// Lets a share grow to the whole model if that fits, or the client would load it too.
+    private mutating func widenShare(to entry: OwnerLayers.Entry, at now: Instant) -> Bool {
+        let (model, layers) = (entry.model, entry.layers)
+        guard isPlaced(model), let share = circle.models.share(of: model), share != layers,
+            layers.count == entry.manifest.manifest.layerCount,
+            layers.count <= settings.layerLimit ?? .max,
+            takenByteCount(besides: model) + entry.byteCount <= offeredByteCount
+        else { return false }
+        hold(layers, of: model, .now, for: id, at: now)
+        return true
     }
 
     private func ownerEntry(_ layers: LayerRange, of signed: SignedManifest, at now: Instant)
