@@ -28,6 +28,8 @@ class Home(Household):
     def __init__(self, lab: Lab, layer_count: int, inner_size: int, memory_bytes: int) -> None:
         super().__init__(lab, [Hardware(memory_bytes, link=CABLE)] * 3)
         self.expected = self.import_model(layer_count, inner_size)["text"]
+        # At full size, the model just fits beside a program that takes half of one computer.
+        self.has_spare_memory = memory_bytes > 1 << 30
 
     def is_right(self, output: str) -> bool:
         """Whether the three nodes, and no client, have computed the text of one process."""
@@ -113,7 +115,10 @@ def check_other_program(home: Home) -> None:
         home.lab.nodes["desk"].await_event("released  big")
     code, output = client.wait(PATIENCE), home.lab.log("client")
     check("a program gets half of a computer's memory", program.poll() is None)
-    check("and the response says why it ends", code == 1 and "other programs" in output)
+    if code == 0 and home.has_spare_memory:
+        check("and the response ends unchanged on a new layout", home.is_right(output))
+    else:
+        check("and the response says why it ends", code == 1 and "other programs" in output)
     program.kill()
     check("the model returns after it", home.is_right(home.run("desk", *PROMPT, "--wait", "60")))
 
