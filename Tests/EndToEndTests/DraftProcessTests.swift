@@ -65,7 +65,8 @@ import Wire
         try mesh.start(0, ["--model", "large", "--kernel", "scalar"])
         let wishes = ["--model", "large", "--raw", "--seed", "3"]
         let alone = try mesh.prompt("A car", wishes)
-        let drafted = try mesh.prompt("A car", through: try mesh.address(0), wishes)
+        let drafted = try mesh.prompt(
+            "A car", through: try mesh.address(0), wishes, awaitsDrafts: true)
         #expect(alone.output.contains(#""drafter":"prompt lookup""#), "\(alone.output)")
         #expect(drafted.output.contains(#""drafter":"small""#), "\(drafted.output)")
         #expect(alone.field("ids") != nil && drafted.field("ids") == alone.field("ids"))
@@ -135,7 +136,7 @@ import Wire
         server.send(SIGTERM)
         #expect(server.finish().code == 0)
 
-        let with = try mesh.prompt("A car", through: peer, wishes)
+        let with = try mesh.prompt("A car", through: peer, wishes, awaitsDrafts: true)
         #expect(with.output.contains("MTP layer"), "\(with.output)")
         #expect(with.field("ids") != nil && with.field("ids") == without.field("ids"))
     }
@@ -176,9 +177,10 @@ import Wire
         let plain = try mesh.prompt("A car", wishes + ["--draft", "none"])
         try #require(plain.field("ids") != nil, "\(plain.output)")
         for drafted in [
-            try mesh.prompt("A car", wishes),
-            try mesh.prompt("A car", wishes + ["--draft", "head"]),
-            try mesh.prompt("A car", through: peer, wishes + ["--private-layers", "2"]),
+            try mesh.prompt("A car", wishes, awaitsDrafts: true),
+            try mesh.prompt("A car", wishes + ["--draft", "head"], awaitsDrafts: true),
+            try mesh.prompt(
+                "A car", through: peer, wishes + ["--private-layers", "2"], awaitsDrafts: true),
         ] {
             #expect(drafted.output.contains(#""drafter":"head""#), "\(drafted.output)")
             #expect(drafted.field("ids") == plain.field("ids"))

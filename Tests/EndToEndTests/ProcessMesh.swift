@@ -115,15 +115,20 @@ final class ProcessMesh {
     }
 
     /// Runs a prompt on the mesh, or with `--alone` if no peer is given.
-    func prompt(_ text: String, through peer: PeerAddress? = nil, _ extra: [String] = []) throws
-        -> TestProcess.Outcome
-    {
+    ///
+    /// - Parameter awaitsDrafts: whether the response waits for its drafter, instead of racing it.
+    func prompt(
+        _ text: String, through peer: PeerAddress? = nil, _ extra: [String] = [],
+        awaitsDrafts: Bool = false
+    ) throws -> TestProcess.Outcome {
         let wait = extra.contains("--wait") ? [] : ["--wait", "30"]
         let way =
             peer.map { ["--peer", $0.description, "--swarm", swarm] + wait }
             ?? ["--alone"]
-        return try run(
-            ["prompt", text, "--json", "--data", clientData, "--max-tokens", "40"] + way + extra)
+        let words =
+            ["prompt", text, "--json", "--data", clientData, "--max-tokens", "40"] + way + extra
+        guard awaitsDrafts else { return try run(words) }
+        return try TestProcess.run("/usr/bin/env", ["BORED_TEST_AWAIT_DRAFTS=1", program] + words)
     }
 
     func health(of peer: PeerAddress, swarm other: String? = nil, _ extra: [String] = []) throws

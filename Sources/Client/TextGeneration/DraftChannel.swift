@@ -31,6 +31,9 @@ public final class DraftChannel {
         }
     }
 
+    /// For tests that must not depend on whether the drafter's thread gets a core in time.
+    private static let awaitsDrafts = environmentValue("BORED_TEST_AWAIT_DRAFTS") != nil
+
     private let owner: Owner
     private let thread: WorkerThread?
     private let results: Mailbox<Result>
@@ -72,6 +75,9 @@ public final class DraftChannel {
         }
         generation.draft(standingIn: lookup, at: SystemClock.now())
         guard let request = generation.nextDraftRequest(at: SystemClock.now()) else { return }
+        if Self.awaitsDrafts {
+            return results.require(owner.answer(request, after: exchange(&states, with: []), cache))
+        }
         let isQueued = thread.submit { [owner, results, states] in
             results.require(owner.answer(request, after: states, cache))
         }

@@ -108,3 +108,11 @@ public struct WallTime: Hashable, Sendable {
             minuteOfDay: unsafe min(1_439, Int(parts.tm_hour * 60 + parts.tm_min)))
     }
 }
+
+/// Reads an environment variable. Strips the trailing carriage return left by env files saved on
+/// Windows, which is never part of a valid value.
+package func environmentValue(_ name: String) -> String? {
+    // The string is copied before the environment can change.
+    let value = unsafe getenv(name).map { unsafe String(cString: $0) }
+    return value.map { $0.hasSuffix("\r") ? String($0.dropLast()) : $0 }
+}

@@ -160,11 +160,3 @@ public enum Program {
 
     static let version = SoftwareVersion.current().release
 }
-
-/// Reads an environment variable. Strips the trailing carriage return left by env files saved on
-/// Windows, which is never part of a valid value.
-func environmentValue(_ name: String) -> String? {
-    // The string is copied before the environment can change.
-    let value = unsafe getenv(name).map { unsafe String(cString: $0) }
-    return value.map { $0.hasSuffix("\r") ? String($0.dropLast()) : $0 }
-}

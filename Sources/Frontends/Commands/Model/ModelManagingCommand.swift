@@ -2,6 +2,7 @@ import Downloads
 import Generating
 import MeshSession
 import ModelManagement
+import Platform
 import Primitives
 import Runtime
 import Store

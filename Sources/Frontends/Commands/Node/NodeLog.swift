@@ -4,6 +4,7 @@ import Identity
 import JSON
 import MeshNode
 import Pipelines
+import Platform
 import Presence
 import Primitives
 import Wire

@@ -1,5 +1,6 @@
 import CUTF8Proc
 import Glibc
+import Platform
 import Primitives
 
 /// Detects the terminal's width and capabilities, and colors text.
