@@ -12,9 +12,9 @@ private struct Scene {
     let headSize: Int
     let valueSize: Int
     let positions: Int
-    let query: [Float]
-    let keys: [Float]
-    let values: [Float]
+    var query: [Float]
+    var keys: [Float]
+    var values: [Float]
     let sinks: [Float]?
     let rule: AttentionRule
 
@@ -177,6 +177,19 @@ private struct Scene {
                     #expect(bits(result) == expected, "\(level), steps \(plan)")
                 }
             }
+        }
+    }
+
+    @Test func `weights have the same bits at every level, down to underflow`() {
+        // The output is the sum of the weights after the first, which are all exp(-query).
+        var scene = Scene(queryHeads: 8, heads: 1, headSize: 1, positions: 150, seed: 1)
+        scene.query = scene.query.map { abs($0) * 110 }
+        scene.values = [0] + repeatElement(1, count: 149)
+        scene.keys = scene.values.map { -$0 }
+        let expected = scene.attend(scalar, steps: [150])
+        #expect(expected.contains { $0.isSubnormal })
+        for level in fastLevels {
+            #expect(bits(scene.attend(Kernels(level: level), steps: [150])) == bits(expected))
         }
     }
 

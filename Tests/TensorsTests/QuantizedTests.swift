@@ -187,6 +187,17 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter(\.isQuantiz
         #expect(bits(result) == bits(scene.product(x)))
     }
 
+    @Test(arguments: quantized)
+    func `several passes over a wide matrix give the scalar bits`(format: WeightFormat) {
+        var random = SeededRandom(seed: 51)
+        let scene = Scene(format, outputs: 33, blocks: 4_352 / format.blockInputCount, &random)
+        let x = random.numbers(13 * scene.inputs)
+        let expected = bits(product(scalar, scene.matrix, x, rows: 13))
+        for level in fastLevels {
+            #expect(bits(product(Kernels(level: level), scene.matrix, x, rows: 13)) == expected)
+        }
+    }
+
     @Test(.slow, arguments: quantized)
     func `every level gives the bits of the scalar one on random shapes`(format: WeightFormat) {
         var random = SeededRandom(seed: 52)

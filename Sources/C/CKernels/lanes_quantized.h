@@ -4,6 +4,9 @@
 //   DOT_PREFETCH     1 if passes prefetch the weights of the next stretch
 //   BYTES_AHEAD      weight prefetch distance, in bytes, for a pass of several rows; 0 disables
 //   FIRST_PASS_AHEAD optional: the distance for any pass that reads its weights from memory
+//   SHARES_FACTORS   optional: 1 if several passes decode a stretch's scales only once
+//   PASS_ROWS(format)
+//                    optional: the rows in each of several passes, if DOT_ROWS would spill
 //   SINGLE_ROW_KERNELS
 //                    optional: the function table of another target, which multiplies single rows
 #include "lanes_decoding.h"
@@ -11,6 +14,13 @@
 #include "lanes_codebooks.h"
 #endif
 #include "lanes_tile.h"
+
+#ifndef SHARES_FACTORS
+#define SHARES_FACTORS 0
+#endif
+#ifndef PASS_ROWS
+#define PASS_ROWS(format) DOT_ROWS
+#endif
 
 // MARK: prefetching
 
@@ -63,6 +73,8 @@ struct pass {
     int is_first;
     /// Where to prefetch half as many blocks for later passes, or null.
     const uint8_t *next;
+    /// Where the first of several passes leaves its decoded scales and minimums, or null.
+    float *factors;
 };
 
 /// Returns how many groups a pass unrolls. In Q2_K and Q3_K, that makes the shifts constant, and a
@@ -87,16 +99,23 @@ INLINE void rows_by_blocks(
     const int unrolled = unrolled_groups(format);
     const uint8_t *block = pass->block, *next = pass->next;
     const struct bored_input_group *x = pass->x;
-    float scales[MOST_STREAMS][MOST_FACTORS] __attribute__((aligned(64)));
-    float minimums[MOST_STREAMS][MOST_FACTORS] __attribute__((aligned(64)));
+    const int size = per_block * per_group * (shape->traits & BORED_MINIMUMS ? 2 : 1);
+    _Alignas(64) float own_factors[MOST_STREAMS * 2 * MOST_FACTORS];
+    // Only the factors of large blocks take long to decode.
+    float *shared =
+        SHARES_FACTORS && per_block == 8 && rows > 1 && streams == 1 ? pass->factors : NULL;
     lanes_f sums[MOST_STREAMS][DOT_ROWS][VECTORS];
     UNROLLED for (int s = 0; s < streams; s++)
         UNROLLED for (int r = 0; r < rows; r++)
             load_sums(
                 sums[s][r], pass->y + s * y_distance + r * p->y_stride, pass->width, pass->resume);
     for (size_t left = pass->block_count; left; left--, block += shape->block_bytes * BORED_WIDTH) {
-        UNROLLED for (int s = 0; s < streams; s++)
-            read_block_factors(format, block + s * distance, scales[s], minimums[s]);
+        float *scales = shared ? shared : own_factors, *minimums = scales + per_block * per_group;
+        if (!shared || pass->is_first)
+            UNROLLED for (int s = 0; s < streams; s++)
+                read_block_factors(
+                    format, block + s * distance, scales + s * size, minimums + s * size);
+        if (shared) shared += size;
         for (int first = 0; first < per_block; first += unrolled)
             UNROLLED for (int i = 0; i < unrolled; i++, x++) {
                 const int g = first + i;
@@ -111,8 +130,8 @@ INLINE void rows_by_blocks(
                 UNROLLED for (int s = 0; s < streams; s++) {
                     const uint8_t *own = block + s * distance;
                     if (prefetches) prefetch_share(format, own + ahead, g);
-                    const struct tile_weights w = {
-                        own, g, scales[s] + g * per_group, minimums[s] + g * per_group, NULL};
+                    const int at = s * size + g * per_group;
+                    const struct tile_weights w = {own, g, scales + at, minimums + at, NULL};
                     group_tiles(kind_of(format), rows, w, x, x_stride, sums[s]);
                 }
             }
@@ -185,7 +204,9 @@ enum { BYTES_STRETCH = 512, BITS_STRETCH = 2048 };
 static void rows_by_packed_panel(
     const struct bored_product *p, const uint8_t *panel, float *y, size_t width) {
     const struct bored_format *shape = &bored_formats[p->format];
-    const size_t passes = (p->row_count + DOT_ROWS - 1) / DOT_ROWS;
+    const size_t most = p->row_count > DOT_ROWS ? PASS_ROWS(p->format) : DOT_ROWS;
+    const size_t passes = (p->row_count + most - 1) / most;
+    _Alignas(64) float factors[SHARES_FACTORS ? BITS_STRETCH / GROUP * 4 * BORED_WIDTH : 1];
     const size_t blocks = p->input_count / shape->block_inputs;
     const size_t inputs = p->format == BORED_Q8_0 ? BYTES_STRETCH : BITS_STRETCH;
     const size_t stretch = passes > 1 ? inputs / shape->block_inputs : blocks;
@@ -198,7 +219,8 @@ static void rows_by_packed_panel(
             size_t size = rows_in_pass(p->row_count, passes, i);
             const struct pass pass = {
                 from, count, x + row * p->group_stride, y + row * p->y_stride, width, start > 0,
-                i == 0, passes > 1 && i < 2 ? from + byte_count + i * (byte_count / 2) : NULL};
+                i == 0, passes > 1 && i < 2 ? from + byte_count + i * (byte_count / 2) : NULL,
+                passes > 1 ? factors : NULL};
             format_functions[p->format].single[size - 1](p, &pass);
             row += size;
         }
@@ -226,7 +248,8 @@ static void multiply_quantized(const struct bored_product *p) {
             const uint8_t *from = p->panels + i * p->panel_stride;
             float *y = p->y + i * BORED_WIDTH;
             if (streamed)
-                streamed(p, &(struct pass){from, blocks, p->groups, y, BORED_WIDTH, 0, 1, NULL});
+                streamed(
+                    p, &(struct pass){from, blocks, p->groups, y, BORED_WIDTH, 0, 1, NULL, NULL});
             else if (functions->unpack && p->row_count > 1)
                 rows_by_unpacked_panel(
                     functions->unpack, functions->multiply_unpacked, p, from, y, width);

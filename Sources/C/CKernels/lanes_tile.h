@@ -9,7 +9,14 @@
 //                    decoded in registers and for unpacked ones
 //   KEEP(sum)        optimization barrier that pins `sum` in a register; without it, the compiler
 //                    reorders the products by row and spills the operands shared by all rows
+//   IN_PHASES        optional: 1 to finish each step of scaling for a whole tile before the next
+//                    begins, because chains of dependent instructions would fill the scheduler
 //   OWN_DOTS         optional: a header whose `add_dots` replaces the one here, and with it DOT
+
+#ifndef IN_PHASES
+#define IN_PHASES 0
+#endif
+#define EACH_SUM UNROLLED for (int r = 0; r < rows; r++) UNROLLED for (int v = 0; v < vectors; v++)
 
 /// Rows per pass. More rows amortize the cost of loading and decoding the weights.
 enum { DOT_ROWS = 6, PAIRS = QUADS / 2 };
@@ -150,6 +157,7 @@ INLINE void add_dots(
                         lanes_s products = PRODUCTS(weights, quad ^ masks);
                         sums[r][v] = t % together ? sums[r][v] + products : products;
                         KEEP(sums[r][v]);
+                        if (IN_PHASES && together == 2 * count) continue;
                         if ((t + 1) % together == 0) dots[r][v] = WIDEN(dots[r][v], sums[r][v]);
                         if (together == 1) KEEP(dots[r][v]);
                         continue;
@@ -160,8 +168,45 @@ INLINE void add_dots(
                 }
             }
     }
+#if SHORT_SUMS
+    if (IN_PHASES && together == 2 * count)
+        EACH_SUM {
+            dots[r][v] = WIDEN(dots[r][v], sums[r][v]);
+            KEEP(dots[r][v]);
+        }
+#endif
 }
 #endif
+
+/// Scales a tile's dot products over one part of a group, and adds them to its accumulators.
+INLINE void add_scaled(
+    const int traits, const int rows, const int vectors, const int first_vector, const int part,
+    const float *scales, const float *minimums, const struct bored_input_group *x, size_t x_stride,
+    lanes_i (*dots)[VECTORS], lanes_f (*sums)[VECTORS]) {
+    lanes_f tile[DOT_ROWS][VECTORS], factors[VECTORS], own = 0;
+    EACH_SUM {
+        tile[r][v] = float_of((lanes_u)dots[r][v]);
+        if (IN_PHASES) KEEP(tile[r][v]);
+    }
+    EACH_SUM {
+        if (r == 0) factors[v] = LOAD(scales + v * LANES);
+        if (v == 0) own = SPLAT(x[r * x_stride].scale);
+        tile[r][v] = FMA(tile[r][v], factors[v] * own, sums[r][first_vector + v]);
+        if (IN_PHASES) KEEP(tile[r][v]);
+    }
+    if (traits & BORED_MINIMUMS)
+        EACH_SUM {
+            const struct bored_input_group *row = x + r * x_stride;
+            if (r == 0) factors[v] = LOAD(minimums + v * LANES);
+            if (v == 0)
+                own = traits & BORED_HALF_SCALES
+                    ? float_of((lanes_u)(lanes_i)-minus_total(traits, row, part)) * row->scale
+                    : SPLAT(row->weighted);
+            tile[r][v] = FMA(-factors[v], own, tile[r][v]);
+            if (IN_PHASES) KEEP(tile[r][v]);
+        }
+    EACH_SUM sums[r][first_vector + v] = tile[r][v];
+}
 
 /// Adds one group of inputs to the accumulators of `rows` rows by `vectors` output vectors,
 /// starting at output vector `first_vector` of the panel.
@@ -178,19 +223,12 @@ INLINE void group_tile(
                     ? w.signs->negative_sums[first_vector + v]
                     : (lanes_i)(minus_total(kind.traits, x + r * x_stride, part) * zero_point);
         add_dots(kind, rows, vectors, first_vector, part, w, x, x_stride, dots);
-        UNROLLED for (int r = 0; r < rows; r++) {
-            const struct bored_input_group *own = x + r * x_stride;
-            lanes_f scale = SPLAT(own->scale), weighted = SPLAT(own->weighted);
-            if (kind.traits & BORED_HALF_SCALES)
-                weighted = float_of((lanes_u)(lanes_i)-minus_total(kind.traits, own, part)) * scale;
-            UNROLLED for (int v = 0; v < vectors; v++) {
-                const int at = part * BORED_WIDTH + (first_vector + v) * LANES;
-                lanes_f *sum = &sums[r][first_vector + v];
-                *sum = FMA(float_of((lanes_u)dots[r][v]), LOAD(w.scales + at) * scale, *sum);
-                if (kind.traits & BORED_MINIMUMS)
-                    *sum = FMA(-LOAD(w.minimums + at), weighted, *sum);
-            }
-        }
+        const int at = part * BORED_WIDTH + first_vector * LANES;
+        const int step = IN_PHASES ? rows : 1;
+        UNROLLED for (int r = 0; r < rows; r += step)
+            add_scaled(
+                kind.traits, step, vectors, first_vector, part, w.scales + at, w.minimums + at,
+                x + r * x_stride, x_stride, dots + r, sums + r);
 #ifdef OWN_DOTS
         // Otherwise the compiler starts the next products early, and runs out of registers.
         UNROLLED for (int r = 0; r < rows; r++)

@@ -307,9 +307,8 @@ extension Kernels {
                 let (row, factor) = (rows[place], factors[place])
                 precondition(row >= 0 && (row + 1) * width <= count)
                 let (source, target) = unsafe (from + index * width, to + row * width)
-                for number in numbers {
-                    unsafe target[number] = target[number] + factor * source[number]
-                }
+                let first = numbers.lowerBound
+                unsafe bored_add_scaled(source + first, factor, numbers.count, target + first)
             }
         }
     }
