@@ -106,6 +106,16 @@ import Wire
         #expect(try ask(chain(model), model, first.generation.ids + [9]) == 256)
     }
 
+    @Test func `stays in memory for hours if the disk has no room`() throws {
+        let model = try small()
+        let full = DiskCache(in: try DataDirectory(folder.path), allowance: .init(diskByteCount: 0))
+        let chain = try EngineChain(
+            model.model, pieces: model.pieces, keepTime: .microseconds(1), disk: full)
+        try ask(chain, model, prompt)
+        for member in chain.members { _ = member.engine.runRound { _ in } }
+        #expect(try ask(chain, model, prompt) == prompt.count - 1 && files.isEmpty)
+    }
+
     @Test func `is found only with its key and its precision`() throws {
         let model = try small()
         let chain = try chain(model)

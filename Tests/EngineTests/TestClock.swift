@@ -5,10 +5,11 @@ import Synchronization
 /// waits end.
 final class TestClock: Sendable {
     private let time = Mutex(Instant.origin + .minutes(1))
+    let tick = Mutex(Interval.microseconds(100))
 
     func now() -> Instant {
         time.withLock { time in
-            time = time + .microseconds(100)
+            time = time + tick.withLock { $0 }
             return time
         }
     }

@@ -31,7 +31,8 @@ struct CacheBlocks {
     private var secrets: [Digest]
     private var lastTags = ByteWriter()
     private var savedCount = 0
-    private var isRefused = false
+    /// Whether the disk is full, or the day's writes are used up.
+    private(set) var isRefused = false
     /// Where the recurrent state is saved, in ascending order.
     private(set) var statePositions: [Int] = []
 

@@ -89,6 +89,8 @@ struct StepQueue: Sendable {
     private var stepShare = Int.max
     /// The most tokens of one long step in a batch.
     var partRowCount = EngineSettings.batchFillRowCount
+    /// A request whose step stays out of the next batch.
+    var yielding: RequestID?
 
     mutating func add(
         _ step: Step, group: StepGroup, network: UInt64, digests: [Digest], isIndivisible: Bool,
@@ -107,9 +109,10 @@ struct StepQueue: Sendable {
     /// The indexes of the waiting steps that may join the next batch without exceeding the fair
     /// share of their client's network, in order of arrival.
     private var admitted: [Int] {
-        guard entries.count > stepShare else { return Array(entries.indices) }
+        let ready = entries.indices.filter { entries[$0].step.request != yielding }
+        guard ready.count > stepShare else { return ready }
         var counts: [[UInt64: Int]] = [[:], [:]]
-        return entries.indices.filter { index in
+        return ready.filter { index in
             let (kind, network) = (entries[index].isShort ? 0 : 1, entries[index].network)
             counts[kind][network, default: 0] += 1
             return counts[kind][network, default: 0] <= stepShare
