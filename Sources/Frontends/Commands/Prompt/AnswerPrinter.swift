@@ -105,6 +105,9 @@ final class AnswerPrinter {
             "\(answer.ids.count) tokens", "\(decimal(stats.tokensPerSecond, 1)) tokens/s",
             "first token in \(decimal(Double(stats.firstTokenMicroseconds) / 1_000, 1)) ms",
         ]
+        if stats.cachedTokenCount > 0 {
+            words.append(counted(stats.cachedTokenCount, "cached token"))
+        }
         words += stats.drafts?.words(tokenCount: answer.ids.count) ?? []
         if !answer.chain.isEmpty {
             words.append("network \(decimal(100 * stats.networkShare, 0))%")

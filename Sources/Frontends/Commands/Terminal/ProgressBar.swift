@@ -45,6 +45,8 @@ public struct ProgressBar {
             "[" + String(repeating: "#", count: done) + String(repeating: ".", count: count - done)
             + "] " + String(repeating: " ", count: 3 - percent.utf8.count) + percent + " %  "
             + words
+        // In a narrow terminal, the words say more than the bar.
+        if line.count >= width, (1..<max(1, width)).contains(words.count) { return words }
         return String(line.prefix(max(1, width - 1)))
     }
 
