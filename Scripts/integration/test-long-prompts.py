@@ -17,7 +17,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from lab import ROOT
-from lab.commands import JSON
+from lab.commands import JSON, output_of
 from lab.computers import Hardware
 from lab.core import Lab
 from lab.errors import expect
@@ -144,13 +144,18 @@ def check_without_disk(home: Home) -> None:
     home.cut_power("--keep", "600")
     home.prompt(text := letters(300))
     check("with --keep, it is only in memory", not home.blocks())
-    for machine in MACHINES:
-        folder = Path(home.lab.data(machine), "kv-cache")
-        (folder / "usage").unlink(missing_ok=True)
-        (folder / "usage").symlink_to("/dev/full")
-    home.cut_power()
-    home.cached(text)
-    check("and so it is on a full disk", home.cached(text) >= 299 and not home.blocks())
+    # The cache expects the room of the data directory's disk, so its writes fail halfway.
+    folders = [Path(home.lab.data(machine), "kv-cache") for machine in MACHINES]
+    for folder in folders:
+        output_of("mount", "-t", "tmpfs", "-o", "size=8k", "full", folder)
+    try:
+        home.cut_power()
+        home.cached(text)
+        check("and so it is on a full disk", home.cached(text) >= 299)
+        left = {path.name for folder in folders for path in folder.iterdir()}
+        check(f"which keeps no part of a block: {left}", left == {"usage"})
+    finally:
+        output_of("umount", "--lazy", *folders)
 
 
 def check_absent_computer(home: Home) -> None:
