@@ -64,6 +64,20 @@ import Wire
         #expect(better.stages.map(\.layers.count) == [4, 2] && home.loaded()[1] == 0)
     }
 
+    @Test func `extends a share in the middle, whose neighbor is gone`() throws {
+        let home = SmallFleet([12, 12])
+        let (client, attic) = (home.addClient(), home.network.nodes[1].node.id)
+        let request = home.open(client, load: load)
+        home.network.act(client) {
+            $0.ask(
+                attic, toServe: home.models[0].digest, share: LayerRange(2, 4), at: $1, into: &$2)
+        }
+        home.network.run(for: .seconds(10))
+        #expect(home.loaded() == [6, 2, 0])
+        let better = try #require(readingChain(home, client, request))
+        #expect(better.stages.map(\.layers.count) == [3, 3])
+    }
+
     @Test func `leaves a share that grows when its computer needs the whole model`() {
         let home = SmallFleet([12, 12])
         let (client, desk) = (home.addClient(), home.network.nodes[0].node.id)

@@ -45,19 +45,28 @@ extension Node {
         {
             chain[own].id = local
         }
-        let (holders, spares) = readers(for: request, on: chain, at: now)
+        let (holders, spares, wider) = readers(for: request, on: chain, at: now)
         guard chain.allSatisfy({ stage in holders.contains { $0.id == stage.id } }) else {
             return nil
         }
         let pipeline = PromptPipeline(layerCount: request.layerCount, readers: holders)
+        // A share in the middle of the model is of no use once its neighbor has left.
+        let used = (chain + (pipeline?.stages ?? [])).map(\.id)
+        let stranded = wider.filter { !used.contains($0.id) }
+        let others = holders.filter { holder in !stranded.contains { $0.id == holder.id } }
         // The last stage has the least to do, so it stays with the computer that has the model.
-        if !spares.isEmpty,
-            let best = PromptPipeline(layerCount: request.layerCount, readers: spares + holders),
+        if !(spares + stranded).isEmpty,
+            let best = PromptPipeline(
+                layerCount: request.layerCount, readers: spares + stranded + others),
             best.gain(over: pipeline?.stages ?? chain) >= Self.worthwhileGain
         {
-            recruit(
-                best.stages.filter { stage in spares.contains { $0.id == stage.id } },
-                for: request.model, at: now)
+            let shares = best.stages.compactMap { stage in
+                stranded.first { $0.id == stage.id }.map {
+                    ChainStage(id: $0.id, layers: $0.layers)
+                }
+                    ?? (spares.contains { $0.id == stage.id } ? stage : nil)
+            }
+            recruit(shares, for: request.model, at: now)
         }
         guard let pipeline else { return nil }
         let stages = pipeline.stages.compactMap { stage in
@@ -96,15 +105,16 @@ extension Node {
     }
 
     /// The computers that have layers loaded, and those that could load some into unused memory.
+    /// `wider` has the holders that could extend their share to the first layer.
     private func readers(for request: RoutedRequest, on chain: [ChainStage], at now: Instant) -> (
-        holders: [Reader], spares: [Reader]
+        holders: [Reader], spares: [Reader], wider: [Reader]
     ) {
-        guard let manifest = manifest(request.model)?.manifest else { return ([], []) }
+        guard let manifest = manifest(request.model)?.manifest else { return ([], [], []) }
         let needs = settings.needs(of: manifest, positionCount: 0)
         let size = needs.reduce(1) { max($0, $1.byteCount) }
         let weightCount = needs.reduce(1) { $0 + Double($1.weightCount) } / Double(needs.count)
         let candidates = planner(for: request, at: now).candidates()
-        var (holders, spares) = ([Reader](), [Reader]())
+        var (holders, spares, wider) = ([Reader](), [Reader](), [Reader]())
         for computer in layoutComputers(
             for: request.model, localNode: request.load.localNode, at: now)
         {
@@ -115,18 +125,25 @@ extension Node {
             }
             let capacity = computer.capacity
             let time = weightCount / Double(max(1, capacity.weightsPerSecond))
+            func room(for layers: LayerRange) -> Int {
+                let disk =
+                    layers.range.allSatisfy(capacity.stores) ? .max : capacity.diskByteCount / 2
+                return min(
+                    capacity.layerLimit, Int(clamping: min(capacity.freeByteCount, disk) / size))
+            }
             if let held = candidates.first(where: { $0.id == node })?.holding.layers {
                 holders.append(Reader(node, layers: held, layerTime: time))
+                let layers = LayerRange(0, held.upper)
+                if layers != held, layers.count <= room(for: layers) {
+                    wider.append(Reader(node, layers: layers, layerTime: time))
+                }
                 continue
             }
             let layers = computer.held.isEmpty ? request.layers : computer.held
-            let room = min(
-                capacity.freeByteCount,
-                layers.range.allSatisfy(capacity.stores) ? .max : capacity.diskByteCount / 2)
-            let limit = min(capacity.layerLimit, Int(clamping: room / size))
-            spares.append(Reader(node, layers: layers, layerLimit: limit, layerTime: time))
+            spares.append(
+                Reader(node, layers: layers, layerLimit: room(for: layers), layerTime: time))
         }
-        return (holders, spares)
+        return (holders, spares, wider)
     }
 
     private func isFreeToRead(_ node: NodeID, at now: Instant) -> Bool {
