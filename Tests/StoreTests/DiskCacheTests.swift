@@ -35,6 +35,13 @@ import Testing
         #expect(write(6..<9, to: try cache(day: 2)) == 3)
     }
 
+    @Test func `does not count a file that it has removed`() throws {
+        let cache = try cache(day: 1)
+        write(0..<3, to: cache)
+        for block in [1, 1, 7] { cache.remove(name(block)) }
+        #expect(cache.usage.byteCount == 2 << 20)
+    }
+
     @Test func `evicts the end of the oldest conversation`() throws {
         write(0..<8, to: try cache(day: 1))
         write(20..<24, to: try cache(day: 2))
@@ -57,7 +64,7 @@ import Testing
         #expect(directory.cacheKey() == first)
         try Files.write([1], to: directory.file("cache-key"))
         let second = try #require(directory.cacheKey())
-        try directory.removeCacheKey()
+        #expect(DiskCache(in: directory).erase())
         #expect(Set([first, second, directory.cacheKey()]).count == 3)
     }
 }

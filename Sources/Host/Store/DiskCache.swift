@@ -34,6 +34,7 @@ public final class DiskCache: Sendable {
     private static let keepSeconds = 30 * 86_400
 
     public let path: String
+    private let keyPath: String
     public let allowance: Allowance
     /// The time in seconds since 1970.
     public let calendar: @Sendable () -> Int
@@ -44,7 +45,7 @@ public final class DiskCache: Sendable {
         calendar: (@Sendable () -> Int)? = nil
     ) {
         let whole = Files.diskRoom(at: directory.path)?.whole ?? 0
-        path = directory.file("kv-cache")
+        (path, keyPath) = (directory.file("kv-cache"), directory.cacheKeyPath)
         self.calendar = calendar ?? { time(nil) }
         self.allowance = allowance ?? Allowance(diskByteCount: Int(clamping: whole))
     }
@@ -60,7 +61,15 @@ public final class DiskCache: Sendable {
         try? File(path(of: name), O_RDONLY).read(at: offset, count: count)
     }
 
-    public func remove(_ name: Digest) { try? Files.remove(path(of: name)) }
+    public func remove(_ name: Digest) {
+        lock.withLock { _ in
+            let path = path(of: name)
+            guard let size = Files.byteCount(path), (try? Files.remove(path)) != nil else { return }
+            var usage = usage
+            usage.byteCount -= min(usage.byteCount, max(size, Self.leastFileByteCount))
+            try? save(usage)
+        }
+    }
 
     /// Marks a file as used, and returns whether it exists. Of files with the same time, those of
     /// later blocks are evicted first, because a block is useless without those before it.
@@ -120,14 +129,14 @@ public final class DiskCache: Sendable {
     /// Deletes expired files, and gives space back if the disk has filled up.
     public func tidy() { lock.withLock { _ in _ = tidied(adding: 0) } }
 
-    /// Deletes all blocks, and returns whether that worked.
+    /// Deletes all blocks and the data directory's key, and returns whether that worked.
     @discardableResult
     public func erase() -> Bool {
         lock.withLock { _ in
             var usage = usage
             usage.byteCount = evict(toFit: 0)
             try? save(usage)
-            return usage.byteCount == 0
+            return (try? Files.remove(keyPath)) != nil && usage.byteCount == 0
         }
     }
 
@@ -185,7 +194,7 @@ extension DataDirectory {
     /// The secret from which this user's cache tags are made; nil if it can't be saved. Without it,
     /// no computer can find or decrypt the user's blocks.
     public func cacheKey() -> Digest? {
-        let path = file("cache-key")
+        let path = cacheKeyPath
         if let size = Files.byteCount(path), size != 32 { try? Files.remove(path) }
         if Files.byteCount(path) == nil {
             _ = try? Files.create(SystemEntropy.bytes(32), at: path, mode: 0o600)
@@ -194,5 +203,5 @@ extension DataDirectory {
         return Digest(Bytes32(bytes))
     }
 
-    public func removeCacheKey() throws { try Files.remove(file("cache-key")) }
+    fileprivate var cacheKeyPath: String { file("cache-key") }
 }

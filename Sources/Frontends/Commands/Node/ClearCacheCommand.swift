@@ -11,17 +11,16 @@ enum ClearCacheCommand: ModelManagingCommand {
         "clear-cache", "erase the cached prompts on your computers",
         options: OptionSpecification.circleVisit,
         notes: [
-            "Models and saved chats stay. This data directory's key is erased too, so no computer "
-                + "can decrypt what is left of the prompts that were sent with it.",
+            "Models and saved chats stay. This data directory's key and the nodes' keys are  "
+                + "erased too, so nothing that is left of their prompts can be decrypted.",
             "exit codes: 0 erased, 1 a computer is off or has not confirmed it.",
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let cache = DiskCache(in: directory)
-        try directory.removeCacheKey()
         guard cache.erase() else {
-            throw CommandError("Can't delete the files in \(cache.path). Check their permissions.")
+            throw CommandError("Can't delete \(cache.path) or its key. Check their permissions.")
         }
         var (erased, silent) = ([String](), [String]())
         if try settings.knownPeers() != nil {
