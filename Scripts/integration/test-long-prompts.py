@@ -113,7 +113,19 @@ def check_restarts(home: Home) -> None:
     status = home.lab.run("desk", "status", "--data", home.lab.data("desk")).stdout
     check("status shows the cache", "prompt cache: " in status)
     home.run("laptop", "clear-cache")
+    check("a server's key is erased", not Path(home.lab.data("desk"), "cache-key").exists())
     check("one command erases all", not home.blocks() and home.cached(text[:300]) == 0)
+
+
+def check_sessions(home: Home) -> None:
+    start = letters(512)
+    texts = [start + end for end in "ab"]
+    for text in texts:
+        home.alone(text)
+    with ThreadPoolExecutor() as pool:
+        counts = sorted(pool.map(home.cached, texts))
+    # A request that arrives when less than 256 common tokens are left does not wait.
+    check(f"sessions that start together read a prompt once: {counts}", counts[1] >= 256)
 
 
 def check_kills(home: Home, count: int) -> None:
@@ -176,6 +188,7 @@ def main() -> None:
         home.equalize_speeds()
         home.cut_power()
         check_restarts(home)
+        check_sessions(home)
         check_kills(home, int(sys.argv[2]) if sys.argv[2:] else 3)
         check_without_disk(home)
         check_absent_computer(home)

@@ -1,3 +1,4 @@
+import MeshNode
 import Pipelines
 import Primitives
 import Runtime
@@ -27,6 +28,11 @@ struct AnswerScheduler {
     /// run out of memory, until the queue is empty.
     private var privateSlotCount = Int.max
 
+    /// The queued responses that wait for a running one to compute their prompts' common start.
+    private var followers: [AnswerPlace: (leader: RunningAnswer, tokenCount: Int)] = [:]
+    /// Fewer tokens are not worth waiting for.
+    private static let leastCommonCount = 256
+
     /// The number of responses that run or wait.
     var count: Int { running.count + waiting.count }
 
@@ -52,7 +58,9 @@ struct AnswerScheduler {
     mutating func startWaiting(
         of requests: [ClientRequestID: RunningRequest], on loop: inout NodeLoop
     ) {
-        guard isDue else { return }
+        let released = followers.filter { !$1.leader.isCaching(upTo: $1.tokenCount) }
+        for place in released.keys { followers[place] = nil }
+        guard isDue || !released.isEmpty else { return }
         isDue = false
         var underWay: [String: Int] = [:]
         for place in running.values {
@@ -65,13 +73,18 @@ struct AnswerScheduler {
             return (place: place, rank: counts[client, default: 0])
         }
         for (place, _) in turns.sorted(by: { $0.rank < $1.rank }) {
-            guard let request = requests[place.request] else { continue }
+            guard let request = requests[place.request], followers[place] == nil else { continue }
             let answer = request.answers[place.answer]
             let count = underWay[request.client, default: 0]
             let free = Limits.entryRequestCount - running.count
             guard free > AnswerSettings.reservedSlotCount || count < free,
                 !answer.generation.hasPrivateLayers || polled.count < privateSlotCount
             else { continue }
+            // Nobody waits twice, or the timeouts of leaders that fail would add up.
+            if released[place] == nil, loop.node.settings.allowsPrefixCache {
+                followers[place] = leader(of: answer, among: requests)
+                if followers[place] != nil { continue }
+            }
             started.insert(place)
             answer.generation.begin(on: &loop)
             if let id = answer.generation.request { running[id] = place }
@@ -80,6 +93,18 @@ struct AnswerScheduler {
         }
         waiting.removeAll { started.contains($0) || requests[$0.request] == nil }
         if waiting.isEmpty { privateSlotCount = .max }
+    }
+
+    private func leader(of answer: RunningAnswer, among requests: [ClientRequestID: RunningRequest])
+        -> (leader: RunningAnswer, tokenCount: Int)?
+    {
+        running.values.compactMap { requests[$0.request]?.answers[$0.answer] }
+            .filter { $0.isCaching(upTo: .max) }
+            .map {
+                (leader: $0, tokenCount: answer.generation.commonTokenCount(with: $0.generation))
+            }
+            .filter { $0.leader.isCaching(upTo: $0.tokenCount - Self.leastCommonCount) }
+            .max { $0.tokenCount < $1.tokenCount }
     }
 
     /// Follows a response to a new chain request, or to none.
@@ -106,6 +131,7 @@ struct AnswerScheduler {
     /// Forgets a request's responses. The caller releases their chain requests.
     mutating func remove(_ request: ClientRequestID) {
         waiting.removeAll { $0.request == request }
+        followers = followers.filter { $0.key.request != request }
         polled.removeAll { $0.request == request }
         isDue = true
     }

@@ -51,6 +51,8 @@ final class RunningAnswer: @unchecked Sendable {
             onText: collector.add)
     }
 
+    func isCaching(upTo count: Int) -> Bool { !hasEnded && generation.isCaching(upTo: count) }
+
     /// Applies an API request's stop strings and reasoning budget to the response to its chat.
     func follow(_ request: AnswerRequest, _ opened: OpenedModel, promptIDs: [Int]) {
         guard case .chat = request.prompts.first else { return }

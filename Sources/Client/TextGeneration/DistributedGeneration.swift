@@ -534,6 +534,21 @@ public final class DistributedGeneration {
 
 /// Starts a response after its cached prefix, and moves it between chains.
 extension DistributedGeneration {
+    /// Whether the prompt's first `count` tokens are on their way into a cache that others can use.
+    public func isCaching(upTo count: Int) -> Bool {
+        cacheKey != nil && request != nil && (isPreparing || tags != nil) && !hasFirstToken
+            && !isHeld && readTokenCount < count
+    }
+
+    /// The number of tokens that this response could restore from another's prompt.
+    public func commonTokenCount(with other: DistributedGeneration) -> Int {
+        guard model.manifest.digest == other.model.manifest.digest, precision == other.precision,
+            [self, other].allSatisfy({ $0.customer == .owner && $0.imageValueCount == 0 }),
+            !settings.keepsPromptLikelihoods
+        else { return 0 }
+        return zip(answer.promptIDs, other.answer.promptIDs).prefix { $0 == $1 }.count
+    }
+
     /// Has a new chain restore what it can. Prompt logprobs and private layers need every token.
     private func restorePrefix(on loop: inout NodeLoop) {
         (tags, isPreparing) = (nil, false)
