@@ -7,7 +7,7 @@ import Testing
 import TextGeneration
 
 @Suite struct `a client with a long prompt` {
-    private let slower = ReadingChain([], generatesSlower: true)
+    private let slower = ReadingChain([], returnCount: 0)
 
     @Test(arguments: [(896, false), (0, true)])
     func `undoes a move that has lost its cache`(restoredCount: Int, isUndone: Bool) {
@@ -16,6 +16,13 @@ import TextGeneration
         #expect((moves.takeFallback(restoredCount: restoredCount) != nil) == isUndone)
         #expect(moves.takeLook(readCount: 1_000, leftCount: 2_000, at: .origin) != isUndone)
         #expect((moves.takeReturn(from: [], readCount: 3_000) == nil) == isUndone)
+    }
+
+    @Test func `moves back only once the response is long enough`() {
+        var moves = ChainMoves(isKept: true)
+        moves.move(from: [], to: ReadingChain([], returnCount: 50), readCount: 0, leftCount: 2_000)
+        let returns = (2_000..<2_100).filter { moves.takeReturn(from: [], readCount: $0) != nil }
+        #expect(returns == [2_050])
     }
 
     @Test func `moves only early if nothing is kept, and never back`() {

@@ -48,7 +48,7 @@ import Wire
         let first = home.open(client, load: load)
         let alone = readingTime(home, client, first)
         let better = try #require(readingChain(home, client, first))
-        #expect(home.loaded() == [8, 2, 2, 2, 0] && !better.generatesSlower)
+        #expect(home.loaded() == [8, 2, 2, 2, 0] && better.returnCount == nil)
         home.close(first, client)
         var load = load
         load.preferredChain = better.stages

@@ -6,7 +6,6 @@ package import Primitives
 /// that one generates slower. A move is a new request that restores the old one's KV cache, and is
 /// undone if it restores too little.
 package struct ChainMoves: Sendable {
-
     private static let lookInterval = Interval.milliseconds(250)
     private static let moveLimit = 4
 
@@ -15,7 +14,8 @@ package struct ChainMoves: Sendable {
     private var nextLook = Instant.origin
     package private(set) var count = 0
     private var fallback: (chain: [StageAssignment], leastCount: Int)?
-    private var generatingChain: [StageAssignment]?
+    /// The chain that generates faster, and the position from which moving there pays.
+    private var generatingChain: (stages: [StageAssignment], position: Int)?
 
     package init(isKept: Bool) { self.isKept = isKept }
 
@@ -33,14 +33,17 @@ package struct ChainMoves: Sendable {
     ) {
         count += 1
         fallback = (chain, readCount - leftCount / 4)
-        if next.generatesSlower, isKept { generatingChain = generatingChain ?? chain }
+        if let count = next.returnCount, isKept {
+            generatingChain = generatingChain ?? (chain, readCount + leftCount + count)
+        }
     }
 
     /// The chain to move to once the response has begun, if any.
     package mutating func takeReturn(from chain: [StageAssignment], readCount: Int)
         -> [StageAssignment]?
     {
-        guard let next = generatingChain.take() else { return nil }
+        guard let (next, position) = generatingChain, position <= readCount else { return nil }
+        generatingChain = nil
         fallback = (chain, readCount - 2 * Limits.blockPositionCount)
         return next
     }

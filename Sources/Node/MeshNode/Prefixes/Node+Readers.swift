@@ -14,11 +14,11 @@ public struct ReadingChain: Hashable, Sendable {
     public static let leastTokenCount = 1_024
 
     public var stages: [StageAssignment]
-    /// Whether the response is then worth moving back.
-    public var generatesSlower: Bool
+    /// After how many generated tokens the response is worth moving back; nil for never.
+    public var returnCount: Int?
 
-    public init(_ stages: [StageAssignment], generatesSlower: Bool) {
-        (self.stages, self.generatesSlower) = (stages, generatesSlower)
+    public init(_ stages: [StageAssignment], returnCount: Int?) {
+        (self.stages, self.returnCount) = (stages, returnCount)
     }
 }
 
@@ -77,13 +77,32 @@ extension Node {
         guard pipeline.gain(over: chain) >= Self.worthwhileGain,
             stages.count == pipeline.stages.count
         else { return nil }
-        func tokenTime(_ chain: [ChainStage]) -> Double {
-            let hops = chain.compactMap { sessions.minimumRoundTrip(to: $0.id)?.seconds }
-            return (pipeline.times(of: chain) + hops).reduce(0, +)
+        return ReadingChain(stages, returnCount: returnCount(from: pipeline, to: chain, request))
+    }
+
+    /// Nobody knows how long a response will be. So it moves back once the slower chain has cost it
+    /// as much time as copying the KV cache will, which at worst doubles the least possible loss.
+    private func returnCount(
+        from pipeline: PromptPipeline, to chain: [ChainStage], _ request: RoutedRequest
+    ) -> Int? {
+        func roundTrips(_ chain: [ChainStage]) -> [Double] {
+            chain.compactMap { sessions.minimumRoundTrip(to: $0.id)?.seconds }
         }
-        return ReadingChain(
-            stages,
-            generatesSlower: tokenTime(pipeline.stages) >= tokenTime(chain) * Self.worthwhileGain)
+        func tokenTime(_ chain: [ChainStage]) -> Double {
+            (pipeline.times(of: chain) + roundTrips(chain)).reduce(0, +)
+        }
+        let (slow, fast) = (tokenTime(pipeline.stages), tokenTime(chain))
+        guard slow > fast * Self.worthwhileGain, let manifest = manifest(request.model)?.manifest
+        else { return nil }
+        let needs = settings.needs(of: manifest, positionCount: request.load.promptTokenCount)
+        let moved = chain.flatMap { stage in
+            let kept = pipeline.stages.first { $0.id == stage.id }?.layers
+            return stage.layers.range.filter { kept?.contains($0) != true }
+        }
+        // Local links' rates are not measured, but only a cable responds within a millisecond.
+        let rate = roundTrips(chain + pipeline.stages).allSatisfy { $0 < 0.001 } ? 100e6 : 5e6
+        let copyTime = moved.reduce(0) { $0 + Double(needs[$1].cacheByteCount) } / rate
+        return Int(min(copyTime / (slow - fast), Double(Limits.positionCount)))
     }
 
     /// Keeps the computers' speeds and free memory fresh. Returns false if a request has to stay on
