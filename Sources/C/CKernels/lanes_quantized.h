@@ -5,8 +5,7 @@
 //   BYTES_AHEAD      weight prefetch distance, in bytes, for a pass of several rows; 0 disables
 //   FIRST_PASS_AHEAD optional: the distance for any pass that reads its weights from memory
 //   SHARES_FACTORS   optional: 1 if several passes decode a stretch's scales only once
-//   PASS_ROWS(format)
-//                    optional: the rows in each of several passes, if DOT_ROWS would spill
+//   PASS_ROWS        optional: the rows in each of several passes, if DOT_ROWS would spill
 //   SINGLE_ROW_KERNELS
 //                    optional: the function table of another target, which multiplies single rows
 #include "lanes_decoding.h"
@@ -19,7 +18,7 @@
 #define SHARES_FACTORS 0
 #endif
 #ifndef PASS_ROWS
-#define PASS_ROWS(format) DOT_ROWS
+#define PASS_ROWS DOT_ROWS
 #endif
 
 // MARK: prefetching
@@ -204,7 +203,7 @@ enum { BYTES_STRETCH = 512, BITS_STRETCH = 2048 };
 static void rows_by_packed_panel(
     const struct bored_product *p, const uint8_t *panel, float *y, size_t width) {
     const struct bored_format *shape = &bored_formats[p->format];
-    const size_t most = p->row_count > DOT_ROWS ? PASS_ROWS(p->format) : DOT_ROWS;
+    const size_t most = p->row_count > DOT_ROWS ? PASS_ROWS : DOT_ROWS;
     const size_t passes = (p->row_count + most - 1) / most;
     _Alignas(64) float factors[SHARES_FACTORS ? BITS_STRETCH / GROUP * 4 * BORED_WIDTH : 1];
     const size_t blocks = p->input_count / shape->block_inputs;

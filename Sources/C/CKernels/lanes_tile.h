@@ -18,6 +18,9 @@
 #endif
 #define EACH_SUM UNROLLED for (int r = 0; r < rows; r++) UNROLLED for (int v = 0; v < vectors; v++)
 
+/// A single row has too few accumulators to gain from phases.
+INLINE int in_phases(const int rows) { return IN_PHASES && rows > 1; }
+
 /// Rows per pass. More rows amortize the cost of loading and decoding the weights.
 enum { DOT_ROWS = 6, PAIRS = QUADS / 2 };
 
@@ -157,7 +160,7 @@ INLINE void add_dots(
                         lanes_s products = PRODUCTS(weights, quad ^ masks);
                         sums[r][v] = t % together ? sums[r][v] + products : products;
                         KEEP(sums[r][v]);
-                        if (IN_PHASES && together == 2 * count) continue;
+                        if (in_phases(rows) && together == 2 * count) continue;
                         if ((t + 1) % together == 0) dots[r][v] = WIDEN(dots[r][v], sums[r][v]);
                         if (together == 1) KEEP(dots[r][v]);
                         continue;
@@ -169,7 +172,7 @@ INLINE void add_dots(
             }
     }
 #if SHORT_SUMS
-    if (IN_PHASES && together == 2 * count)
+    if (in_phases(rows) && together == 2 * count)
         EACH_SUM {
             dots[r][v] = WIDEN(dots[r][v], sums[r][v]);
             KEEP(dots[r][v]);
@@ -186,13 +189,13 @@ INLINE void add_scaled(
     lanes_f tile[DOT_ROWS][VECTORS], factors[VECTORS], own = 0;
     EACH_SUM {
         tile[r][v] = float_of((lanes_u)dots[r][v]);
-        if (IN_PHASES) KEEP(tile[r][v]);
+        if (in_phases(rows)) KEEP(tile[r][v]);
     }
     EACH_SUM {
         if (r == 0) factors[v] = LOAD(scales + v * LANES);
         if (v == 0) own = SPLAT(x[r * x_stride].scale);
         tile[r][v] = FMA(tile[r][v], factors[v] * own, sums[r][first_vector + v]);
-        if (IN_PHASES) KEEP(tile[r][v]);
+        if (in_phases(rows)) KEEP(tile[r][v]);
     }
     if (traits & BORED_MINIMUMS)
         EACH_SUM {
@@ -203,7 +206,7 @@ INLINE void add_scaled(
                     ? float_of((lanes_u)(lanes_i)-minus_total(traits, row, part)) * row->scale
                     : SPLAT(row->weighted);
             tile[r][v] = FMA(-factors[v], own, tile[r][v]);
-            if (IN_PHASES) KEEP(tile[r][v]);
+            if (in_phases(rows)) KEEP(tile[r][v]);
         }
     EACH_SUM sums[r][first_vector + v] = tile[r][v];
 }
@@ -224,7 +227,7 @@ INLINE void group_tile(
                     : (lanes_i)(minus_total(kind.traits, x + r * x_stride, part) * zero_point);
         add_dots(kind, rows, vectors, first_vector, part, w, x, x_stride, dots);
         const int at = part * BORED_WIDTH + first_vector * LANES;
-        const int step = IN_PHASES ? rows : 1;
+        const int step = in_phases(rows) ? rows : 1;
         UNROLLED for (int r = 0; r < rows; r += step)
             add_scaled(
                 kind.traits, step, vectors, first_vector, part, w.scales + at, w.minimums + at,
@@ -261,7 +264,7 @@ INLINE void group_tiles(
 
 /// Decodes the scales and minimums of a whole block, as [part][output].
 INLINE void read_block_factors(
-    const int format, const uint8_t *block, float *scales, float *minimums) {
+    const int format, const uint8_t *block, float *restrict scales, float *restrict minimums) {
     const struct bored_format *shape = &bored_formats[format];
     const int parts = shape->block_inputs / GROUP * parts_of_group(shape->traits);
 #if LANES == 4
