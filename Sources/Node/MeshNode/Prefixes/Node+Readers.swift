@@ -60,12 +60,10 @@ extension Node {
                 layerCount: request.layerCount, readers: spares + stranded + others),
             best.gain(over: pipeline?.stages ?? chain) >= Self.worthwhileGain
         {
-            let shares = best.stages.compactMap { stage in
-                stranded.first { $0.id == stage.id }.map {
-                    ChainStage(id: $0.id, layers: $0.layers)
-                }
-                    ?? (spares.contains { $0.id == stage.id } ? stage : nil)
-            }
+            let shares =
+                best.stages.filter { stage in spares.contains { $0.id == stage.id } }
+                + stranded.filter { reader in best.stages.contains { $0.id == reader.id } }
+                .map { ChainStage(id: $0.id, layers: $0.layers) }
             recruit(shares, for: request.model, at: now)
         }
         guard let pipeline else { return nil }
