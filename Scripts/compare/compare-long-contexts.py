@@ -16,6 +16,7 @@ import statistics
 import sys
 import tempfile
 import time
+import urllib.error
 import urllib.request
 from pathlib import Path
 
@@ -29,7 +30,9 @@ TURN, GENERATED = 1_024, 48
 
 
 class Server:
-    def __init__(self) -> None:
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.fields: JSON = {"model": "model", "temperature": 0}
         with socket.create_server(("127.0.0.1", 0)) as listener:
             self.port = listener.getsockname()[1]
 
@@ -37,14 +40,17 @@ class Server:
         request = urllib.request.Request(
             f"http://127.0.0.1:{self.port}{path}", json.dumps(body).encode(),
             {"Content-Type": "application/json"})
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
-            value: JSON = json.load(reply)
+        try:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as reply:
+                value: JSON = json.load(reply)
+        except urllib.error.HTTPError as error:
+            raise OSError(f"{self.name} failed: {error.read()!r}") from None
         return value
 
     def seconds(self, ids: list[int], count: int) -> float:
         start = time.monotonic()
-        usage = self.post("/v1/completions", {
-            "model": "model", "prompt": ids, "max_tokens": count, "temperature": 0})["usage"]
+        body = self.fields | {"prompt": ids, "max_tokens": count}
+        usage = self.post("/v1/completions", body)["usage"]
         expect(usage["completion_tokens"] == count, f"the response ended early: {usage}")
         return time.monotonic() - start
 
@@ -59,6 +65,9 @@ def compare(servers: list[Server], depths: list[int]) -> None:
     text = "".join(path.read_text() for path in sorted((ROOT / "docs/using").glob("*.md")))
     ids = servers[1].post("/tokenize", {"content": text})["tokens"]
     expect(len(ids) >= max(depths), f"the docs have only {len(ids)} tokens")
+    # The peer fails on a response that is not UTF-8, as those of random weights can be.
+    words = servers[1].post("/tokenize", {"content": __doc__})["tokens"]
+    servers[1].fields["logit_bias"] = {str(word): 100 for word in words}
     spent = [0.0, 0.0]
     for depth in sorted({*range(TURN, max(depths), TURN), *depths}):
         for index, server in enumerate(servers):
@@ -80,7 +89,8 @@ def main() -> None:
     parser.add_argument("--threads", default="2")
     parser.add_argument("--peer-options", default="-fa on -rtr")
     options = parser.parse_args()
-    depths, servers = [int(word) for word in options.depths.split(",")], [Server(), Server()]
+    depths = [int(word) for word in options.depths.split(",")]
+    servers = [Server("bored"), Server("the peer")]
     cache = {"f16": "f16", "q8": "q8_0"}[options.kv_cache]
     with tempfile.TemporaryDirectory() as data:
         output_of(options.bored, "model", "import", options.model, "--name", "model", "--data", data)
