@@ -46,7 +46,7 @@ public struct ProgressBar {
             + "] " + String(repeating: " ", count: 3 - percent.utf8.count) + percent + " %  "
             + words
         // In a narrow terminal, the words say more than the bar.
-        if line.count >= width, (1..<max(1, width)).contains(words.count) { return words }
+        if width < 80, line.count >= width, !words.isEmpty, words.count < width { return words }
         return String(line.prefix(max(1, width - 1)))
     }
 
