@@ -154,6 +154,7 @@ def check_kills(home: Home, count: int) -> None:
 
 def check_without_disk(home: Home) -> None:
     home.cut_power("--keep", "600")
+    check("--keep leaves the key", Path(home.lab.data("desk"), "cache-key").exists())
     home.prompt(text := letters(300))
     check("with --keep, it is only in memory", not home.blocks())
     # The cache expects the room of the data directory's disk, so its writes fail halfway.

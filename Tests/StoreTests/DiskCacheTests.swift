@@ -64,7 +64,8 @@ import Testing
         #expect(directory.cacheKey() == first)
         try Files.write([1], to: directory.file("cache-key"))
         let second = try #require(directory.cacheKey())
-        #expect(DiskCache(in: directory).erase())
+        #expect(DiskCache(in: directory).erase() && directory.cacheKey() == second)
+        #expect(DiskCache(in: directory).eraseWithKey())
         #expect(Set([first, second, directory.cacheKey()]).count == 3)
     }
 }

@@ -52,7 +52,7 @@ extension StageEngine {
             for cache in state.caches.values { cache.allowsPrefixCache = false }
             state.pool.forgetKept()
         }
-        return disk?.erase() ?? true
+        return disk?.eraseWithKey() ?? true
     }
 
     /// Advances each restoration for a moment, so that other requests' batches run in between.

@@ -129,14 +129,20 @@ public final class DiskCache: Sendable {
     /// Deletes expired files, and gives space back if the disk has filled up.
     public func tidy() { lock.withLock { _ in _ = tidied(adding: 0) } }
 
-    /// Deletes all blocks and the data directory's key, and returns whether that worked.
+    /// Also deletes the data directory's key, which makes its blocks on other computers useless.
+    public func eraseWithKey() -> Bool {
+        let isKeyGone = (try? Files.remove(keyPath)) != nil
+        return erase() && isKeyGone
+    }
+
+    /// Deletes all blocks, and returns whether that worked.
     @discardableResult
     public func erase() -> Bool {
         lock.withLock { _ in
             var usage = usage
             usage.byteCount = evict(toFit: 0)
             try? save(usage)
-            return (try? Files.remove(keyPath)) != nil && usage.byteCount == 0
+            return usage.byteCount == 0
         }
     }
 

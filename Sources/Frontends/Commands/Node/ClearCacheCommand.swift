@@ -11,15 +11,15 @@ enum ClearCacheCommand: ModelManagingCommand {
         "clear-cache", "erase the cached prompts on your computers",
         options: OptionSpecification.circleVisit,
         notes: [
-            "Models and saved chats stay. This data directory's key and the nodes' keys are  "
-                + "erased too, so nothing that is left of their prompts can be decrypted.",
+            "Models and saved chats stay. This data directory's key and the nodes' keys are "
+                + "erased too, so new requests can't use copies of the files.",
             "exit codes: 0 erased, 1 a computer is off or has not confirmed it.",
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let cache = DiskCache(in: directory)
-        guard cache.erase() else {
+        guard cache.eraseWithKey() else {
             throw CommandError("Can't delete \(cache.path) or its key. Check their permissions.")
         }
         var (erased, silent) = ([String](), [String]())
