@@ -111,6 +111,6 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         }
         let together = prompt.process.finish()
         #expect(alone.code == 0 && together.code == 0, "\(together.output)")
-        #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
+        #expect(try #require(alone.field("ids")) == together.field("ids"), "\(mesh.logs)")
     }
 }

@@ -65,6 +65,24 @@ import Wire
         #expect(network.losses.map(\.cause) == [.failed(.leaving)])
     }
 
+    @Test func `a rollback into the part that is being exported reaches the successor`() throws {
+        let whole = LayerRange(0, 2)
+        let network = PipelineNetwork(layerCount: 2, [whole, whole])
+        network.ask([network.members[1].link], prompt: [40], decodeCount: 200)
+        network.members[1].exportTime = .milliseconds(20)
+        network.members[1].partPositionCount = 1_000
+        network.after(.milliseconds(50)) { $0.drain(1, serve: 40) }
+        network.after(.milliseconds(55)) { network in
+            network.alone.truncate(to: network.alone.position - 6)
+            network.addStep(Array(repeating: 9, count: 8 * PipelineNetwork.rowByteCount))
+        }
+        network.run(.seconds(20)) { $0.isDone }
+        #expect(network.isRight && network.migrations == [[1, 2]])
+        let cache = try #require(network.request.flatMap { network.members[2].caches[$0] })
+        let isSame = cache.bytes(of: 0..<100) == network.alone.bytes(of: 0..<100)
+        #expect(isSame)
+    }
+
     @Test func `the bytes that move are those of the positions, each once`() {
         let network = network()
         network.after(.milliseconds(150)) { $0.drain(Self.source) }

@@ -26,6 +26,9 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         var keptStepCount = 0
         /// The duration of a prefix cache lookup.
         var lookupTime = Interval.microseconds(10)
+        /// How long an exported part of a KV cache takes to reach the core.
+        var exportTime = Interval.microseconds(10)
+        var partPositionCount = 10
 
         init(_ number: Int, layers: LayerRange, keptByteLimit: Int) {
             keys = .seeded(UInt64(40 + number))
@@ -233,11 +236,15 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
                 run(step, by: number)
             }
         case .stage(.exportCache(let id, let from, let end)):
-            // Ten positions at a time.
-            let end = min(end, from + 10)
+            let end = min(end, from + member.partPositionCount)
             let bytes = member.caches[id]?.bytes(of: from..<end)
-            member.core.finish(
-                .cacheExported(id, from: from, upTo: end, bytes: bytes), at: now, into: &outgoing)
+            let result = StageResult.cacheExported(id, from: from, upTo: end, bytes: bytes)
+            guard let number = index(of: member.address) else { return }
+            work(number, for: member.exportTime) { [unowned self] in
+                speak(number) { core, now, outgoing in
+                    _ = core.finish(result, at: now, into: &outgoing)
+                }
+            }
         case .restored, .stage(.tagRows): break
         case .stage(.importCache(let id, let from, let bytes)):
             let position = member.caches[id]?.append(bytes, at: from)

@@ -77,7 +77,7 @@ extension StageServer {
     /// sending the message that hands the stage over.
     mutating func continueMigration(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], let migration = request.migrationOut,
-            let successor = migration.successor, !migration.isExporting, !migration.hasEnded
+            let successor = migration.successor, migration.export == nil, !migration.hasEnded
         else { return }
         if migration.sentPosition < request.settledPosition {
             return export(id, from: migration.sentPosition, upTo: request.settledPosition)
@@ -111,7 +111,7 @@ extension StageServer {
         guard let migration = requests[id]?.migrationOut,
             migration.partsUnderWay.count < Limits.cachePartWindowCount
         else { return }
-        requests.update(id) { $0.migrationOut?.isExporting = true }
+        requests.update(id) { $0.migrationOut?.export = MigrationOut.Export(end: end) }
         emit(.stage(.exportCache(id, from: position, upTo: end)))
     }
 
@@ -137,9 +137,10 @@ extension StageServer {
         into outgoing: inout MessageQueue
     ) {
         guard let request = requests[id], let migration = request.migrationOut,
-            migration.isExporting
+            let export = migration.export
         else { return }
-        requests.update(id) { $0.migrationOut?.isExporting = false }
+        requests.update(id) { $0.migrationOut?.export = nil }
+        guard !export.isOverwritten else { return continueMigration(id, into: &outgoing) }
         guard let bytes else {
             abort(id, reason: .leaving, into: &outgoing)
             return
@@ -334,6 +335,13 @@ struct MigrationOut: Hashable, Sendable {
         var takesWholeSteps: Bool
     }
 
+    /// A part of the KV cache that the driver is reading. Steps go on meanwhile.
+    struct Export: Hashable, Sendable {
+        var end: Int
+        /// Whether a step has begun below `end`, so that the part may hold rejected drafts.
+        var isOverwritten = false
+    }
+
     /// The time after which a stage that is migrating to another node starts no more steps.
     var computeUntil: Instant
     /// When a leaving stage drops a request whose KV cache has not finished migrating.
@@ -348,7 +356,7 @@ struct MigrationOut: Hashable, Sendable {
     /// The end position of each sent part of a migrating KV cache that is not confirmed yet, oldest
     /// first.
     var partsUnderWay: [Int] = []
-    var isExporting = false
+    var export: Export?
     /// Whether a migrating stage has stopped starting steps, leaving them to the node that takes
     /// over.
     var isFrozen = false

@@ -397,12 +397,17 @@ public struct StageServer: ~Copyable {
 
     /// Aborts a migrating stage and returns false if a step would overwrite KV cache positions that
     /// were already sent to the node taking over. Only the first rollback of a tentative step can.
+    /// Positions that are still being exported will be exported again.
     private mutating func isAheadOfSuccessor(
         _ position: Int, of id: RequestID, into outgoing: inout MessageQueue
     ) -> Bool {
-        guard position >= requests[id]?.migrationOut?.sentPosition ?? 0 else {
+        guard let migration = requests[id]?.migrationOut else { return true }
+        guard position >= migration.sentPosition else {
             abort(id, reason: .leaving, into: &outgoing)
             return false
+        }
+        if let export = migration.export, position < export.end {
+            requests.update(id) { $0.migrationOut?.export?.isOverwritten = true }
         }
         return true
     }
