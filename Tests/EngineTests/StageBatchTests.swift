@@ -198,6 +198,26 @@ import Transformers
         #expect(try stage.run(id, 20..<200) == Array(expected[(20 * rowByteCount)...]))
     }
 
+    @Test func `give the right bits or none if the owner comes and goes within a batch`() throws {
+        let (stage, calm, id) = (try Stage(), try Stage(), request(9))
+        try stage.open(id)
+        try calm.open(id)
+        for attempt in 0..<20 {
+            let step = stage.step(id, rowsOf: request(UInt64(100 + attempt)), 0..<200)
+            let thread = try PlainThread(name: "owner") { [engine = stage.engine] in
+                usleep(UInt32(attempt * 50))
+                for _ in 0..<1_000 {
+                    engine.abandon(at: .origin)
+                    engine.abandon(at: nil)
+                }
+            }
+            let output = stage.engine.run(step)?.output
+            thread.join()
+            let isRight = output == nil || output == calm.engine.run(step)?.output
+            #expect(isRight)
+        }
+    }
+
     @Test(arguments: [1, 2, 3] as [UInt64])
     func `of one request wait for each other, and give the same bits`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

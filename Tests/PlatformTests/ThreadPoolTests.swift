@@ -86,6 +86,15 @@ private final class CoverageHistogram: Sendable {
         #expect(count.load(ordering: .relaxed) == 1_000)
     }
 
+    @Test func `skipped work is noticed even if the pool has been resumed`() throws {
+        let pool = try ThreadPool(threadCount: 1)
+        let isWhole = pool.completes {
+            pool.run(partCount: 2) { _ in pool.abandon() }
+            pool.resume()
+        }
+        #expect(!isWhole && pool.completes { pool.run(partCount: 2) { _ in } })
+    }
+
     @Test func `pools come and go while their members sleep or spin`() throws {
         for round in 0..<50 {
             let pool = try ThreadPool(threadCount: 4)

@@ -279,6 +279,7 @@ public final class StageEngine: Sendable {
     /// Times a one-token forward pass through newly loaded layers, and returns the microseconds per
     /// layer, best of three; nil if the machine's owner interrupted all three runs.
     private func measure(_ loaded: LoadedLayers, _ workspace: Workspace) -> Int? {
+        applyAbandonment()
         var best: UInt64?
         for _ in 0..<3 {
             let cache = RequestKVCache(
@@ -451,16 +452,20 @@ extension StageEngine {
     public func abandon(at moment: Instant?) {
         abandonment.withLock {
             $0.moment = moment ?? .never
-            if !$0.servesOwner { pool.abandon(at: $0.moment) }
+            // A later moment waits for the next round. A running batch may have skipped work, and
+            // would take itself for complete.
+            if !$0.servesOwner, $0.moment < pool.abandonMoment { pool.abandon(at: $0.moment) }
         }
     }
 
     /// Suspends `abandon` while the owner has a request running. Call this between batches.
     public func setServesOwner(_ servesOwner: Bool) {
-        abandonment.withLock {
-            $0.servesOwner = servesOwner
-            pool.abandon(at: servesOwner ? .never : $0.moment)
-        }
+        abandonment.withLock { $0.servesOwner = servesOwner }
+        applyAbandonment()
+    }
+
+    private func applyAbandonment() {
+        abandonment.withLock { pool.abandon(at: $0.servesOwner ? .never : $0.moment) }
     }
 
     /// Runs one batch of the waiting steps, unless the scheduler delays it, and reports the
@@ -472,6 +477,7 @@ extension StageEngine {
             defer { steps = [] }
             return steps
         }
+        applyAbandonment()
         let (answers, round) = state.withLock { state -> ([StageResult], ComputeRound) in
             var answers = exchange(&state.displaced, with: []).map(StageResult.cacheDropped)
             answers += accept(arrived, &state) + restore(&state)
@@ -504,7 +510,7 @@ extension StageEngine {
     /// Decides whether a stage's waiting steps run now, or are delayed so that steps of other
     /// requests can join the batch.
     private func plan(_ state: inout State) -> BatchScheduler.Plan {
-        guard !pool.isToBeAbandoned else { return .run(limit: .max) }
+        guard pool.abandonMoment == .never else { return .run(limit: .max) }
         if state.turn.end > .origin, let prompt = state.yieldingPrompt(at: clock()) {
             state.queue.yielding = prompt
             return state.queue.entries.count > 1 ? .run(limit: .max) : .wait(until: state.turn.end)

@@ -214,9 +214,9 @@ private struct Shares: ~Copyable {
             let first = slice.panels.lowerBound - share.panels(of: matmuls[slice.matmul]).lowerBound
             list.append(product.slice(panels: first..<first + slice.panels.count))
         }
-        kernels.multiplyHere(&list, pool: pool)
+        let isWhole = pool.completes { kernels.multiplyHere(&list, pool: pool) }
         let isLost = core.slices.contains { products[$0.matmul]?.matrix.file?.isLost == true }
-        guard !isLost, !pool.isAbandoned else { return core.abandon() }
+        guard isWhole, !isLost else { return core.abandon() }
         core.send(into: &port.outbox) { [products] cell, bytes, offset in
             let first = share.panels(of: matmuls[cell.matmul]).lowerBound
             products[cell.matmul]?.load(

@@ -52,9 +52,18 @@ public final class ThreadPool: ParallelFor {
 
     public var isAbandoned: Bool { work.isAbandoned }
 
-    /// Whether the thread pool has been told to skip the work of its parallel loops, now or from a
-    /// future time.
-    package var isToBeAbandoned: Bool { work.abandonAt.load(ordering: .acquiring) != .max }
+    /// The time from which the pool skips work.
+    package var abandonMoment: Instant {
+        Instant(nanoseconds: work.abandonAt.load(ordering: .acquiring))
+    }
+
+    /// Runs `body`, and returns whether none of its work was skipped. Unlike a look at
+    /// `isAbandoned` afterward, this is right even if another thread has resumed the pool.
+    package func completes(_ body: () -> Void) -> Bool {
+        let before = work.skipCount.load(ordering: .acquiring)
+        body()
+        return work.skipCount.load(ordering: .acquiring) == before
+    }
 
     /// Limits how many of the pool's threads take part in parallel loops, or lifts the limit if
     /// nil. May be called from any thread.
@@ -115,11 +124,15 @@ private final class PoolWork: Sendable {
     /// The monotonic time, in nanoseconds, from which the thread pool skips the remaining parts of
     /// its parallel loops.
     let abandonAt = Atomic(UInt64.max)
+    /// How often a thread has been told to skip its work.
+    let skipCount = Atomic(0)
     let threadLimit = Atomic(Int.max)
 
     var isAbandoned: Bool {
         let moment = abandonAt.load(ordering: .acquiring)
-        return moment != .max && SystemClock.now().nanoseconds >= moment
+        guard moment != .max, SystemClock.now().nanoseconds >= moment else { return false }
+        skipCount.wrappingAdd(1, ordering: .releasing)
+        return true
     }
     private let begin = EventCount()
     private let end = EventCount()
