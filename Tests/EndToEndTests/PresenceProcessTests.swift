@@ -111,6 +111,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         }
         let together = prompt.process.finish()
         #expect(alone.code == 0 && together.code == 0, "\(together.output)")
-        #expect(try #require(alone.field("ids")) == together.field("ids"), "\(mesh.logs)")
+        let expected = try #require(alone.field("ids"))
+        #expect(together.field("ids") == expected, "\(mesh.logs)")
     }
 }
