@@ -21,7 +21,9 @@ let unoptimized: [SwiftSetting] = [
 
 /// The modules that only parse options, word messages or wait for I/O. They must contain no loop
 /// over a file's bytes, a vector or a vocabulary.
-let unoptimizedModules: Set = ["Commands", "Downloads", "FleetAdministration", "ModelManagement"]
+let unoptimizedModules: Set = [
+    "Commands", "Downloads", "FleetAdministration", "Membership", "ModelManagement",
+]
 
 /// A Swift module in Sources. `path` is its group and its name: "Protocols/Gossip".
 func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
@@ -232,6 +234,13 @@ let package = Package(
                 "Runtime", "Presence",
             ]),
         module(
+            "Client/Membership",
+            [
+                "Primitives", "Identity", "Discovery", "Sessions", "Circle", "MeshNode",
+                "Mailboxes",
+                "Platform", "Networking", "Store", "Runtime",
+            ]),
+        module(
             "Client/TextGeneration",
             [
                 "Grammars", "JSON", "Mailboxes", "MeshNode", "Pipelines", "Primitives", "Templates",
@@ -302,6 +311,7 @@ let package = Package(
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
                 "ModelMeasurement", "ModelManagement", "Groups", "Tables", "Placement",
+                "Membership",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -316,7 +326,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Discovery", "Trust", "Circle", "Tasks", "MeshNode",
                 "Chats", "Platform", "Networking", "Store", "Workloads", "Runtime", "MeshSession",
-                "TextGeneration", "Generating", "TaskRunning", "BoredInference",
+                "TextGeneration", "Generating", "TaskRunning", "BoredInference", "Membership",
             ]),
 
         // MARK: Programs
@@ -446,7 +456,9 @@ let package = Package(
                 "TestProcesses",
             ]),
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
-        tests("MeshSession", ["Primitives", "Wire", "Circle", "Networking", "MeshSession"]),
+        tests(
+            "MeshSession",
+            ["Primitives", "Identity", "Wire", "Circle", "Networking", "MeshSession"]),
         tests(
             "Generating",
             [
@@ -545,7 +557,10 @@ let package = Package(
                 "Primitives", "Wire", "Presence", "Pipelines", "Platform", "Store", "Sensors",
                 "Runtime", "TestHost", "TestProcesses",
             ]),
-        tests("Commands", ["Primitives", "Discovery", "TaskRunning", "Commands"]),
+        tests(
+            "Membership",
+            ["Primitives", "Identity", "Discovery", "Platform", "Store", "Membership"]),
+        tests("Commands", ["Primitives", "TaskRunning", "Commands"]),
         // These run the built programs as real processes.
         tests(
             "EndToEnd",
@@ -556,6 +571,7 @@ let package = Package(
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
                 "Ledger", "Tasks", "Workloads", "Generating", "TestGuests", "Images", "Vision",
                 "Adapters", "Training", "Chats", "MeshSession", "TaskRunning", "TestProcesses",
+                "Membership",
             ]),
     ]
 )

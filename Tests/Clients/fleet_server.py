@@ -98,7 +98,7 @@ class Fleet(Owned):
             super().do_GET()
 
     def do_POST(self) -> None:
-        if self.path not in ["/mesh/pause", "/mesh/resume"]:
+        if self.path not in ["/mesh/pause", "/mesh/resume", "/mesh/revoke"]:
             super().do_POST()
             return
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()

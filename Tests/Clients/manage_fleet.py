@@ -100,6 +100,20 @@ def each_computer_has_a_row(tab: Tab, address: str) -> None:
     look(tab, "computers-problem")
 
 
+def computers_and_codes_are_removed_after_a_question(tab: Tab, address: str) -> None:
+    entry("attic").update(canRevoke=True, joined=1_800_000_000)
+    Fleet.status["fleet"]["codes"] = [{"id": digest("invite-1"), "name": "invite-1", "expires": 2**40}]
+    own(tab, address, "computers")
+    shows(tab, row("invite-1", ".wide"), "Invite code, does not expire")
+    look(tab, "computers-removal")
+    for name, verb in ("attic", "Remove"), ("invite-1", "Withdraw"):
+        click(tab, row(name, "button.icon"))
+        shows(tab, "#delete-title", f"{verb} {name}?")
+        expect(Fleet.posts, [])
+        click(tab, "#delete-confirm")
+        posted(tab, "revoke", "id", name)
+
+
 def polls_keep_clicks_and_focus(tab: Tab, address: str) -> None:
     own(tab, address, "computers")
     button = row("attic", "button")
@@ -310,6 +324,7 @@ def a_shared_key_lasts_until_it_is_withdrawn(tab: Tab, address: str) -> None:
 
 SCENARIOS = [
     each_computer_has_a_row,
+    computers_and_codes_are_removed_after_a_question,
     polls_keep_clicks_and_focus,
     a_newcomer_is_announced_after_a_restart,
     models_have_the_actions_that_apply,

@@ -6,12 +6,12 @@ private let command = CommandSpecification(
     "node", "Runs a node.", operands: "[NAME]", operandCount: 0...1,
     options: [
         OptionSpecification(
-            "listen", .value("ADDR:PORT"), "where to listen", standard: "0.0.0.0:7777"),
-        OptionSpecification("peer", .list("ADDR:PORT"), "a peer to join"),
-        OptionSpecification("max-tokens", .value("N"), "how many tokens"),
-        OptionSpecification("memory", .value("SIZE"), "memory to lend"),
-        OptionSpecification("json", .flag, "say it in JSON"),
-        OptionSpecification("config", .value("PATH"), "a file of settings"),
+            .listen, .value("ADDR:PORT"), "where to listen", standard: "0.0.0.0:7777"),
+        OptionSpecification(.peer, .list("ADDR:PORT"), "a peer to join"),
+        OptionSpecification(.maxTokens, .value("N"), "how many tokens"),
+        OptionSpecification(.memory, .value("SIZE"), "memory to lend"),
+        OptionSpecification(.json, .flag, "say it in JSON"),
+        OptionSpecification(.config, .value("PATH"), "a file of settings"),
     ])
 
 private func settings(
@@ -38,24 +38,24 @@ struct SettingsTests {
         throws
     {
         let file = #"{"listen": "1.1.1.1:1", "max-tokens": 5, "json": true, "text": "x"}"#
-        #expect(try settings([]).string("listen") == "0.0.0.0:7777")
+        #expect(try settings([]).string(.listen) == "0.0.0.0:7777")
         let one = try settings(["--config", "f"], file: file)
-        #expect(one.string("listen") == "1.1.1.1:1")
-        #expect(try one.integer("max-tokens", in: 1...10) == 5)
-        #expect(one.flag("json"))
+        #expect(one.string(.listen) == "1.1.1.1:1")
+        #expect(try one.integer(.maxTokens, in: 1...10) == 5)
+        #expect(one.flag(.json))
         let environment = ["BORED_LISTEN": "2.2.2.2:2", "BORED_CONFIG": "f", "BORED_JSON": "0"]
         let two = try settings([], environment: environment, file: file)
-        #expect(two.string("listen") == "2.2.2.2:2")
-        #expect(!two.flag("json"))
+        #expect(two.string(.listen) == "2.2.2.2:2")
+        #expect(!two.flag(.json))
         let three = try settings(["--listen=3.3.3.3:3"], environment: environment, file: file)
-        #expect(try three.address("listen") == PeerAddress(3, 3, 3, 3, port: 3))
+        #expect(try three.address(.listen) == PeerAddress(3, 3, 3, 3, port: 3))
     }
 
     @Test func `a file's flags are read like the environment's, and its mistakes are told`() throws
     {
         for (text, isSet) in [("true", true), ("1", true), ("\"0\"", false)] {
             let file = "{\"json\": \(text)}"
-            #expect(try settings(["--config", "f"], file: file).flag("json") == isSet)
+            #expect(try settings(["--config", "f"], file: file).flag(.json) == isSet)
         }
         #expect(
             refusal(["--config", "f"], file: #"{"json": "yes"}"#)
@@ -95,9 +95,9 @@ struct SettingsTests {
                 let unit = isSwapped ? pair.1 : pair.0
                 return [UInt8(truncatingIfNeeded: unit), UInt8(truncatingIfNeeded: unit >> 8)]
             }
-            #expect(try read(bytes).string("listen") == "zürich:1")
+            #expect(try read(bytes).string(.listen) == "zürich:1")
         }
-        #expect(try read([0xEF, 0xBB, 0xBF] + Array(text.utf8)).string("listen") == "zürich:1")
+        #expect(try read([0xEF, 0xBB, 0xBF] + Array(text.utf8)).string(.listen) == "zürich:1")
         // The text encoded as Windows-1252.
         let old = Array(text.utf16).map { UInt8($0) }
         let error = #expect(throws: UsageError.self) { try read(old) }
@@ -108,21 +108,21 @@ struct SettingsTests {
 
     @Test func `lists come from repetition, commas or an array`() throws {
         let peers = ["a:1", "b:2"]
-        #expect(try settings(["--peer", "a:1", "--peer=b:2"]).list("peer") == peers)
-        #expect(try settings([], environment: ["BORED_PEERS": "a:1, b:2"]).list("peer") == peers)
+        #expect(try settings(["--peer", "a:1", "--peer=b:2"]).list(.peer) == peers)
+        #expect(try settings([], environment: ["BORED_PEERS": "a:1, b:2"]).list(.peer) == peers)
         #expect(
-            try settings(["--config", "f"], file: #"{"peer": ["a:1", "b:2"]}"#).list("peer")
+            try settings(["--config", "f"], file: #"{"peer": ["a:1", "b:2"]}"#).list(.peer)
                 == peers)
     }
 
     @Test func `a list is called by its plural in the environment`() {
-        func name(_ option: String, _ kind: OptionKind, variable: String? = nil) -> String {
+        func name(_ option: OptionName, _ kind: OptionKind, variable: String? = nil) -> String {
             OptionSpecification(option, kind, "", variable: variable).environmentName
         }
-        #expect(name("max-tokens", .value("N")) == "BORED_MAX_TOKENS")
-        #expect(name("peer", .list("ADDR:PORT")) == "BORED_PEERS")
-        #expect(name("hours", .list("FROM-TO"), variable: "hours") == "BORED_HOURS")
-        #expect(name("logit-bias", .list("ID=B"), variable: "logit-biases") == "BORED_LOGIT_BIASES")
+        #expect(name(.maxTokens, .value("N")) == "BORED_MAX_TOKENS")
+        #expect(name(.peer, .list("ADDR:PORT")) == "BORED_PEERS")
+        #expect(name(.hours, .list("FROM-TO"), variable: "hours") == "BORED_HOURS")
+        #expect(name(.logitBias, .list("ID=B"), variable: "logit-biases") == "BORED_LOGIT_BIASES")
     }
 
     @Test func `operands may be a dash, a negative number, or anything behind two dashes`() throws {
@@ -156,19 +156,19 @@ struct SettingsTests {
         ("4kb", 4_096),
     ])
     func `sizes have units`(text: String, byteCount: Int) throws {
-        #expect(try settings(["--memory", text]).byteCount("memory") == byteCount)
+        #expect(try settings(["--memory", text]).byteCount(.memory) == byteCount)
     }
 
     @Test(arguments: ["", "G", "-1G", "1.2.3M", "5X", "99999999T"])
     func `what is no size is refused`(text: String) throws {
         let settings = try settings(["--memory=" + text])
-        #expect(throws: UsageError.self) { try settings.byteCount("memory") }
+        #expect(throws: UsageError.self) { try settings.byteCount(.memory) }
     }
 
     @Test func `numbers out of bounds are refused in a sentence`() throws {
         let settings = try settings(["--max-tokens", "0"])
         let error = #expect(throws: UsageError.self) {
-            try settings.integer("max-tokens", in: 1...10)
+            try settings.integer(.maxTokens, in: 1...10)
         }
         #expect(error?.description == "--max-tokens takes an integer from 1 to 10, not '0'.")
     }

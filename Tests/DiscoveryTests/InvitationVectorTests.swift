@@ -25,7 +25,7 @@ struct InvitationVectorTests {
             addresses: [address, PeerAddress(high: 0x2001_0DB8 << 32, low: 0x42, port: 443)])
         circle.circleSecret = Array(0..<16)
 
-        let plain = Invitation(swarm: Fleet(key: fleet.signingKey).swarmName, addresses: [address])
+        let plain = Invitation(swarm: .fleet(Fleet(key: fleet.signingKey)), addresses: [address])
         var admission = plain
         admission.memberName = "Zo\u{EB}"
         admission.certificate = Certificate(

@@ -1,5 +1,6 @@
 import Discovery
 import Glibc
+import Identity
 import Platform
 import Primitives
 import Store
@@ -22,7 +23,7 @@ import Testing
     }
 
     private func startLaptop() throws {
-        var invitation = Invitation(swarm: mesh.swarm, addresses: [first])
+        var invitation = Invitation(swarm: .open(mesh.swarm), addresses: [first])
         invitation.circleSecret = DataDirectory.circleSecret(in: mesh.data(0))
         try mesh.start(1, ["--name", "laptop", "--memory", "3M", "--join", invitation.text])
         try mesh.waitForLayers(1)

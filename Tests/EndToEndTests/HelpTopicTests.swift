@@ -17,8 +17,8 @@ import Testing
     {
         let front = try help()
         #expect(front.count { $0 == "\n" } < 24)
-        var listed = Set(names(in: front).prefix(10))
-        for topic in names(in: front).dropFirst(10).dropLast() {
+        var listed = Set(names(in: front).prefix(11))
+        for topic in names(in: front).dropFirst(11).dropLast() {
             listed.formUnion(names(in: try help(topic)))
         }
         #expect(

@@ -81,23 +81,43 @@ struct HomeFleetTests {
             laptop pause
             await 'laptop +paused' desk status
             desk model load wide --wait 1 || laptop list --json | grep wide
-            laptop invite || echo "invite: $?"
             "$bored" fleet new cars --data /run/other
             other=$("$bored" fleet invite --data /run/other)
             laptop join "$other" || echo "join: $?"
-            laptop leave
-            laptop status || true
-            await 'laptop +offline' desk status
             desk fleet revoke laptop
             await '1 of 1 computer' desk status
-            laptop join "$code" --wait 1 || echo "revoked: $?"
+            await 'was revoked, or has left' laptop status
+            laptop prompt Hi --max-tokens 1
+            laptop prompt Hi --model wide --wait 600 || echo "cut off: $?"
+            desk revoke laptop
+            laptop join "$code" || echo "revoked: $?"
+            laptop join "$(desk invite)"
+            laptop fleet leave
+            laptop status || true
+            await '1 of 1 computer' desk status
             "$bored" join "$("$bored" fleet delegate ops --data /run/other)" --data /run/ops
             """#,
             prints: [
-                #""isPinned":false,"reason":"laptop is paused"#, "invite: 1", "bored leave first",
-                "join: 1",
-                "is in no fleet", "revoked: 2", "Administrator of fleet cars",
+                #""isPinned":false,"reason":"laptop is paused"#, "bored leave first",
+                "join: 1", "cut off: 1",
+                "is in no fleet", "revoked: 1", "already revoked. Still in the fleet: desk.",
+                "Administrator of fleet cars",
             ])
+    }
+
+    @Test func `a fresh start makes a new fleet, and the old one goes on without its founder`()
+        throws
+    {
+        try run(
+            #"""
+            desk leave
+            desk invite
+            test "$(desk fleet list | grep ^key)" != "$(laptop fleet list | grep ^key)"
+            laptop fleet rendezvous on
+            desk join "$(laptop invite)"
+            desk fleet rendezvous off --json
+            """#,
+            prints: ["No code or computer of your last fleet", "with laptop.", #""from":"on""#])
     }
 
     @Test func `a moved store gives the same output, and a disk that is too small changes nothing`()

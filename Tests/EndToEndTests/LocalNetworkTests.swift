@@ -1,6 +1,8 @@
 import Commands
 import Discovery
 import Glibc
+import Identity
+import Membership
 import Platform
 import Primitives
 import Store
@@ -131,7 +133,7 @@ struct LocalNetworkTests {
             try #require(Program.specifications.first { $0.name == "node" }),
             arguments: ["--data", machines.data(1)], environment: { _ in nil },
             readFile: { try? FileBytes.read($0) })
-        #expect(settings.list("peer") == ["10.77.1.1:7777"])
-        #expect(settings.string("swarm") == "machines")
+        #expect(settings.mesh.peers == ["10.77.1.1:7777"])
+        #expect(settings.mesh.swarm == "machines")
     }
 }

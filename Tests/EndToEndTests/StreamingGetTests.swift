@@ -1,5 +1,6 @@
 import Discovery
 import Glibc
+import Identity
 import Platform
 import Primitives
 import Store
@@ -66,7 +67,7 @@ import Testing
         throws
     {
         try mesh.start(1, ["--name", "desk", "--memory", "3M"])
-        var invitation = Invitation(swarm: mesh.swarm, addresses: [try mesh.address(1)])
+        var invitation = Invitation(swarm: .open(mesh.swarm), addresses: [try mesh.address(1)])
         invitation.circleSecret = DataDirectory.circleSecret(in: data)
         try mesh.start(3, ["--name", "laptop", "--memory", "3M", "--join", invitation.text])
         _ = try mesh.health(of: invitation.addresses[0]) { $0.field("nodeCount") == "2" }

@@ -1,5 +1,6 @@
 import Discovery
 import Glibc
+import Identity
 import JSON
 import Platform
 import Primitives
@@ -98,7 +99,7 @@ import Testing
         ]
         let stranger = try mesh.run(train(to: "peers", steps: 3, way + ["--wait", "3"]))
         #expect(stranger.code == 1 && stranger.output.contains("whole model"), "\(stranger.output)")
-        var invitation = Invitation(swarm: mesh.swarm, addresses: [try mesh.address(0)])
+        var invitation = Invitation(swarm: .open(mesh.swarm), addresses: [try mesh.address(0)])
         invitation.circleSecret = DataDirectory.circleSecret(in: mesh.data(0))
         let member = ["--peers-only", "--join", invitation.text]
         #expect(try hash(mesh.run(train(to: "peers", steps: 3, member))) == expected)

@@ -42,7 +42,7 @@ import Testing
         #expect(try issued.encoded == ByteVectors("fleet.json")["delegatedCertificate"])
         let door = door(issued)
         let admitted = door.admits(payload: door.pass + [7], of: member.id)
-        #expect(admitted?.0 == issued && admitted?.rest == [7])
+        #expect(admitted?.0.certificate == issued && admitted?.rest == [7])
         for index in door.pass.indices {
             var changed = door.pass
             changed[index] ^= 1

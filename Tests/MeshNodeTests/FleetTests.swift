@@ -51,7 +51,7 @@ struct FleetTests {
         #expect(hexadecimal(certificate.encoded) == vectors["certificate"])
         #expect(hexadecimal(door.pass) == vectors["pass"])
         #expect("63" + hexadecimal(list.encoded) == vectors["revocations"])
-        #expect(door.admits(door.pass, of: NodeID(seeds[2])) == certificate)
+        #expect(door.admits(door.pass, of: NodeID(seeds[2]))?.certificate == certificate)
         for index in door.pass.indices {
             var changed = door.pass
             changed[index] ^= 1

@@ -1,3 +1,4 @@
+import Identity
 import MeshSession
 import Networking
 import Primitives

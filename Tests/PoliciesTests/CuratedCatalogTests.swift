@@ -33,7 +33,7 @@ struct CuratedCatalogTests {
     func `a code names the curator and grants nothing`(name: String) throws {
         let code = try Invitation(in: String(decoding: vector(name), as: UTF8.self))
         #expect(code.curatedSwarm?.curator == curator.signingKey)
-        #expect(try Array(code.swarm.utf8) == vector("swarm"))
+        #expect(try Array(code.swarm.name.utf8) == vector("swarm"))
         #expect(try Array(code.text.utf8) == vector("inviteCode"))
     }
 

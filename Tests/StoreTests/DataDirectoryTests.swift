@@ -1,4 +1,3 @@
-import TestHost
 import Checkpoints
 import Glibc
 import Identity
@@ -6,6 +5,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestHost
 import TestProcesses
 import Testing
 

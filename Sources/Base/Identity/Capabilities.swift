@@ -21,6 +21,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let takesLayers = Capabilities(rawValue: 1 << 5)
     /// The node's stages take cache tags, and it knows the messages about cache blocks.
     public static let restoresPrefixes = Capabilities(rawValue: 1 << 6)
+    /// The node keeps its fleet's member list, and reads passes with sponsorships.
+    public static let keepsMemberList = Capabilities(rawValue: 1 << 7)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

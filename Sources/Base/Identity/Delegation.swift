@@ -85,7 +85,11 @@ public struct FleetSignature: Hashable, Sendable {
         guard let delegation else { return suite.verify(signature, of: message, by: fleet.key) }
         return (delegation.role == .administrator || delegation.role == role)
             && delegation.isOf(fleet, suite: suite)
-            && suite.verify(signature, of: message + delegation.encoded, by: delegation.key)
+            && isByDelegate(for: message, suite: suite)
+    }
+
+    func isByDelegate(for message: [UInt8], suite: CryptoSuite) -> Bool {
+        delegation.map { suite.verify(signature, of: message + $0.encoded, by: $0.key) } ?? false
     }
 }
 

@@ -77,6 +77,16 @@ public struct Certificate: Hashable, Sendable {
             suite: suite)
     }
 
+    /// The ID of the enrollment token that has issued the certificate, if one has.
+    public var code: NodeID? { isEnrolled ? signature.delegation?.id : nil }
+
+    /// Whether an enrollment token has signed the certificate, whoever made that token.
+    func isSignedByCode(suite: CryptoSuite) -> Bool {
+        isEnrolled
+            && signature.isByDelegate(
+                for: Self.purpose + encoded.prefix(Self.bodyByteCount), suite: suite)
+    }
+
     /// Whether this fleet certificate should replace another of the same member: it lasts longer,
     /// or the other came from an enrollment token. A token renews nothing.
     public func renews(_ other: Certificate) -> Bool {

@@ -71,6 +71,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case revocations = 0x63
     case askKnock = 0x64
     case certificates = 0x65
+    case memberList = 0x66
     case uplinkProbe = 0x6F
 
     // Circle
@@ -156,7 +157,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .hopReport, .rowsCached, .tagRows, .prefixRestored:
             .pipelines
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
-            .certificates:
+            .certificates, .memberList:
             .reachability
         case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept,
             .askInventory, .inventories, .deleteModel, .setPause, .askCapacity, .capacity,

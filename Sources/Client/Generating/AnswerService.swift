@@ -1,4 +1,5 @@
 public import Chats
+public import Identity
 import Mailboxes
 import MeshNode
 public import MeshSession
@@ -119,6 +120,11 @@ public final class AnswerService: Sendable {
                 node.ask(member, toPause: isPaused, at: now, into: &outbox)
             }
         }
+    }
+
+    /// Sends a household's changed member list to its computers, without waiting for them.
+    public func publish(_ list: MemberList) {
+        messages.require { $0.session.loop.with { $0.publish(list, at: $1, into: &$2) } }
     }
 
     /// Has a model unloaded as soon as it is unused, unless it is pinned or configured.

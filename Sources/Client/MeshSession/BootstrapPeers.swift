@@ -1,3 +1,4 @@
+public import Identity
 public import Networking
 public import Primitives
 
@@ -14,9 +15,9 @@ public struct BootstrapPeers: Sendable {
     }
 
     public var addresses: [PeerAddress]
-    public var swarm: String
+    public var swarm: Swarm
 
-    public init(addresses: [PeerAddress], swarm: String) {
+    public init(addresses: [PeerAddress], swarm: Swarm) {
         (self.addresses, self.swarm) = (addresses, swarm)
     }
 

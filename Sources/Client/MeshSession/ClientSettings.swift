@@ -22,6 +22,8 @@ public struct ClientSettings: Sendable {
     /// Finds bootstrap peers for a client. It is called repeatedly while no peer responds, on a
     /// thread that may block on DNS.
     public var findPeers: @Sendable () -> [PeerAddress] = { [] }
+    /// Saves the addresses of nodes that the client has come to know. It may write a file.
+    public var keepPeers: (@Sendable ([PeerAddress]) -> Void)?
     /// Reads the current key of the user's circle, after each search for bootstrap peers.
     public var findCircleKey: @Sendable () -> CircleKey? = { nil }
     /// Returns the node currently running on this computer. It may read a file.
@@ -67,7 +69,7 @@ public struct ClientSettings: Sendable {
     ///   - firstSequence: must exceed every sequence number that these keys have signed.
     ///   - runsOwnLayers: whether the client runs stored layers itself when no node can.
     public init(
-        client keys: NodeKeys, swarm: String, firstSequence: UInt64, store: ModelStore,
+        client keys: NodeKeys, swarm: Swarm, firstSequence: UInt64, store: ModelStore,
         runsOwnLayers: Bool
     ) {
         var loop = NodeLoopSettings(clientOf: swarm, firstSequence: firstSequence)
@@ -99,8 +101,8 @@ public struct ClientSettings: Sendable {
 
 extension NodeLoopSettings {
     /// The settings of a client's node. It is transient, so peers keep it out of their tables.
-    public init(clientOf swarm: String, firstSequence: UInt64) {
-        var node = NodeSettings(swarm: SwarmKey(name: swarm), firstSequence: firstSequence)
+    public init(clientOf swarm: Swarm, firstSequence: UInt64) {
+        var node = NodeSettings(swarm: swarm.key, firstSequence: firstSequence)
         node.flags = [.transient]
         self.init(client: node)
     }

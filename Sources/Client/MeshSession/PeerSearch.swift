@@ -1,6 +1,6 @@
-import Identity
+public import Identity
 public import Networking
-public import Platform
+import Platform
 public import Primitives
 import Runtime
 public import Store
@@ -8,7 +8,7 @@ public import Store
 /// Finds bootstrap peers for a client whose user has named none: the node on this computer, else
 /// those in a fleet's invite code, else nodes on the local network.
 public struct PeerSearch: Sendable {
-    public var swarm: String
+    public var swarm: Swarm
     /// The data directory whose node counts as this computer's.
     public var directory: DataDirectory?
     /// The addresses in the invite code of a fleet that this computer has joined.
@@ -16,7 +16,7 @@ public struct PeerSearch: Sendable {
     /// Whether the search may use mDNS.
     public var usesLocalNetwork = false
 
-    public init(swarm: String, directory: DataDirectory?) {
+    public init(swarm: Swarm, directory: DataDirectory?) {
         (self.swarm, self.directory) = (swarm, directory)
     }
 
@@ -31,7 +31,7 @@ public struct PeerSearch: Sendable {
             return service.swarm == swarm ? service.reachableAddress : nil
         }
         let usual = PeerAddress(127, 0, 0, 1, port: 7777)
-        return swarm == "public" && PortState(of: usual) != .closed ? usual : nil
+        return swarm == .public && PortState(of: usual) != .closed ? usual : nil
     }
 
     /// The peers that are known without asking the network, or nil if there are none.
@@ -43,7 +43,7 @@ public struct PeerSearch: Sendable {
     /// Discovers nodes on the local network. Returns nil if none responds in time.
     public func neighbors(within timeout: Interval) -> BootstrapPeers? {
         guard usesLocalNetwork else { return nil }
-        let found = LocalNetwork.look(for: SwarmKey(name: swarm), patience: timeout)
+        let found = LocalNetwork.look(for: swarm.key, patience: timeout)
         return found.isEmpty ? nil : BootstrapPeers(addresses: found, swarm: swarm)
     }
 
@@ -51,27 +51,11 @@ public struct PeerSearch: Sendable {
     ///
     /// - Parameter names: The peers that the user named. If there are any, no others are used.
     public func repeated(preferring names: [PeerName]) -> @Sendable () -> [PeerAddress] {
-        let network = usesLocalNetwork ? LocalSearch(for: SwarmKey(name: swarm)) : nil
+        let network = usesLocalNetwork ? LocalSearch(for: swarm.key) : nil
         return {
             guard names.isEmpty else { return names.flatMap { (try? $0.addresses()) ?? [] } }
             if let localNode { return [localNode] }
             return fleetAddresses + (network?.look() ?? [])
         }
-    }
-}
-
-extension RunningNode {
-    /// The installed service's node as described in its `node.json`, which anyone can read. A node
-    /// that was killed leaves the file behind.
-    public static func ofInstalledService(
-        _ readFile: (String) -> [UInt8]? = { try? FileBytes.read($0) }
-    ) -> RunningNode? {
-        readFile(Installation.path + "/node.json").flatMap { RunningNode(json: $0) }
-    }
-
-    /// The address at which a client reaches the local node, which is loopback if the node is bound
-    /// to all interfaces.
-    public var reachableAddress: PeerAddress {
-        address.isWildcard ? PeerAddress(127, 0, 0, 1, port: address.port) : address
     }
 }

@@ -1,10 +1,12 @@
 import Circle
+import Identity
 import Mailboxes
 public import MeshNode
 public import Platform
 public import Primitives
 public import Runtime
 import Trust
+import Wire
 
 /// The event loop of a `SessionThread`. It drives the client's node, keeps looking for peers, and
 /// passes tasks between their pools and the node.
@@ -25,6 +27,7 @@ public struct SessionLoop: ~Copyable {
     /// When the client next searches for bootstrap peers if it has none. Never, with `--alone`.
     private var nextPeerSearch: Instant
     private var peerSearchCount = 0
+    private var keptPeers: [PeerAddress] = []
     private var hasJoined = false
     private var waitsForWorkers = true
     private var wasSignalled = false
@@ -116,12 +119,22 @@ public struct SessionLoop: ~Copyable {
         guard nextPeerSearch <= now else { return }
         if loop.node.peerCount > 0 { peerSearchCount = 0 }
         nextPeerSearch = now + Self.peerSearchInterval * min(1 + peerSearchCount, 10)
-        guard loop.node.peerCount == 0 else { return }
+        guard loop.node.peerCount == 0 else { return keepPeers() }
         peerSearchCount += 1
         reader.submit { [link] in
             let (peers, key) = (link.settings.findPeers(), link.settings.findCircleKey())
             link.messages.require { $0.meet(peers, circleKey: key) }
         }
+    }
+
+    private mutating func keepPeers() {
+        guard let keep = settings.keepPeers else { return }
+        let addresses = loop.node.knownStates.prefix(Limits.rememberedNodeCount).compactMap {
+            $0.record.addresses.first
+        }
+        guard !addresses.allSatisfy(keptPeers.contains) else { return }
+        keptPeers = addresses
+        reader.submit { keep(addresses) }
     }
 
     private mutating func meet(_ peers: [PeerAddress], circleKey: CircleKey?) {
@@ -133,6 +146,8 @@ public struct SessionLoop: ~Copyable {
 }
 
 extension Limits {
+    /// The most nodes whose addresses a server remembers for its next start.
+    public static let rememberedNodeCount = 16
     /// The maximum number of messages queued for a session's thread. Wakeups may use only half,
     /// which reserves the rest for messages that open a job or end the session.
     static let sessionMessageCount = 65_536

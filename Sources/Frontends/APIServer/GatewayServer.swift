@@ -274,6 +274,11 @@ public struct GatewayServer: ~Copyable {
             service.look { [service, settings, complete = completion(for: id)] view in
                 complete(request.perform(in: view.fleet, service, settings))
             }
+        case .revoke:
+            let request = try RevokeRequest(call.body)
+            service.look { [service, complete = completion(for: id)] view in
+                complete(request.perform(in: view.fleet.snapshot, service))
+            }
         case .share, .unshare:
             do {
                 if builtin == .unshare { try settings.phones.unshare(on: &http) }

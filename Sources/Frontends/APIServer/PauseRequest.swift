@@ -15,14 +15,7 @@ struct PauseRequest {
     private let isPaused: Bool
 
     init(_ body: [UInt8], isPaused: Bool) throws(GatewayError) {
-        guard body.count <= Limits.briefBodyByteCount,
-            let text = try? JSONValue(parsing: body)["computer"]?.string,
-            let id = Bytes32(hexadecimal: text)
-        else {
-            throw GatewayError(
-                .invalidRequest, "Give a computer's ID from /mesh.", parameter: "computer")
-        }
-        (computer, self.isPaused) = (NodeID(id), isPaused)
+        (computer, self.isPaused) = (try NodeID(parameter: "computer", of: body), isPaused)
     }
 
     /// Passes the request on. It may block briefly, on the local node.
@@ -48,5 +41,18 @@ struct PauseRequest {
                     : GatewayError(.forbidden, "Run bored pause or bored resume on that computer."))
         }
         return .success(GatewayReply(status: 202, body: "{}"))
+    }
+}
+
+extension NodeID {
+    /// Reads an ID that `/mesh` has listed from a request's body.
+    init(parameter: String, of body: [UInt8]) throws(GatewayError) {
+        guard body.count <= Limits.briefBodyByteCount,
+            let text = try? JSONValue(parsing: body)[parameter]?.string,
+            let id = Bytes32(hexadecimal: text)
+        else {
+            throw GatewayError(.invalidRequest, "Give an ID from /mesh.", parameter: parameter)
+        }
+        self.init(id)
     }
 }

@@ -42,6 +42,7 @@ public enum Gateway {
         Route("POST", "/mesh/delete", builtin: .delete, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/pause", builtin: .pause, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/resume", builtin: .resume, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/revoke", builtin: .revoke, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/share", builtin: .share, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/unshare", builtin: .unshare, needsKey: true, allowsHead: false),
         Route("DELETE", "/api/delete", builtin: .ollamaDelete, needsKey: true, allowsHead: false),
@@ -118,6 +119,8 @@ public enum Gateway {
         case ollamaDelete
         /// The routes that pause and resume a computer of the fleet.
         case pause, resume
+        /// The route that shuts a computer or a code out of the fleet.
+        case revoke
         /// The routes that open the server to phones on the network, and close it again.
         case share, unshare
         /// The route that serves the local node's work, energy and pay of the last 30 days.
@@ -135,6 +138,7 @@ public enum Gateway {
             switch self {
             case .home, .asset, .health, .metrics, .usage, .mesh: false
             case .action, .fetch, .load, .unload, .cancel, .delete, .ollamaDelete, .pause, .resume,
+                .revoke,
                 .share, .unshare, .earnings, .jobs, .cancelJob:
                 true
             }

@@ -94,10 +94,9 @@ public struct ControlClient: Sendable {
 
     public func resume() throws(DataError) -> Bool { try isDone(.resume) }
 
-    /// Has the running node save an invite code, or forget its own if that is nil, and restart in
-    /// the new swarm. Returns false if it is not running.
-    public func changeSwarm(to code: String?) throws(DataError) -> Bool {
-        try isDone(code.map(ControlRequest.join) ?? .leave)
+    /// Has the running node join or leave a swarm. Returns false if it is not running.
+    public func changeSwarm(_ line: String) throws(DataError) -> Bool {
+        try isDone(.changeSwarm(line))
     }
 
     private func isDone(_ request: ControlRequest) throws(DataError) -> Bool {

@@ -147,9 +147,8 @@ enum ControlRequest: Hashable {
     /// if nil.
     case pause(until: UInt64?)
     case resume
-    /// Moves the node to the swarm of an invite code.
-    case join(String)
-    case leave
+    /// A line that starts with `join` or `leave`.
+    case changeSwarm(String)
 
     var line: String {
         switch self {
@@ -158,8 +157,7 @@ enum ControlRequest: Hashable {
         case .look: "look"
         case .pause(let end): "pause until " + (end.map(String.init) ?? "resumed")
         case .resume: "resume"
-        case .join(let code): "join " + code
-        case .leave: "leave"
+        case .changeSwarm(let line): line
         }
     }
 
@@ -170,11 +168,11 @@ enum ControlRequest: Hashable {
             self = .pause(until: UInt64(words[2]))
             return
         }
-        if words.count == 2, words[0] == "join" {
-            self = .join(String(words[1]))
+        if words.first == "join" || words.first == "leave" {
+            self = .changeSwarm(line)
             return
         }
-        let plain: [ControlRequest] = [.presence, .counters, .look, .resume, .leave]
+        let plain: [ControlRequest] = [.presence, .counters, .look, .resume]
         guard let request = plain.first(where: { $0.line == line }) else { return nil }
         self = request
     }

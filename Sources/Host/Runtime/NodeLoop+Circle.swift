@@ -1,4 +1,5 @@
 public import Circle
+import Identity
 import Mailboxes
 import MeshNode
 import Platform
@@ -17,6 +18,22 @@ extension NodeLoop {
             saved.flatMap { $0.circle == models.circle ? $0 : nil }
                 ?? InventoryTable(circle: models.circle), at: now)
         if let storeWatch { give(.disk(.inventory(storeWatch.inventory(of: node.id)))) }
+    }
+
+    func keep(_ list: MemberList) {
+        // A client leaves the file to a node in the same directory, whose write it could undo.
+        guard let fleet, let directory, let member = node.ownCertificate?.member,
+            !node.isTransient || directory.runningNode()?.swarm != .fleet(fleet)
+        else { return }
+        // Nor is it worth a write to record whom one command has seen.
+        if node.isTransient,
+            DataDirectory.members(of: fleet, in: directory.path)?.agrees(with: list) == true
+        {
+            return
+        }
+        do { try directory.keep(list, of: fleet, as: member) } catch {
+            warn("the fleet's member list is in force, but a restart will lose changes: \(error)")
+        }
     }
 
     func delete(_ model: Digest) {

@@ -19,7 +19,7 @@ struct PresenceMonitor: ~Copyable {
     private let board: CounterBoard
     private let directory: DataDirectory?
     private var energy: EnergySensor
-    private let changeSwarm: @Sendable (String?) throws -> Void
+    private let changeSwarm: @Sendable (String) throws -> Void
 
     init(
         settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard, bell: Doorbell
@@ -88,8 +88,7 @@ struct PresenceMonitor: ~Copyable {
             case .look: return "{}"
             case .pause(let end): return Self.answer { try directory?.pause(until: end) }
             case .resume: return Self.answer { try directory?.resume() }
-            case .join(let code): return Self.answer { try changeSwarm(code) }
-            case .leave: return Self.answer { try changeSwarm(nil) }
+            case .changeSwarm(let line): return Self.answer { try changeSwarm(line) }
             case nil:
                 SignalLine.read(line, into: &sensors.vehicle)
                 return nil

@@ -22,7 +22,7 @@ public struct PresenceSettings: Sendable {
     /// A group whose members may pause the node and query its status, like its owner.
     public var group: UserGroup?
     /// Handles a request on the control socket to join with an invite code, or to leave.
-    public var changeSwarm: @Sendable (String?) throws -> Void = { _ in }
+    public var changeSwarm: @Sendable (String) throws -> Void = { _ in }
     /// The sensor through which idle detection sees other programs' GPU use; nil if the node uses
     /// no GPU.
     public var card: (any GPUSensor)?

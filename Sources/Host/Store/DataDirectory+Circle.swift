@@ -1,5 +1,5 @@
 public import Circle
-import Identity
+public import Identity
 public import Platform
 import Primitives
 
@@ -41,9 +41,9 @@ extension DataDirectory {
     }
 
     /// The saved shared models if they are those of the given circle, and otherwise an empty list.
-    public func sharedModels(inSwarm swarm: String, key: CircleKey?) -> SharedModels {
+    public func sharedModels(inSwarm swarm: Swarm, key: CircleKey?) -> SharedModels {
         let secret: [UInt8] = if case .secret(let secret) = key { secret } else { [] }
-        let (circle, saved) = (Digest.of(secret + swarm.utf8, for: .token), sharedModels())
+        let (circle, saved) = (Digest.of(secret + swarm.name.utf8, for: .token), sharedModels())
         return saved.circle == circle ? saved : SharedModels(circle: circle)
     }
 

@@ -18,6 +18,16 @@ extension DataDirectory {
             otherwise: "Another command is modifying the fleet. Try again.")
     }
 
+    /// Moves the key of a household that this computer is no longer in out of the way. Returns its
+    /// new directory, or nil if there is no such key.
+    public func setAsideHomeRoster() throws(DataError) -> String? {
+        guard let old = try roster(), old.isHome else { return nil }
+        var target = file("fleet-\(old.fleet.key.short)")
+        while Files.isDirectory(target) { target += "-copy" }
+        do { try Files.rename(file("fleet"), to: target) } catch { throw DataError(error) }
+        return target
+    }
+
     /// Reads the fleet's key and member list; nil if no fleet was created in this data directory.
     public func roster() throws(DataError) -> Roster? { try Self.roster(in: path) }
 

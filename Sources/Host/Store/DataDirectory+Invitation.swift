@@ -6,10 +6,15 @@ public import Platform
 extension DataDirectory {
     public static func invitationPath(in folder: String) -> String { folder + "/joined" }
 
+    /// The saved invite code, or nil if there is none that can be read.
+    public var invitation: Invitation? {
+        Files.text(Self.invitationPath(in: path)).flatMap { try? Invitation(in: $0) }
+    }
+
     /// Saves an invite code. A new certificate in it also replaces one that was renewed over the
     /// mesh.
     public func keep(_ invitation: Invitation) throws(DataError) {
-        let old = Files.text(Self.invitationPath(in: path)).flatMap { try? Invitation(in: $0) }
+        let old = self.invitation
         do {
             if let new = invitation.certificate, !new.isEnrolled, new != old?.certificate {
                 try Files.remove(file("certificate"))
@@ -28,7 +33,9 @@ extension DataDirectory {
             try Files.remove(Self.invitationPath(in: path))
             try Files.remove(file("certificate"))
             try leaveCircle()
-            for name in ["member", "swarm", "invited"] { try Files.remove(file(name)) }
+            for name in ["member", "swarm", "invited", "fleet-nodes"] {
+                try Files.remove(file(name))
+            }
         } catch {
             throw DataError(error)
         }

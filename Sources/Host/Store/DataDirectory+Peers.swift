@@ -25,14 +25,21 @@ extension DataDirectory {
         return (try? Self.decodePeers(bytes)) ?? []
     }
 
-    /// Saves the addresses of some nodes of the mainline DHT, one on each line.
-    public func keep(mainlineContacts: [PeerAddress]) throws(SystemError) {
-        let text = mainlineContacts.map { "\($0)\n" }.joined()
-        try Files.write(Array(text.utf8), to: file("dht-nodes"), mode: 0o600, isDurable: false)
+    /// A file with an address on each line.
+    public enum AddressFile: String, Sendable {
+        case mainlineNodes = "dht-nodes"
+        case fleetNodes = "fleet-nodes"
     }
 
-    public func mainlineContacts() -> [PeerAddress] {
-        (Files.text(file("dht-nodes")) ?? "").split(separator: "\n").compactMap { PeerAddress($0) }
+    public func keep(_ addresses: [PeerAddress], as list: AddressFile) throws(SystemError) {
+        let text = addresses.map { "\($0)\n" }.joined()
+        try Files.write(Array(text.utf8), to: file(list.rawValue), mode: 0o600, isDurable: false)
+    }
+
+    public func addresses(of list: AddressFile) -> [PeerAddress] {
+        (Files.text(file(list.rawValue)) ?? "").split(separator: "\n").compactMap {
+            PeerAddress($0)
+        }
     }
 
     private static let peersVersion: UInt8 = 1

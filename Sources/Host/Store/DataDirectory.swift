@@ -7,6 +7,8 @@ public import Platform
 ///     sequence       an upper bound on the sequence numbers that earlier runs signed
 ///     peers          peer records, for rejoining the mesh
 ///     joined         the invite code that the node used to join its swarm
+///     members-KEY    the member list of a household's fleet
+///     fleet-nodes    the addresses at which an API server has reached its fleet
 ///     circle         the secret of the node's circle, outside a fleet
 ///     shared-models  the models that the circle has asked for, pinned or released
 ///     inventories    the models of the circle's other nodes, and deletions that await them

@@ -10,6 +10,16 @@ public enum Installation {
 
     public static var isPresent: Bool { Files.isDirectory(path) }
 
+    /// The services' user. Throws if they are not installed.
+    public static func owner() throws(DataError) -> UserAccount {
+        guard let owner = UserAccount.owner(of: path) else {
+            throw DataError(
+                "The service is not installed or has never started. Omit --service, or check "
+                    + "systemctl status bored-node.")
+        }
+        return owner
+    }
+
     /// Whether this user's commands keep their models in the services' store. Root's don't, since
     /// it writes there only after switching to the services' user.
     public static var sharesStore: Bool {

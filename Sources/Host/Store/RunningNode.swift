@@ -1,4 +1,5 @@
 import Glibc
+public import Identity
 import JSON
 import Networking
 public import Platform
@@ -8,13 +9,15 @@ public import Primitives
 public struct RunningNode: Hashable, Sendable {
     public var address: PeerAddress
     public var processID: Int
-    public var swarm: String
+    public var swarm: Swarm
     public var id: NodeID
     /// The names of the models that the node serves, in the configured order.
     public var models: [String]
     /// Whether the node's owner chose its mesh by naming a peer, a swarm or an invite code, rather
     /// than leaving it to meet whoever is on the local network.
     public var hasChosenMesh = false
+    /// The option that keeps commands from moving the node to another swarm, if any.
+    public var fixingOption: String?
     /// The model for prompts that name none, if the node was configured with none.
     public var defaultModel: String?
     public var warnings: [Warning] = []
@@ -31,7 +34,7 @@ public struct RunningNode: Hashable, Sendable {
     }
 
     public init(
-        address: PeerAddress, processID: Int, swarm: String, id: NodeID, models: [String] = []
+        address: PeerAddress, processID: Int, swarm: Swarm, id: NodeID, models: [String] = []
     ) {
         self.address = address
         self.processID = processID
@@ -48,12 +51,13 @@ public struct RunningNode: Hashable, Sendable {
         var line = JSONLine()
         line.add("address", address.description)
         line.add("pid", processID)
-        line.add("swarm", swarm)
+        line.add("swarm", swarm.name)
         line.add("id", id.description)
         line.add("models", models)
         line.add("chosenMesh", hasChosenMesh)
         line.add("network", Files.linkTarget(Self.networkLink) ?? "")
         line.add("outside", outside.first?.description ?? "")
+        if let fixingOption { line.add("fixingOption", fixingOption) }
         if let defaultModel { line.add("defaultModel", defaultModel) }
         let objects = warnings.map { warning in
             var object = JSONLine()
@@ -76,9 +80,11 @@ public struct RunningNode: Hashable, Sendable {
         let isNear = network.isEmpty || network == Files.linkTarget(Self.networkLink)
         let outside = value["outside"]?.string.flatMap { PeerAddress($0) }
         self.init(
-            address: isNear ? bound : outside ?? bound, processID: processID, swarm: swarm,
-            id: NodeID(id), models: value["models"]?.array?.compactMap(\.string) ?? [])
+            address: isNear ? bound : outside ?? bound, processID: processID,
+            swarm: Swarm(name: swarm), id: NodeID(id),
+            models: value["models"]?.array?.compactMap(\.string) ?? [])
         hasChosenMesh = value["chosenMesh"] == .bool(true)
+        fixingOption = value["fixingOption"]?.string
         defaultModel = value["defaultModel"]?.string
         warnings = (value["warnings"]?.array ?? []).map { warning in
             func text(_ key: String) -> String { warning[key]?.string ?? "" }
@@ -117,5 +123,21 @@ extension DataDirectory {
             lock.isLocked
         else { return nil }
         return node
+    }
+}
+
+extension RunningNode {
+    /// The installed service's node as described in its `node.json`, which anyone can read. A node
+    /// that was killed leaves the file behind.
+    public static func ofInstalledService(
+        _ readFile: (String) -> [UInt8]? = { try? FileBytes.read($0) }
+    ) -> RunningNode? {
+        readFile(Installation.path + "/node.json").flatMap { RunningNode(json: $0) }
+    }
+
+    /// The address at which a client reaches the local node, which is loopback if the node is bound
+    /// to all interfaces.
+    public var reachableAddress: PeerAddress {
+        address.isWildcard ? PeerAddress(127, 0, 0, 1, port: address.port) : address
     }
 }

@@ -31,7 +31,7 @@ public enum ServiceSwarm {
     public static func announce(_ invitation: Invitation?, keys: NodeKeys) throws(SystemError) {
         let member = invitation.flatMap { $0.certificate == nil ? nil : memberText($0, keys) }
         let files: [(text: String?, path: String, mode: mode_t)] = [
-            (invitation.map { $0.swarm + "\n" }, namePaths[1], 0o644),
+            (invitation.map { $0.swarm.name + "\n" }, namePaths[1], 0o644),
             (member, memberPaths[1], 0o640),
         ]
         for (text, path, mode) in files {
@@ -61,7 +61,7 @@ public enum ServiceSwarm {
         do throws(SystemError) {
             try Files.makeDirectory(ServedModels.folder)
             // The name comes first: commands that find it without a membership refuse to run.
-            try write(invitation.swarm + "\n", to: namePath, mode: 0o644, owner: (0, 0))
+            try write(invitation.swarm.name + "\n", to: namePath, mode: 0o644, owner: (0, 0))
             guard invitation.certificate != nil else { return try Files.remove(memberPath) }
             let group = Files.owner(of: folder)?.group ?? 0
             try write(

@@ -3,6 +3,7 @@ import Circle
 import Discovery
 import Generating
 import Identity
+import Membership
 import MeshNode
 import MeshSession
 import Networking
@@ -44,7 +45,8 @@ public final class MeshClient: Sendable {
         }
         let settings = try BoredError.catching {
             let names = try peers.map { try PeerName($0) }
-            var settings = try library.sessionSettings(swarm: swarm, waitSeconds: waitSeconds)
+            var settings = try library.sessionSettings(
+                swarm: Swarm(name: swarm), waitSeconds: waitSeconds)
             settings.findPeers = { names.flatMap { (try? $0.addresses()) ?? [] } }
             return settings
         }
@@ -131,7 +133,7 @@ public final class MeshClient: Sendable {
 
 extension ModelLibrary {
     /// The settings of a client with a new key that keeps its files in this library.
-    fileprivate func sessionSettings(swarm: String, waitSeconds: Int) throws -> ClientSettings {
+    fileprivate func sessionSettings(swarm: Swarm, waitSeconds: Int) throws -> ClientSettings {
         var settings = ClientSettings(
             client: NodeKeys.make(entropy: SystemEntropy.bytes(64)), swarm: swarm, firstSequence: 1,
             store: store, runsOwnLayers: false)

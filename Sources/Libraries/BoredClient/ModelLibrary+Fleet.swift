@@ -1,6 +1,6 @@
 public import BoredInference
 import Discovery
-import MeshSession
+import Membership
 import Platform
 import Primitives
 import Store
@@ -25,8 +25,7 @@ extension ModelLibrary {
 
     /// The invite code that the data directory has joined a fleet with, and its credentials.
     func fleetMembership() throws -> (Invitation, FleetMembership) {
-        let code = Files.text(DataDirectory.invitationPath(in: directory.path))
-        guard let invitation = code.flatMap({ try? Invitation(in: $0) }),
+        guard let invitation = directory.invitation,
             let membership = try FleetMembership(invitation, in: directory)
         else {
             throw BoredError("\(directory.path) has not joined a fleet. Call joinFleet(code:).")
@@ -43,9 +42,9 @@ extension BoredError {
                 switch error {
                 case .administratorCode: "appoints an administrator, not a member"
                 case .otherNode: "is for another computer"
-                case .expired: "has expired"
-                case .issuerRevoked, .keyRevoked, .revoked: "was revoked"
-                case .invalid: "is not valid"
+                case .expired, .codeExpired: "has expired"
+                case .issuerRevoked, .keyRevoked, .revoked, .codeRevoked: "was revoked"
+                case .invalid, .usage, .needsRoot: "is not valid"
                 }
             throw BoredError(
                 "The fleet's invite code \(reason). Ask its administrator for a new one.")

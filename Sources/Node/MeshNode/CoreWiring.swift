@@ -58,6 +58,7 @@ struct CoreWiring: Sendable {
         visit(kademlia)
         visit(gossip)
         visit(membership)
+        visit(memberLists)
         visit(policies)
         visit(placement)
         visit(duties)
@@ -142,12 +143,23 @@ extension CoreWiring {
                     presenting: node.certificate(of: message.peer),
                     &node.sessions.admission)
                 node.apply(events, at: now, into: &outbox)
+                node.announceMembers(at: now, into: &outbox)
+            })
+    }
+
+    @inline(__always) private static var memberLists: CoreWiring {
+        CoreWiring(
+            messages: Messages(accepts: { $0 == .memberList }) { node, message, now, outbox in
+                let events = node.memberLists.receive(
+                    message.bytes, from: message.peer, &node.sessions.admission, at: now)
+                node.apply(events, at: now, into: &outbox)
             })
     }
 
     @inline(__always) private static var policies: CoreWiring {
         CoreWiring(
             messages: Messages(accepts: { $0.module == .policies }) { node, message, now, _ in
+                if message.kind == .policy, !node.takesSignatures(from: message.peer) { return }
                 node.policies.revokedIDs = node.revocations.members
                 node.policies.receive(
                     message.bytes, from: message.peer, at: now, into: &node.outgoing)

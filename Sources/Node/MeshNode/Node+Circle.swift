@@ -21,10 +21,9 @@ extension Node {
             presences[signed.state.id] = signed.state.presence
         }
         let isComplete = gossip.known.count < settings.neighbourhoodLimit
-        let members = circle.members.filter { !revocations.members.contains($0.id) }
         var names = NodeNames(
-            members + [circle.member(id)].compactMap { $0 },
-            presences: isComplete ? presences : nil)
+            circleMembers + [circle.member(id)].compactMap { $0 },
+            presences: isComplete ? presences : nil, keepsNamesakes: memberList != nil)
         names.areVolunteers = isCurated
         return names
     }
@@ -108,6 +107,7 @@ extension Node {
     mutating func handle(_ event: CircleEvent, at now: Instant) {
         switch event {
         case .memberChanged(let member):
+            describe(member)
             if !member.name.isEmpty { note(ofPeer: .named(member.id, member.name), at: now) }
             neighborsChanged = true
         case .modelsChanged:

@@ -17,6 +17,9 @@ extension Node {
         updateStoredLayers()
         for inventory in saved.inventories {
             circle.recall(CircleMember(id: inventory.node, name: inventory.name), at: now)
+            sessions.admission?.members?.remember(
+                inventory.node, name: inventory.name, node: inventory.node, seenAt: inventory.seenAt
+            )
         }
     }
 
@@ -62,8 +65,20 @@ extension Node {
         (ownInventory.map { [$0] } ?? []) + stock.table.inventories
     }
 
-    /// The nodes that are known to be in the circle, whether or not they are running.
-    public var circleMembers: [CircleMember] { circle.members }
+    /// The other nodes that are known to be in the circle, whether or not they are running.
+    public var circleMembers: [CircleMember] {
+        guard let admission = sessions.admission, let list = admission.members else {
+            return circle.members.filter { !hasDeparted($0.id) }
+        }
+        guard admission.isMember(id) else {
+            return circle.members.filter { certificate(of: $0.id)?.member == admission.member.id }
+        }
+        let listed = list.current.compactMap { member in
+            member.node.map { CircleMember(id: $0, name: member.label) }
+        }
+        return circle.members.filter { !hasDeparted($0.id) }
+            + listed.filter { circle.member($0.id) == nil }
+    }
 
     public var isInFleet: Bool { circle.settings.key == .fleet }
 
@@ -211,7 +226,7 @@ extension Node {
         var table = stock.table
         let gone = table.review(
             atUnixSeconds: stock.unixSeconds, isRunning: { isRunning($0) },
-            isRevoked: { revocations.members.contains($0) })
+            isRevoked: { hasDeparted($0) })
         stock.table = table
         for node in gone { circle.forgetMember(node) }
         if !gone.isEmpty || !circle.members.isEmpty && stock.takeSaveTurn(at: now) {

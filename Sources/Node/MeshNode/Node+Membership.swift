@@ -41,6 +41,8 @@ extension Node {
                 let peers = sessions.establishedPeers.filter { $0 != source }
                 apply(peers.map { .send(bytes, to: $0) }, at: now, into: &outbox)
             case .keepRevocations(let list): emit(.keepRevocations(list))
+            // A list that is not saved now is saved within the hour.
+            case .keepMembers(let list): if !isCrowded { emit(.keepMembers(list)) }
             case .disconnectRevoked: sessions.endUnauthorizedSessions(at: now, into: &outbox)
             case .keepCertificate(let certificate): emit(.keepCertificate(certificate))
             case .peerRenewed(let peer, let certificate): sessions.renew(certificate, of: peer)

@@ -29,6 +29,20 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Sets whether the node talks only to processes on its own computer.
+    public mutating func setSecluded(_ isSecluded: Bool, at now: Instant, into outbox: inout Outbox)
+    {
+        guard exchange(&self.isSecluded, with: isSecluded) != isSecluded else { return }
+        for peer in sessions.establishedPeers where isSecluded {
+            if let address = sessions.directAddress(of: peer), reachability.isOnThisHost(address) {
+                continue
+            }
+            sessions.close(peer, reason: .left, at: now, into: &outbox)
+            handle(.closed(peer, .left), at: now, into: &outbox)
+            settle(at: now, into: &outbox)
+        }
+    }
+
     /// Reports the external address of the router's port mapping, or nil if the mapping is gone.
     public mutating func portMapped(
         to address: PeerAddress?, at now: Instant, into outbox: inout Outbox

@@ -244,6 +244,7 @@ extension Node {
             let events = membership.peerEstablished(
                 record.id, presenting: certificate(of: record.id), sessions.admission)
             apply(events, at: now, into: &outbox)
+            greetMember(record, at: now, into: &outbox)
             established(record, address, at: now)
         case .recordChanged(let record): kademlia.learn(record, at: now, into: &outgoing)
         case .message(let peer, let bytes): route(bytes, from: peer, at: now, into: &outbox)
@@ -305,6 +306,7 @@ extension Node {
         kademlia.peerClosed(peer, at: now, into: &outgoing)
         gossip.peerClosed(peer, at: now, into: &outgoing)
         circle.peerClosed(peer)
+        forgetClosedMembers()
         ownerView.forget(peer)
         owner.clients.removeAll { $0 == peer }
         groups.peerLost(peer)

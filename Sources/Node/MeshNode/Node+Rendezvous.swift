@@ -43,8 +43,10 @@ extension Node {
         if let swarm = settings.curatedSwarm { return swarm.curator.raw }
         let invited = settings.rendezvousSecret
         let isPolicyCurrent = policy?.sequence ?? 0 >= invited?.policySequence ?? 0
-        guard let admission = sessions.admission, admission.holds(admission.certificate, for: id)
-        else { return nil }
+        guard let admission = sessions.admission, admission.isMember(id) else { return nil }
+        if let list = admission.members, list.rendezvousRevision > 0, !admission.isNewcomer {
+            return list.rendezvousSecret
+        }
         return (isPolicyCurrent ? policy?.rendezvousSecret : invited)?.value
     }
 

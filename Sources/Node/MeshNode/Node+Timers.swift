@@ -56,6 +56,7 @@ extension Node {
             tendLayersToStore(at: now)
             for id in router.ids { reviewLayout(for: id, at: now) }
             tendCuratedEnds(at: now)
+            tendMemberList(at: now, into: &outbox)
             reviewInventories(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)

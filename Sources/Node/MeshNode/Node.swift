@@ -41,6 +41,7 @@ public struct Node: ~Copyable, Core {
     var circle: CircleCore
     var groups: GroupCore
     var membership = MembershipCore()
+    var memberLists: MemberListCore
     var policies: PolicyCore
     var duties: FleetDuties
     /// Nil outside a curated swarm, and until its catalog has arrived.
@@ -77,6 +78,8 @@ public struct Node: ~Copyable, Core {
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
+    /// Whether the node ignores all other computers.
+    var isSecluded = false
     /// The latest verdict of the idle sensors, or `.leaving` once a shutdown has begun.
     var sensedPresence = Presence.idle
     var isLineSpared = false
@@ -131,6 +134,7 @@ public struct Node: ~Copyable, Core {
             keys: keys, slotCount: settings.taskSlotCount, seed: settings.firstSequence)
         let isClient = settings.flags.contains(.transient)
         circle = CircleCore(own: keys.id, isClient: isClient, settings: settings.circle)
+        memberLists = MemberListCore(isClient: isClient)
         rendezvous = RendezvousCore(entropy: entropy, at: now)
         groups = GroupCore(entropy: entropy)
         policies = PolicyCore(fleet: settings.policySigner, suite: settings.suite)
@@ -168,6 +172,7 @@ public struct Node: ~Copyable, Core {
     public mutating func receive(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
+        if isSecluded, !reachability.isOnThisHost(address) { return }
         if rendezvous.receive(bytes, from: address, at: now, into: &outbox) { return }
         sessions.receive(bytes, from: address, at: now, into: &outbox)
         settle(at: now, into: &outbox)

@@ -33,6 +33,7 @@ public enum NodeEffect: Sendable {
     /// Persist this member's renewed fleet certificate.
     case keepCertificate(Certificate)
     case keepRevocations(Revocations)
+    case keepMembers(MemberList)
     case policy(PolicyEffect)
     /// Persist the list of models that the node has on behalf of its circle.
     case keepSharedModels(SharedModels)

@@ -117,6 +117,7 @@ public struct NodeSettings: Sendable {
             trust.privateLayerCount > 0 ? .privateLayers : [],
             circle.takesLayers && circle.takesModels ? .takesLayers : [],
             restoresPrefixes ? .restoresPrefixes : [],
+            sessions.door?.members == nil ? [] : .keepsMemberList,
         ]
     }
 

@@ -41,7 +41,8 @@ extension World {
         case .event(let event): handle(event, for: index)
         case .keepCertificate: break
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
-            .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .findOwnerModel,
+            .keepEvidence, .keepRevocations, .keepMembers, .keepSharedModels, .findStoredModel,
+            .findOwnerModel,
             .checkDeposit,
             .discardDeposit, .policy, .keepTaskEvidence, .keepInventories, .deleteModel, .setPause,
             .group:

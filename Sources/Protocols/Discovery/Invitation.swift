@@ -31,14 +31,27 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///        10  the fleet's rendezvous secret
 ///        11  nothing; the key in field 3 is a curator's, and anyone may join
 ///        12  a curated swarm's node as `host:port`, in ASCII
+///        13  hints about the members of a household's fleet
 ///         unknown kinds are skipped
 ///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
-    public static let publicSwarm = "public"
+    /// What a code grants, which its fields determine.
+    public enum Kind: Hashable, Sendable {
+        /// It names a swarm, and grants nothing.
+        case guest
+        case circle
+        case curated(CuratedSwarm)
+        /// It has one member's certificate.
+        case member(Fleet)
+        /// Any number of computers can issue themselves a certificate with it.
+        case enrollment(Fleet)
+        case administrator(Fleet)
+    }
+
     /// The most host names in a code. Two of any length fit beside 16 addresses.
     public static let hostLimit = 2
 
-    public var swarm: String
+    public var swarm: Swarm
     /// The addresses in an invite code at which to dial the inviting node, the most likely to work
     /// first.
     public var addresses: [PeerAddress]
@@ -61,11 +74,27 @@ public struct Invitation: Hashable, Sendable {
     /// Whether the fleet is one household's. Its nodes serve each other at any time by default.
     public var isHome = false
     public var rendezvousSecret: RendezvousSecret?
+    public var hints: MemberHints?
+
+    public var kind: Kind {
+        switch (swarm, delegation?.role) {
+        case (.open, _): circleSecret == nil ? .guest : .circle
+        case (.curated(let swarm), _): .curated(swarm)
+        case (.fleet(let fleet), .enrollment): .enrollment(fleet)
+        case (.fleet(let fleet), .administrator): .administrator(fleet)
+        case (.fleet(let fleet), nil): certificate == nil ? .guest : .member(fleet)
+        }
+    }
 
     /// Whether an invite code lets its recipient join a fleet, with a certificate or by enrolling.
-    public var admitsToFleet: Bool { certificate != nil || delegation?.role == .enrollment }
+    public var admitsToFleet: Bool {
+        switch kind {
+        case .member, .enrollment: true
+        case .guest, .circle, .curated, .administrator: false
+        }
+    }
 
-    public var curatedSwarm: CuratedSwarm? { CuratedSwarm(name: swarm) }
+    public var curatedSwarm: CuratedSwarm? { swarm.curated }
 
     /// The key and permission in an enrollment token or an administrator's code.
     public var delegate: Delegate? {
@@ -73,7 +102,7 @@ public struct Invitation: Hashable, Sendable {
         return Delegate(NodeKeys(onlySigningWith: secret), delegation)
     }
 
-    public init(swarm: String, addresses: [PeerAddress]) {
+    public init(swarm: Swarm, addresses: [PeerAddress]) {
         self.swarm = swarm
         self.addresses = addresses
     }
@@ -115,19 +144,20 @@ public struct Invitation: Hashable, Sendable {
         case rendezvous = 10
         case curated = 11
         case host = 12
+        case hints = 13
     }
 
     // MARK: writing
 
     public var text: String {
         var fields = ByteWriter()
-        let fleet = Fleet(swarm: swarm) ?? curatedSwarm?.signer
+        let fleet = swarm.fleet ?? curatedSwarm?.signer
         let credentials = [
             (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
             (.secret, secret?.bytes), (.circleSecret, circleSecret),
             (.memberName, memberName.map { Array($0.utf8) }), (.delegation, delegation?.encoded),
             (.home, isHome ? [] : nil), (.rendezvous, rendezvousSecret?.encoded),
-            (.curated, curatedSwarm == nil ? nil : []),
+            (.curated, curatedSwarm == nil ? nil : []), (.hints, hints?.encoded),
         ]
         for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
@@ -137,9 +167,9 @@ public struct Invitation: Hashable, Sendable {
             fields.write(Field.host.rawValue)
             fields.writeString(host)
         }
-        if swarm != Self.publicSwarm, fleet == nil {
+        if swarm != .public, fleet == nil {
             fields.write(Field.swarm.rawValue)
-            fields.writeString(swarm)
+            fields.writeString(swarm.name)
         }
         for address in addresses {
             fields.write(Field.address.rawValue)
@@ -212,7 +242,7 @@ public struct Invitation: Hashable, Sendable {
 
     private init(fields: ByteReader) throws(WireError) {
         var reader = fields
-        self.init(swarm: Self.publicSwarm, addresses: [])
+        self.init(swarm: .public, addresses: [])
         var (isCurated, names) = (false, [String]())
         while !reader.isAtEnd {
             let kind = try reader.readUInt8()
@@ -222,7 +252,7 @@ public struct Invitation: Hashable, Sendable {
                 guard let name = String(validating: bytes, as: UTF8.self), !name.isEmpty else {
                     throw .invalid
                 }
-                swarm = name
+                swarm = Swarm(name: name)
             case .address:
                 guard bytes.count == 6 || bytes.count == 18 else { throw .invalid }
                 let word = { (part: ArraySlice<UInt8>) in
@@ -236,7 +266,7 @@ public struct Invitation: Hashable, Sendable {
                         : PeerAddress(high: word(bytes[..<8]), low: word(bytes[8..<16]), port: port)
                 )
             case .fleet where bytes.count == 32:
-                swarm = Fleet(key: PublicKey(Bytes32(bytes))).swarmName
+                swarm = .fleet(Fleet(key: PublicKey(Bytes32(bytes))))
             case .secret where bytes.count == 32: secret = Bytes32(bytes)
             case .circleSecret where bytes.count == 16: circleSecret = bytes
             case .fleet, .secret, .circleSecret: throw .invalid
@@ -249,13 +279,14 @@ public struct Invitation: Hashable, Sendable {
             case .home: isHome = true
             case .rendezvous: rendezvousSecret = try RendezvousSecret(decoding: bytes)
             case .curated: isCurated = true
+            case .hints: hints = try MemberHints(decoding: bytes)
             case .host: names.append(String(decoding: bytes, as: UTF8.self))
             case nil: continue
             }
         }
         if isCurated {
-            guard let key = Fleet(swarm: swarm)?.key else { throw .invalid }
-            swarm = CuratedSwarm(curator: key).name
+            guard let key = swarm.fleet?.key else { throw .invalid }
+            swarm = .curated(CuratedSwarm(curator: key))
         }
         guard curatedSwarm != nil else { return }
         // A stranger's code must not make anyone a member of a circle.

@@ -9,6 +9,7 @@ public enum MembershipEvent: Hashable, Sendable {
     /// Send a message to every connected peer, except the one that the news came from.
     case broadcast([UInt8], except: NodeID?)
     case keepRevocations(Revocations)
+    case keepMembers(MemberList)
     /// End the sessions of the members that are now revoked.
     case disconnectRevoked
     /// Save this member's own renewed certificate.

@@ -42,6 +42,10 @@ struct OwnAddresses: Sendable {
 
     func isLocal(_ address: PeerAddress) -> Bool { local.contains(address) }
 
+    func isOnThisHost(_ address: PeerAddress) -> Bool {
+        address.isLoopback || local.contains { $0.hasSameHost(as: address) }
+    }
+
     /// Whether peers' observations of this node's external address are used. They are not if the
     /// owner has configured addresses to advertise.
     var listensToPeers: Bool { advertised.isEmpty }

@@ -90,6 +90,8 @@ public struct ReachabilityCore: Sendable {
     public var forwardedAddress: PeerAddress? { own.forwarded }
     public func isLocal(_ address: PeerAddress) -> Bool { own.isLocal(address) }
 
+    public func isOnThisHost(_ address: PeerAddress) -> Bool { own.isOnThisHost(address) }
+
     /// Updates the machine's interface addresses. If it has moved to another network, discards
     /// everything learned about its external address and NAT.
     public mutating func networkChanged(to addresses: [PeerAddress]) {

@@ -43,6 +43,7 @@ extension SessionCore {
         payload.write(
             [UInt8](
                 repeating: 0, count: ProtocolConstants.initiationPayloadByteCount - payload.count))
+        let pass = ownPass(for: record)
         var writer = ByteWriter(packet: .initiation)
         writer.write(index)
         // If the record's key has small order, send zeros and let the attempts run out.
@@ -167,7 +168,7 @@ extension SessionCore {
             context.counters.droppedWrongRecord += 1
             return
         }
-        sessions.entries[slot].certificate = admitted?.0
+        sessions.entries[slot].pass = admitted?.0
         let (initiatorKey, responderKey) = noise.split()
         let newKeys = SessionKeys(
             localIndex: index, remoteIndex: readUInt32(bytes, at: 4), sendKey: initiatorKey,
@@ -218,7 +219,7 @@ extension SessionCore {
         var mark: Session.InitiationMark
         var continuedIndex: UInt32
         var record: NodeRecord
-        var certificate: Certificate?
+        var pass: FleetAdmission.Pass?
     }
 
     mutating func receiveInitiation(
@@ -278,9 +279,9 @@ extension SessionCore {
         }
         let known = sessions.slot(of: record.id).flatMap { sessions.entries[$0].record }
         let isKnownRecord = known?.encoded == record.encoded
-        let certificate = context.admission?.admits(
+        let pass = context.admission?.admits(
             Array(payload.prefix(passByteCount)), of: record.id)
-        guard context.admission == nil || certificate != nil,
+        guard context.admission == nil || pass != nil,
             isKnownRecord
                 || record.isAuthentic(
                     suite: context.suite, puzzleBitCount: context.settings.puzzleBitCount)
@@ -290,7 +291,7 @@ extension SessionCore {
         }
         return Request(
             noise: noise, remoteIndex: remoteIndex, mark: mark, continuedIndex: continued,
-            record: record, certificate: certificate)
+            record: record, pass: pass)
     }
 
     /// Whether a handshake's record shows that a connected peer's key is on a second computer. One
@@ -325,7 +326,7 @@ extension SessionCore {
                 ?? allocateAnswering(request, address: address, at: now, into: &outbox)
         else { return }
         sessions.entries[slot].lastInitiation = request.mark
-        sessions.entries[slot].certificate = request.certificate
+        sessions.entries[slot].pass = request.pass
         let continues =
             request.continuedIndex != 0 && sessions.entries[slot].phase == .established
             && (sessions.entries[slot].current?.localIndex == request.continuedIndex
@@ -335,7 +336,7 @@ extension SessionCore {
         payload.write(UInt8(continues ? 1 : 0))
         payload.write(context.outerAddress(address))
         payload.write(context.ownRecord)
-        guard let message = noise.writeResponse(pass + payload.bytes) else {
+        guard let message = noise.writeResponse(ownPass(for: request.record) + payload.bytes) else {
             context.counters.droppedUnauthentic += 1
             if sessions.entries[slot].phase == .answering { vacate(slot) }
             return

@@ -63,7 +63,7 @@ struct Session {
     var isWanted = false
     var lastActivity: Instant
     /// In a fleet, the certificate with which the peer was admitted.
-    var certificate: Certificate?
+    var pass: FleetAdmission.Pass?
     var renewalBlockedUntil = Instant.origin
     var path: PathCheck?
     var search: PathSearch? {

@@ -6,10 +6,14 @@ public import Primitives
 extension SessionCore {
     /// The proof of fleet membership that starts this node's handshake payloads; empty outside a
     /// fleet.
-    var pass: [UInt8] { context.admission?.pass ?? [] }
+    func ownPass(for peer: NodeRecord) -> [UInt8] {
+        guard let admission = context.admission else { return [] }
+        return peer.capabilities.contains(.keepsMemberList)
+            ? admission.sponsoredPass : admission.pass
+    }
 
     /// The sizes that the proof of fleet membership in a peer's handshake may have.
-    var passByteCounts: [Int] { context.admission == nil ? [0] : FleetAdmission.passByteCounts }
+    var passByteCounts: [Int] { context.admission?.passByteCounts ?? [0] }
 
     /// This node's fleet membership and its checks of other members; nil outside a fleet. After a
     /// revocation, sessions last until `endUnauthorizedSessions`, so that peers can be told first.
@@ -23,7 +27,7 @@ extension SessionCore {
         guard let slot = sessions.slot(of: peer), let old = certificate(of: peer),
             renewed.renews(old), context.admission?.accepts(renewed) == true
         else { return }
-        sessions.entries[slot].certificate = renewed
+        sessions.entries[slot].pass?.certificate = renewed
     }
 
     /// The fleet's revocation lists that this node enforces; empty outside a fleet.
@@ -32,9 +36,10 @@ extension SessionCore {
     }
 
     /// The fleet membership certificate with which a connected peer was admitted.
-    public func certificate(of peer: NodeID) -> Certificate? {
-        isEstablished(peer)
-            ? sessions.slot(of: peer).flatMap { sessions.entries[$0].certificate } : nil
+    public func certificate(of peer: NodeID) -> Certificate? { pass(of: peer)?.certificate }
+
+    public func pass(of peer: NodeID) -> FleetAdmission.Pass? {
+        isEstablished(peer) ? sessions.slot(of: peer).flatMap { sessions.entries[$0].pass } : nil
     }
 
     /// Sets the wall-clock time against which fleet certificates are checked, and ends sessions
@@ -48,8 +53,8 @@ extension SessionCore {
     public mutating func endUnauthorizedSessions(at now: Instant, into outbox: inout Outbox) {
         guard let admission = context.admission else { return }
         for slot in sessions.slots {
-            guard let certificate = sessions.entries[slot].certificate,
-                !admission.holds(certificate, for: sessions.entries[slot].id)
+            guard let pass = sessions.entries[slot].pass,
+                !admission.holds(pass, for: sessions.entries[slot].id)
             else { continue }
             end(slot, .protocolViolation, notifiesPeer: true, at: now, into: &outbox)
         }

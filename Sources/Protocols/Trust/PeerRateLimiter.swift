@@ -76,6 +76,8 @@ extension MessageKind {
         case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
         case .offerTask: 30 + byteCount / 500
         case .askTask: 5
+        // Only a household reads it, and a revocation must not be dropped.
+        case .memberList: nil
         case .shareBlob: 30
         // A referral costs a signature and a handshake. The short form is a reply that a transfer
         // depends on.

@@ -92,7 +92,7 @@ public struct EarningsReport {
     private static func membership(in directory: String) -> [LedgerMembership] {
         guard let bytes = try? FileBytes.read(DataDirectory.invitationPath(in: directory)),
             let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)),
-            let fleet = Fleet(swarm: invitation.swarm), let certificate = invitation.certificate
+            let fleet = invitation.swarm.fleet, let certificate = invitation.certificate
         else { return [] }
         return [LedgerMembership(fleet: fleet, member: certificate.member)]
     }

@@ -25,7 +25,7 @@ extension Roster {
         member.nodes = own?.nodes ?? []
         members.removeAll { $0.id == id }
         members.append(member)
-        var invitation = Invitation(swarm: fleet.swarmName, addresses: [])
+        var invitation = Invitation(swarm: .fleet(fleet), addresses: [])
         invitation.isHome = isHome
         invitation.memberName = member.name.isEmpty ? nil : member.name
         invitation.certificate = Certificate(
@@ -67,8 +67,8 @@ extension Roster {
 
     /// An invite code that admits the holder of `secret` for a day, without listing it as a member.
     public func temporaryInvitation(secret: Bytes32, at now: UInt64) -> Invitation {
-        var invitation = Invitation(swarm: fleet.swarmName, addresses: [])
-        invitation.secret = secret
+        var invitation = Invitation(swarm: .fleet(fleet), addresses: [])
+        (invitation.secret, invitation.isHome) = (secret, isHome)
         invitation.certificate = Certificate(
             member: NodeKeys(onlySigningWith: secret).id, region: "", until: now + 86_400,
             fleet: signer)

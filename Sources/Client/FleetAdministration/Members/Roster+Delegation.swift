@@ -18,7 +18,7 @@ extension Roster {
     ) -> (delegation: Delegation, code: Invitation) {
         let delegation = Delegation(
             to: appointee.signingKey, role: role, region: region, until: until, fleet: keys)
-        var code = Invitation(swarm: fleet.swarmName, addresses: [])
+        var code = Invitation(swarm: .fleet(fleet), addresses: [])
         (code.secret, code.delegation) = (appointee.signingSeed, delegation)
         code.isHome = isHome
         if role != .enrollment { code.memberName = self.name }
@@ -30,7 +30,7 @@ extension Roster {
 
     /// The empty roster of the administrator whom a code appoints.
     public static func accepting(_ code: Invitation) throws(FleetError) -> Roster {
-        guard let fleet = Fleet(swarm: code.swarm), let seed = code.secret,
+        guard let fleet = code.swarm.fleet, let seed = code.secret,
             let delegation = code.delegation, delegation.role == .administrator,
             delegation.isOf(fleet)
         else { throw .notAdministratorCode }

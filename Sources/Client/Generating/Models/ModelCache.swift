@@ -1,5 +1,6 @@
 import Chats
 import Circle
+import Identity
 import Mailboxes
 import MeshNode
 import MeshSession
@@ -116,7 +117,7 @@ struct ModelCache {
         let now = SystemClock.now()
         if case .ready(let model, _) = entries[name]?.state {
             entries[name]?.usedAt = now
-            return .success(model)
+            return outcome(model, loop.node)
         }
         if entries[name] == nil {
             guard makeRoom(isInUse, &loop) else {
@@ -140,6 +141,19 @@ struct ModelCache {
         }
         guard case .searching(let search) = entries[name]?.state else { return nil }
         return search.notice.map(Outcome.notice)
+    }
+
+    private func outcome(_ model: OpenedModel, _ node: borrowing Node) -> Outcome {
+        node.isDelisted && settings.session.store.model(model.digest)?.hasAllPieces == false
+            ? Self.cutOff(from: model.requestedName) : .success(model)
+    }
+
+    /// A revoked computer would otherwise wait for its former fleet.
+    private static func cutOff(from name: String) -> Outcome {
+        .failure(
+            .download(
+                "This computer was revoked, and \(name) is stored on the others. Run bored join "
+                    + "with a new code."))
     }
 
     mutating func close(_ digest: Digest, _ loop: inout NodeLoop) {
@@ -244,7 +258,8 @@ struct ModelCache {
             }
             entries[name]?.state = .ready(model, nil)
             fetchMTPLayer(of: model, name, &loop)
-            return takeWaiting(name).map { ($0, .success(model)) }
+            let outcome = outcome(model, loop.node)
+            return takeWaiting(name).map { ($0, outcome) }
         case .failure(let reason):
             guard case .searching(var search) = entries[name]?.state else { return [] }
             let step = search.missed(reason, at: SystemClock.now())
@@ -305,6 +320,10 @@ struct ModelCache {
     private mutating func take(
         _ step: ModelSearch.Step, of search: ModelSearch, for name: String, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
+        if case .fetch = step, loop.node.isDelisted {
+            defer { entries[name] = nil }
+            return takeWaiting(name).map { ($0, Self.cutOff(from: name)) }
+        }
         var search = search
         loop.take(step, of: search)
         search.noteSource(loop.node, at: SystemClock.now())
@@ -487,6 +506,8 @@ extension ModelSearch {
 }
 
 extension Node {
+    fileprivate var isDelisted: Bool { memberList != nil && admission?.isMember(id) == false }
+
     /// The models whose layers all have an available holder.
     fileprivate func askableModels(format: CacheFormat) -> [ModelTraits] {
         HealthReport(self, states: workingStates).models.compactMap { line in

@@ -1,5 +1,7 @@
 public import Circle
+import Identity
 public import JSON
+import Platform
 import Presence
 public import Primitives
 import Store
@@ -51,7 +53,32 @@ public struct FleetReport: Sendable {
         line.add("omittedCount", snapshot.omittedCount)
         line.add("computers", snapshot.members.map(json))
         line.add("models", models.map(json))
+        guard let list = snapshot.list else { return line }
+        line.add("clients", list.current.filter { $0.node == nil }.map(json))
+        line.add("codes", list.openCodes(at: SystemClock.wallSeconds()).map(json))
         return line
+    }
+
+    private func json(_ client: MemberList.Member) -> JSONLine {
+        var line = JSONLine()
+        line.add("id", client.id.description)
+        line.add("name", client.label)
+        if client.seenAt > 0 { line.add("lastSeen", Int(client.seenAt)) }
+        addMembership(of: client, to: &line)
+        return line
+    }
+
+    private func json(_ code: MemberList.Code) -> JSONLine {
+        var line = JSONLine()
+        line.add("id", code.id.description)
+        line.add("name", code.label)
+        line.add("expires", Int(code.expiresAt))
+        return line
+    }
+
+    private func addMembership(of member: MemberList.Member, to line: inout JSONLine) {
+        if member.joinedAt > 0 { line.add("joined", Int(member.joinedAt)) }
+        line.add("canRevoke", member.id != snapshot.ownMember)
     }
 
     private func json(_ model: FleetModel) -> JSONLine {
@@ -95,6 +122,7 @@ public struct FleetReport: Sendable {
         }
         if let problem = member.problem { line.add("problem", problem) }
         line.add("canPause", state != nil && (inventory.isPausable || inventory.node == localNode))
+        if let listed = member.listed { addMembership(of: listed, to: &line) }
         addModels(of: member, to: &line)
         return line
     }

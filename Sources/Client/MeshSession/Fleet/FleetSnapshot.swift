@@ -1,5 +1,5 @@
 public import Circle
-import Identity
+public import Identity
 public import MeshNode
 public import Platform
 import Presence
@@ -19,6 +19,8 @@ public struct FleetSnapshot: Sendable {
         public var version: String?
         /// Whether the node may hold more than its memory, by reading experts from disk.
         public var readsExperts = false
+        /// Its entry on a household's member list.
+        public var listed: MemberList.Member?
 
         public init(_ inventory: Inventory, state: NodeState?) {
             (self.inventory, self.state) = (inventory, state)
@@ -26,6 +28,10 @@ public struct FleetSnapshot: Sendable {
     }
 
     public var isPrivate = false
+    /// Nil outside a household's fleet, and if this computer is out of it.
+    public var list: MemberList?
+    /// The member as which this client has joined.
+    public var ownMember: NodeID?
     public var members: [Member] = []
     /// The number of further members, in a fleet that is too large to list.
     public var omittedCount = 0
@@ -40,6 +46,8 @@ public struct FleetSnapshot: Sendable {
         let states = node.knownStates.filter {
             $0.state.presence != .leaving && !node.isSilent($0.state.id, at: now)
         }.map { $0.adding(node.ownerLayers(on: $0.state.id)) }
+        ownMember = node.ownCertificate?.member
+        list = node.admission?.isMember(node.id) == true ? node.memberList : nil
         for id in node.circleMembers.map(\.id) where names[id] != nil {
             let signed = states.first { $0.state.id == id }
             var inventory = inventories.first { $0.node == id } ?? Inventory(of: id)
@@ -49,6 +57,8 @@ public struct FleetSnapshot: Sendable {
                     signed?.state.holdings.compactMap { Self.copy(of: $0, node) } ?? []
             }
             var member = Member(inventory, state: signed?.state)
+            member.listed = list?.entry(ofNode: id)
+            member.inventory.seenAt = max(inventory.seenAt, member.listed?.seenAt ?? 0)
             member.version = signed?.record.software?.description
             member.readsExperts = signed?.record.capabilities.contains(.readsExperts) == true
             members.append(member)

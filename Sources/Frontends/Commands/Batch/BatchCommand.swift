@@ -12,12 +12,12 @@ enum BatchCommand: Command {
         operandCount: 1...1,
         options: OptionSpecification.joined(
             [
-                .init("output", .value("FILE"), "write the results to FILE, one line per request"),
-                .init("at-once", .value("N"), "number of concurrent requests", standard: "16"),
+                .init(.output, .value("FILE"), "write the results to FILE, one line per request"),
+                .init(.atOnce, .value("N"), "number of concurrent requests", standard: "16"),
                 .init(
-                    "model", .value("NAME"), "use this model for every request"),
-                .init("twice", .flag, "the same as --check twice"),
-            ], ServiceOptions.all.filter { $0.name != "model" }, [.imageTokens]),
+                    .model, .value("NAME"), "use this model for every request"),
+                .init(.twice, .flag, "the same as --check twice"),
+            ], ServiceOptions.all.filter { $0.name != .model }, [.imageTokens]),
         notes: [
             "Each line of INPUT is a JSON object with custom_id, method, url and body. Invalid",
             "lines are reported before any request is sent. Results are written in order of",
@@ -27,13 +27,13 @@ enum BatchCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let input = settings.operands[0]
-        guard let path = settings.string("output"), !path.isEmpty else {
+        guard let path = settings.string(.output), !path.isEmpty else {
             throw UsageError("bored batch needs --output FILE.")
         }
         let choice = BatchChoice(
-            atOnce: try settings.integer("at-once", in: 1...Limits.batchAtOnceCount) ?? 16,
-            isOneModel: settings.string("model") != nil, isTwice: try settings.check() == .twice)
-        guard !settings.flag("twice") || !settings.flag("alone") else {
+            atOnce: try settings.integer(.atOnce, in: 1...Limits.batchAtOnceCount) ?? 16,
+            isOneModel: settings.string(.model) != nil, isTwice: try settings.check() == .twice)
+        guard !settings.flag(.twice) || !settings.flag(.alone) else {
             throw UsageError("--twice needs a mesh and cannot be combined with --alone.")
         }
         var lines = try FileLines(path: input)

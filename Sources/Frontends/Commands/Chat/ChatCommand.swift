@@ -10,15 +10,15 @@ enum ChatCommand: Command {
         options: OptionSpecification.joined(
             ServiceOptions.all, SamplingOptions.standard,
             [
-                .init("max-tokens", .value("N"), "maximum tokens per response"),
+                .init(.maxTokens, .value("N"), "maximum tokens per response"),
                 .init(
-                    "seed", .value("S"),
+                    .seed, .value("S"),
                     "seed for reproducible responses (default: random for each)"),
-                .init("stop", .list("TEXT"), "stop generating before this text"),
-                .init("system", .value("TEXT"), "system message"),
-                .init("messages", .value("FILE"), "continue the conversation in this JSON file"),
+                .init(.stop, .list("TEXT"), "stop generating before this text"),
+                .init(.system, .value("TEXT"), "system message"),
+                .init(.messages, .value("FILE"), "continue the conversation in this JSON file"),
                 .imageTokens,
-                .init("stats", .flag, "show the speed of each response"),
+                .init(.stats, .flag, "show the speed of each response"),
             ]),
         notes: [
             "In the chat, /help lists the commands, Ctrl-C stops a response and Ctrl-D exits. With",
@@ -33,7 +33,7 @@ enum ChatCommand: Command {
     /// - Parameter message: The only message, or nil to read them from standard input.
     static func run(_ settings: Settings, model: String?, message: String? = nil) throws -> Int32 {
         let directory = try settings.dataDirectory()
-        let word = model ?? settings.string("model")
+        let word = model ?? settings.string(.model)
         func chat(_ backend: any ChatBackend, with model: String?, shownAs name: String?) throws
             -> Int32
         {
@@ -46,7 +46,7 @@ enum ChatCommand: Command {
             return try chat(guest, with: word, shownAs: word)
         }
         // Fail at once if neither this machine nor any node could run the model.
-        if !settings.flag("alone"), let word {
+        if !settings.flag(.alone), let word {
             _ = try settings.bootstrapPeers(directory, for: word)
         }
         let identity = try ClientIdentity.of(settings)

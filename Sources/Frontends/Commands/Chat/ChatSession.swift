@@ -53,9 +53,9 @@ final class ChatSession {
         events = Mailbox(capacity: Limits.answerEventCount, doorbell: doorbell)
         reader = ChatReader(signals: signals, history: history)
         self.model = model
-        seed = try settings.seed("seed")
-        if let path = settings.string("messages") { try load(path) }
-        if let system = settings.string("system") { conversation.system = system }
+        seed = try settings.seed(.seed)
+        if let path = settings.string(.messages) { try load(path) }
+        if let system = settings.string(.system) { conversation.system = system }
         // Report invalid options before the user starts typing.
         _ = try request()
     }
@@ -264,8 +264,8 @@ extension ChatSession {
             model: model, prompts: [.chat(conversation.chat)],
             sampling: try settings.sampling(seed: seed ?? drawn))
         request.overrides = try settings.samplingOverrides()
-        request.maximumTokenCount = try settings.integer("max-tokens", in: 1...Limits.positionCount)
-        request.stopStrings = settings.list("stop")
+        request.maximumTokenCount = try settings.integer(.maxTokens, in: 1...Limits.positionCount)
+        request.stopStrings = settings.list(.stop)
         request.cutsLongChats = true
         return request
     }
@@ -304,7 +304,7 @@ extension ChatSession {
             return isStopped ? .proceed : .leave(Self.interruptedCode)
         }
         answer.close()
-        if settings.flag("stats") || settings.flag("verbose") { Console.note("(\(answer.stats))") }
+        if settings.flag(.stats) || settings.flag(.verbose) { Console.note("(\(answer.stats))") }
         return .proceed
     }
 }

@@ -16,14 +16,14 @@ final class GuestBackend: ChatBackend, Sendable {
 
     /// Nil unless the user needs it, and the API has all options that they have set.
     init?(_ settings: Settings) throws {
-        let passed =
+        let passed: [OptionName] =
             [
-                "model", "max-tokens", "seed", "stop", "system", "messages", "stats", "verbose",
-                "config",
+                .model, .maxTokens, .seed, .stop, .system, .messages, .stats, .verbose,
+                .config,
             ]
-            + SamplingOptions.standard.map(\.name).filter { $0 != "logit-bias" }
-        let harmless = ["threads", "no-local-discovery"]
-        guard Fleet(swarm: try settings.swarmName()) != nil, settings.isGuest,
+            + SamplingOptions.standard.map(\.name).filter { $0 != .logitBias }
+        let harmless: [OptionName] = [.threads, .noLocalDiscovery]
+        guard settings.swarm.isFleet, settings.isGuest,
             settings.command.options.allSatisfy({
                 !settings.isSet($0.name) || (passed + harmless).contains($0.name)
             })

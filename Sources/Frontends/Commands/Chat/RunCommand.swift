@@ -18,7 +18,7 @@ enum RunCommand: ModelManagingCommand {
                 "exit codes: 0 success, 1 no response, 64 usage error, 130 interrupted.",
             ])
         command.options =
-            ChatCommand.specification.options + [.init("verbose", .flag, "the same as --stats")]
+            ChatCommand.specification.options + [.init(.verbose, .flag, "the same as --stats")]
         return command
     }()
 

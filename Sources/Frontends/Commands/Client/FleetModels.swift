@@ -2,6 +2,7 @@ import Circle
 import Discovery
 import Identity
 import JSON
+import Membership
 import MeshSession
 import ModelManagement
 import Platform
@@ -15,25 +16,25 @@ extension Settings {
     /// The options of a client in the local node's swarm, unless the command names its own mesh.
     func followingLocalNode() throws -> Settings {
         let running = (try? dataDirectory())?.runningNode()
-        let hasOptions = command.option("swarm") != nil
-        if hasOptions, ["peer", "swarm", "join", "fleet"].contains(where: isSet) || running == nil {
+        let hasOptions = command.option(.swarm) != nil
+        if hasOptions, [.peer, .swarm, .join, .fleet].contains(where: isSet) || running == nil {
             return self
         }
         var arguments: [String] = []
-        if let data = string("data") { arguments += ["--data", data] }
-        if let running { arguments += ["--swarm", running.swarm] }
-        if let wait = string("wait") { arguments += ["--wait", wait] }
+        if let data = mesh.data { arguments += ["--data", data] }
+        if let running { arguments += ["--swarm", running.swarm.name] }
+        if let wait = string(.wait) { arguments += ["--wait", wait] }
         return try Settings(
             LoadCommand.specification, arguments: arguments + ["MODEL"],
             environment: environmentValue,
-            readFile: ServiceFollowing.localFile)
+            readFile: SwarmChoice.localFile)
     }
 
     /// Where to ask about the user's computers. Without a local node, a fleet is also sought on the
     /// local network, because the addresses in its invite code may have changed.
-    private func ownComputers() throws -> BootstrapPeers? {
+    func ownComputers() throws -> BootstrapPeers? {
         let (known, search) = (try knownPeers(), try peerSearch(try? dataDirectory()))
-        guard list("peer").isEmpty, search.localNode == nil, Fleet(swarm: search.swarm) != nil,
+        guard mesh.peers.isEmpty, search.localNode == nil, search.swarm.isFleet,
             let found = search.neighbors(within: DiscoverySettings.lookTime)
         else { return known }
         let others = (known?.addresses ?? []).filter { !found.addresses.contains($0) }
@@ -45,7 +46,7 @@ extension Settings {
     /// - Parameter store: The store into which pieces are downloaded.
     func visitFleet(with store: ModelStore) throws -> CircleVisit? {
         let client = try followingLocalNode()
-        guard !flag("alone"), !client.isGuest, try client.circleKey() != nil,
+        guard !flag(.alone), !client.isGuest, client.circleKey() != nil,
             try client.knownPeers() != nil
         else { return nil }
         return try client.visitCircle(importingInto: store)
@@ -60,7 +61,7 @@ extension Settings {
         if let peers = try client.ownComputers() {
             var session = try client.joinMesh(
                 through: peers.addresses, isObserver: true, watchesSignals: false)
-            guard try session.health(within: try client.seconds("wait")) != nil else {
+            guard try session.health(within: try client.seconds(.wait)) != nil else {
                 throw CommandError(noResponseFrom: peers)
             }
             snapshot = try session.takeStock()
@@ -86,7 +87,7 @@ extension Settings {
     /// in a curated swarm's catalog.
     func nameOfModel(pulledElsewhere word: String) throws -> String? {
         if let curatedSwarm { return try nameOfModel(word, in: curatedSwarm) }
-        guard !isSet("alone"), try isUnknownRepository(word), let listing = try? fleetListing()
+        guard !isSet(.alone), try isUnknownRepository(word), let listing = try? fleetListing()
         else { return nil }
         return ModelName.find(word, among: listing.models, by: \.name, origin: \.origin).first?.name
     }

@@ -1,5 +1,6 @@
 import Identity
 public import Ledger
+import Membership
 public import MeshNode
 import Platform
 import Primitives

@@ -1,5 +1,6 @@
 import HTTP
 import JSON
+import Membership
 import Platform
 import Primitives
 import Runtime
@@ -58,7 +59,7 @@ struct LocalServer {
 
 extension OptionSpecification {
     static let serverAddress = OptionSpecification(
-        "listen", .list("ADDR:PORT"), "address of bored serve (default: 127.0.0.1:7777)",
+        .listen, .list("ADDR:PORT"), "address of bored serve (default: 127.0.0.1:7777)",
         variable: "listen")
 }
 
@@ -66,7 +67,7 @@ extension LocalServer {
     /// The server at the first address of `--listen`, with a wildcard replaced by loopback.
     init(_ settings: Settings) throws(UsageError) {
         self.init()
-        guard let text = settings.list("listen").first else { return }
+        guard let text = settings.list(.listen).first else { return }
         guard let named = PeerAddress(text) else {
             throw UsageError(
                 "--listen takes an address and a port, such as 127.0.0.1:7777, not '\(text)'.")
@@ -83,8 +84,8 @@ extension Settings {
     /// Whether the command follows the installed service for a user who has none of its secrets.
     /// Whoever has those can change the fleet, so other users go through the API server.
     var isGuest: Bool {
-        !["data", "peer", "swarm", "join", "fleet", "alone"].contains(where: isSet)
-            && joined() == nil
+        ![.data, .peer, .swarm, .join, .fleet, .alone].contains(where: isSet)
+            && mesh.code == nil
             && ControlClient.service.refusal != nil && (try? dataDirectory())?.runningNode() == nil
     }
 }

@@ -14,10 +14,10 @@ final class SequenceClient {
     static let options: [OptionSpecification] = ServiceOptions.all.compactMap { option in
         var option = option
         switch option.name {
-        case "model", "activations", "kv-cache", "as", "draft", "draft-limit", "cache": return nil
-        case "alone", "private": option.help = "keep the texts on this computer"
-        case "private-layers": option.help = "the same as --private, whatever N is"
-        case "wait": option.help = "how long a task waits for a node"
+        case .model, .activations, .kvCache, .as, .draft, .draftLimit, .cache: return nil
+        case .alone, .private: option.help = "keep the texts on this computer"
+        case .privateLayers: option.help = "the same as --private, whatever N is"
+        case .wait: option.help = "how long a task waits for a node"
         default: break
         }
         return option
@@ -62,7 +62,7 @@ extension Settings {
     /// Whether `--peers-only` is given. Throws if it is, although the inputs may not leave this
     /// computer.
     func isPeersOnly(_ pools: TaskPools) throws(UsageError) -> Bool {
-        guard flag("peers-only") else { return false }
+        guard flag(.peersOnly) else { return false }
         guard pools.mayUseMesh else {
             throw UsageError(
                 "--peers-only needs a mesh that you have chosen, for example with --peer, and "

@@ -1,6 +1,7 @@
 import Generating
 import Glibc
 import Identity
+import Membership
 import MeshNode
 import MeshSession
 import ModelManagement
@@ -17,24 +18,24 @@ enum ServiceOptions {
     static let all: [OptionSpecification] = OptionSpecification.joined(
         [
             .peers, .swarm, .data,
-            .init("alone", .flag, "run the whole model in this process, without a mesh"),
+            .init(.alone, .flag, "run the whole model in this process, without a mesh"),
             .usualModel, .wait, .activations, .kvCache,
             .init(
-                "as", .value("NAME"),
+                .as, .value("NAME"),
                 "use a persistent identity, so nodes can reuse the KV caches of its last run"),
             .init(
-                "draft", .value("MODEL"),
+                .draft, .value("MODEL"),
                 "speculative decoding: a small model with the same vocabulary, text (draft from "
                     + "repeated text), auto (also use an MTP layer or a stored model) or none",
                 standard: "auto"),
             .init(
-                "draft-limit", .value("PERCENT"),
+                .draftLimit, .value("PERCENT"),
                 "most rejected drafts per 100 generated tokens, which nodes are paid for too "
                     + "(default: no limit, 100 for a recurrent model, 25 on a metered link)"),
         ], OptionSpecification.trusting,
         [
             .init(
-                "cache", .value("SIZE"),
+                .cache, .value("SIZE"),
                 "memory for local KV caches (default: a quarter of RAM)"),
             .threads, .kernel, .tensorParallel, .config,
         ])
@@ -45,11 +46,11 @@ enum ServiceOptions {
     static func answering(
         _ settings: Settings, as identity: borrowing ClientIdentity, asking word: String? = nil
     ) throws -> AnswerSettings {
-        var answering = try self.answering(settings, as: identity, isAlone: settings.flag("alone"))
+        var answering = try self.answering(settings, as: identity, isAlone: settings.flag(.alone))
         let store = answering.session.store
         try addPeerSearch(
             to: &answering.session, settings,
-            isSelfSufficient: try store.answers(word ?? settings.string("model")))
+            isSelfSufficient: try store.answers(word ?? settings.string(.model)))
         return answering
     }
 
@@ -63,7 +64,7 @@ enum ServiceOptions {
         let session = try session(settings, as: identity, isAlone: isAlone)
         var answering = AnswerSettings(session)
         // A batch would push the user's conversations out of the disk cache.
-        if !settings.flag("alone"), settings.command.name != "batch" {
+        if !settings.flag(.alone), settings.command.name != "batch" {
             let directory = try settings.dataDirectory()
             answering.session.findCacheKey = { directory.cacheKey() }
             answering.session.loop.diskCache = DiskCache(in: directory)
@@ -75,16 +76,16 @@ enum ServiceOptions {
                 if let failure = hub.advance(&loop) { warn(failure) }
             }
         }
-        answering.modelName = try settings.string("model").map {
+        answering.modelName = try settings.string(.model).map {
             try settings.nameOfModel(pulledElsewhere: $0)
                 ?? session.store.nameOfModel($0, keys: session.storeKeys)
         }
         answering.precision = try settings.precision()
         answering.imageTokenLimit = try settings.integer(
-            "image-tokens", in: 1...Limits.positionCount)
+            .imageTokens, in: 1...Limits.positionCount)
         answering.draft = try draft(settings, session)
         answering.draftWasteLimit =
-            try settings.percentage("draft-limit", in: 0...1_000).map { Double($0) / 100 }
+            try settings.percentage(.draftLimit, in: 0...1_000).map { Double($0) / 100 }
             ?? .infinity
         answering.chatTemplates = try settings.chatTemplates(
             for: answering.modelName, in: session.store)
@@ -93,7 +94,7 @@ enum ServiceOptions {
 
     /// Builds the settings of a client for tasks under a new key, except for its bootstrap peers.
     static func session(_ settings: Settings) throws -> ClientSettings {
-        try session(settings, as: ClientIdentity(), isAlone: settings.flag("alone"))
+        try session(settings, as: ClientIdentity(), isAlone: settings.flag(.alone))
     }
 
     /// Makes a client keep looking for peers: those of `--peer`, the local node, or nodes on the
@@ -109,8 +110,21 @@ enum ServiceOptions {
         var search = try settings.peerSearch(try settings.dataDirectory())
         guard !session.isAlone else { return }
         if try isSelfSufficient() { search.usesLocalNetwork = false }
-        session.findCircleKey = { try? settings.circleKey() }
-        session.findPeers = search.repeated(preferring: names)
+        session.findCircleKey = { settings.circleKey() }
+        let find = search.repeated(preferring: names)
+        session.findPeers = find
+        guard settings.command.name == "serve", settings.swarm.isFleet else { return }
+        // The node that a server was told about may be off when the server next starts.
+        let directory = try settings.dataDirectory()
+        session.findPeers = { [search] in
+            find()
+                + (names.isEmpty && search.localNode != nil
+                    ? [] : directory.addresses(of: .fleetNodes))
+        }
+        session.keepPeers = { latest in
+            let all = latest + directory.addresses(of: .fleetNodes).filter { !latest.contains($0) }
+            try? directory.keep(Array(all.prefix(Limits.rememberedNodeCount)), as: .fleetNodes)
+        }
     }
 
     private static func session(
@@ -122,15 +136,15 @@ enum ServiceOptions {
             isAlone
             ? ClientSettings(alone: store)
             : ClientSettings(
-                client: identity.keys, swarm: try settings.swarmName(),
+                client: identity.keys, swarm: settings.swarm,
                 firstSequence: identity.firstSequence, store: store,
-                runsOwnLayers: settings.list("peer").isEmpty)
+                runsOwnLayers: settings.mesh.peers.isEmpty)
         session.loop.threadCount = try settings.threadCount()
         session.loop.kernels = try settings.kernels()
         session.loop.node.tensorParallelism = try settings.tensorParallelism()
-        if let limit = try settings.byteCount("cache") { session.loop.cacheByteLimit = limit }
+        if let limit = try settings.byteCount(.cache) { session.loop.cacheByteLimit = limit }
         // These options say how this process computes, and the node would ignore them.
-        session.loop.node.usesLocalNode = !["threads", "kernel", "cache", "tensor-parallel"]
+        session.loop.node.usesLocalNode = ![.threads, .kernel, .cache, .tensorParallel]
             .contains(where: settings.isSet)
         session.loop.warn = { Console.note("(\($0))") }
         if !isAlone {
@@ -142,16 +156,16 @@ enum ServiceOptions {
         session.findNode = { settings.askedNode(directory) }
         session.hasChosenMesh = { settings.hasChosenMesh || settings.hasInvited(directory) }
         // The members of a fleet were admitted by its owner.
-        session.announcesReaders = Fleet(swarm: try settings.swarmName()) == nil
-        session.timeout = try settings.seconds("wait")
-        if settings.isSet("wait") { session.loop.node.outagePatience = .zero }
+        session.announcesReaders = !settings.swarm.isFleet
+        session.timeout = try settings.seconds(.wait)
+        if settings.isSet(.wait) { session.loop.node.outagePatience = .zero }
         return session
     }
 
     private static func draft(_ settings: Settings, _ session: ClientSettings) throws -> DraftSource
     {
         let store = session.store
-        switch settings.string("draft") ?? "auto" {
+        switch settings.string(.draft) ?? "auto" {
         case "none": return .none
         case "text": return .text
         case "auto": return .automatic
@@ -173,7 +187,7 @@ enum ServiceOptions {
 
 extension OptionSpecification {
     static let usualModel = OptionSpecification(
-        "model", .value("NAME"),
+        .model, .value("NAME"),
         "model to use (default: the first that the local node serves, or else the one available)")
 }
 
@@ -181,14 +195,14 @@ extension Settings {
     /// Whether the options or a saved invite code name a mesh. If not, the command only meets
     /// whoever is on the local network.
     var hasChosenMesh: Bool {
-        ["peer", "swarm", "fleet", "trust"].contains(where: isSet) || joined() != nil
-            || string("swarm") != "public"
+        [.peer, .swarm, .fleet, .trust].contains(where: isSet) || mesh.code != nil
+            || swarm != .public
     }
 
     /// Whether `bored invite` has been run for the data directory or for the installed service.
     func hasInvited(_ directory: DataDirectory) -> Bool {
         DataDirectory.hasInvited(in: directory.path)
-            || string("data") == nil && DataDirectory.hasInvited(in: Installation.path)
+            || mesh.data == nil && DataDirectory.hasInvited(in: Installation.path)
     }
 
     /// The models available for prompts: those in the data directory and, without `--data`, any of
@@ -201,7 +215,7 @@ extension Settings {
     /// this user may not control it.
     func askedNode(_ directory: DataDirectory) -> RunningNode? {
         if let own = directory.runningNode() { return own }
-        guard string("data") == nil else { return nil }
+        guard mesh.data == nil else { return nil }
         if let service = ControlClient.service.runningNode() { return service }
         // A killed node leaves its file behind. Signal 0 only tests whether the process exists.
         guard ControlClient.service.refusal != nil, let node = RunningNode.ofInstalledService(),

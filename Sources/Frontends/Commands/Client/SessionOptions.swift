@@ -1,6 +1,7 @@
 import Discovery
 import Generating
 import Identity
+import Membership
 import MeshNode
 import MeshSession
 import Platform
@@ -23,7 +24,7 @@ extension Settings {
     ) throws -> MeshSession {
         let identity = ClientIdentity()
         var loop = NodeLoopSettings(
-            clientOf: try swarmName(), firstSequence: identity.firstSequence)
+            clientOf: swarm, firstSequence: identity.firstSequence)
         loop.node.isObserver = isObserver
         if let stateLimit { loop.node.neighbourhoodLimit = stateLimit }
         try addTrust(to: &loop)
@@ -40,10 +41,10 @@ extension Settings {
         let search = try peerSearch(directory)
         if let peers = try namedPeers() ?? search.known() { return peers }
         // A node that is too busy to respond looks like none at all, so only --wait waits for one.
-        let timeout = max(DiscoverySettings.searchTime, isSet("wait") ? try seconds("wait") : .zero)
+        let timeout = max(DiscoverySettings.searchTime, isSet(.wait) ? try seconds(.wait) : .zero)
         if let peers = announced(search.neighbors(within: timeout)) { return peers }
         throw CommandError(
-            "No node of \(meshName(search.swarm)) is running on this machine"
+            "No node of \(search.swarm.title) is running on this machine"
                 + (looksAround ? " or the local network. " : ". ")
                 + "Start one with \(Installation.startCommand), or specify one with "
                 + "--peer ADDR:PORT.",
@@ -55,7 +56,7 @@ extension Settings {
     func bootstrapPeersIfAny(_ directory: DataDirectory?) throws -> BootstrapPeers? {
         let search = try peerSearch(directory)
         if let peers = try namedPeers() ?? search.known() { return peers }
-        if try askedStore().answers(string("model")) { return nil }
+        if try askedStore().answers(string(.model)) { return nil }
         return announced(search.neighbors(within: DiscoverySettings.lookTime))
     }
 
@@ -81,15 +82,15 @@ extension Settings {
     }
 
     func peerSearch(_ directory: DataDirectory?) throws -> PeerSearch {
-        var search = PeerSearch(swarm: try swarmName(), directory: directory)
+        var search = PeerSearch(swarm: swarm, directory: directory)
         (search.fleetAddresses, search.usesLocalNetwork) = (fleetContacts, looksAround)
         return search
     }
 
     private func namedPeers() throws -> BootstrapPeers? {
-        guard !list("peer").isEmpty else { return nil }
+        guard !mesh.peers.isEmpty else { return nil }
         return BootstrapPeers(
-            addresses: try contacts(exitCode: noPeerExitCode), swarm: try swarmName())
+            addresses: try contacts(exitCode: noPeerExitCode), swarm: swarm)
     }
 
     private func announced(_ discovered: BootstrapPeers?) -> BootstrapPeers? {
@@ -123,11 +124,11 @@ extension BootstrapPeers {
         }
         let places = Self.list(addresses)
         let revocation =
-            Fleet(swarm: swarm) == nil
+            !swarm.isFleet
             ? "" : " A fleet's nodes also ignore members that were revoked."
         switch silence() {
         case let cause
-        where cause != .noRoute && CuratedSwarm(name: swarm) != nil && !first.isLoopback:
+        where cause != .noRoute && swarm.curated != nil && !first.isLoopback:
             return
                 "The curated swarm's node at \(places) does not respond. Check that this network "
                 + "allows UDP, try again later, or ask the curator for a new code."
@@ -140,11 +141,11 @@ extension BootstrapPeers {
                 + "\(first.isIPv4 ? "IPv4" : "IPv6")."
         case .portInUse:
             return
-                "No node of \(meshName(swarm)) responds at \(places), although the port is in use. "
+                "No node of \(swarm.title) responds at \(places), although the port is in use. "
                 + "The node may be busy or in another swarm (see --swarm)." + revocation
         case .unexplained:
             return
-                "No response from \(places). Check that a node of \(meshName(swarm)) is running "
+                "No response from \(places). Check that a node of \(swarm.title) is running "
                 + "there and that its firewall allows UDP port \(first.port)." + revocation
         }
     }
@@ -160,7 +161,7 @@ extension BootstrapPeers {
 extension ClientIdentity {
     /// The client identity (signing keys) named by `--as`, or else an ephemeral one.
     static func of(_ settings: Settings) throws -> ClientIdentity {
-        guard let name = settings.string("as"), !settings.flag("alone") else {
+        guard let name = settings.string(.as), !settings.flag(.alone) else {
             return ClientIdentity()
         }
         guard DataDirectory.isIdentityName(name) else {
@@ -171,15 +172,20 @@ extension ClientIdentity {
         do throws(DataError) { return try ClientIdentity(named: name, in: data) } catch {
             // A name from the environment or a configuration file applies to every command, and a
             // server holds it for as long as it runs.
-            guard !settings.typedNames.contains("as") else { throw error }
+            guard !settings.typedNames.contains(.as) else { throw error }
             Console.note("(using a new key. \(error))")
             return ClientIdentity()
         }
     }
 }
 
-/// What messages call a swarm. A fleet's swarm is named after its key, which tells users nothing.
-func meshName(_ swarm: String) -> String {
-    guard CuratedSwarm(name: swarm) == nil else { return "the curated swarm" }
-    return Fleet(swarm: swarm) == nil ? "swarm '\(TerminalText.shown(swarm))'" : "the fleet"
+extension Swarm {
+    /// What messages call a swarm. A fleet's is named after its key, which tells users nothing.
+    var title: String {
+        switch self {
+        case .open(let name): "swarm '\(TerminalText.shown(name))'"
+        case .fleet: "the fleet"
+        case .curated: "the curated swarm"
+        }
+    }
 }

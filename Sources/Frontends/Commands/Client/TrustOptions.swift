@@ -10,19 +10,19 @@ extension OptionSpecification {
     /// Options that control which nodes a client uses and how it verifies their results.
     static let trusting: [OptionSpecification] = [
         .init(
-            "check", .value("WHEN"),
+            .check, .value("WHEN"),
             "verify results on other nodes: none, spot, twice, or strangers, which spot-checks "
                 + "nodes outside the local network", standard: "strangers"),
         .init(
-            "trust", .list("NODE"), "full ID of a node to trust like this computer",
+            .trust, .list("NODE"), "full ID of a node to trust like this computer",
             variable: "trust"),
         .init(
-            "region", .value("NAME"), "in a fleet, use only nodes certified for this region"),
+            .region, .value("NAME"), "in a fleet, use only nodes certified for this region"),
         .init(
-            "private", .flag,
+            .private, .flag,
             "run the first and last layers locally, or on the nodes given with --trust"),
         .init(
-            "private-layers", .value("N"),
+            .privateLayers, .value("N"),
             "private layers at each end (default: as many as fit in half of RAM, or 2 with --trust)"
         ),
     ]
@@ -32,18 +32,18 @@ extension Settings {
     /// The verification mode from `--check`, or from its alias in `bored batch`, `--twice`. Nil if
     /// the command has neither option.
     func check() throws(UsageError) -> TrustSettings.Check? {
-        guard let word = string("check") else { return nil }
+        guard let word = string(.check) else { return nil }
         guard let check = TrustSettings.Check(rawValue: word.trimmingSpaces.lowercased()) else {
             throw UsageError("--check takes none, strangers, spot or twice, not '\(word)'.")
         }
-        return flag("twice") ? .twice : check
+        return flag(.twice) ? .twice : check
     }
 
     /// The layers that `--private` and `--private-layers` keep away from untrusted nodes.
     func privateLayerCount() throws(UsageError) -> PrivateLayerCount {
-        guard flag("private") || isSet("private-layers") else { return .none }
-        let count = try integer("private-layers", in: 1...Limits.layerCount)
-        guard list("trust").isEmpty else { return .trusted(count ?? 2) }
+        guard flag(.private) || isSet(.privateLayers) else { return .none }
+        let count = try integer(.privateLayers, in: 1...Limits.layerCount)
+        guard list(.trust).isEmpty else { return .trusted(count ?? 2) }
         return count.map(PrivateLayerCount.local) ?? .fitting
     }
 
@@ -56,14 +56,14 @@ extension Settings {
         loop.warn = { Console.note("(\($0))") }
         loop.node.trust.check = check
         loop.node.trust.reputation = directory.reputation()
-        loop.node.trust.trusted = try list("trust").map { try NodeID(typed: $0, for: "--trust") }
+        loop.node.trust.trusted = try list(.trust).map { try NodeID(typed: $0, for: "--trust") }
         if case .trusted(let count) = try privateLayerCount() {
             loop.node.trust.privateLayerCount = count
         }
-        guard let region = string("region")?.trimmingSpaces.lowercased() else { return }
-        if Fleet(swarm: try swarmName()) != nil {
+        guard let region = string(.region)?.trimmingSpaces.lowercased() else { return }
+        if swarm.isFleet {
             loop.node.trust.region = region
-        } else if typedNames.contains("region") {
+        } else if typedNames.contains(.region) {
             // A region from the config file or the environment is meant for the local node.
             throw UsageError(
                 "--region requires a fleet, whose certificates state each node's region. See bored "

@@ -2,6 +2,7 @@ import Discovery
 import FleetAdministration
 import Identity
 import JSON
+import Membership
 import MeshSession
 import ModelManagement
 import Networking
@@ -19,10 +20,10 @@ enum CurateCommand: ModelManagingCommand {
         operands: "[REPOSITORY...]", operandCount: 0...Limits.modelsPerNode,
         options: [
             .init(
-                "min-version", .value("X.Y.Z"),
+                .minVersion, .value("X.Y.Z"),
                 "oldest release that may serve (default: at first, this one)"),
             .init(
-                "address", .list("HOST[:PORT]"),
+                .address, .list("HOST[:PORT]"),
                 "DNS name or IP address of a node, to put in the code",
                 variable: "addresses"),
             CuratedMembership.consentOption, .data, .config, .json,
@@ -36,7 +37,7 @@ enum CurateCommand: ModelManagingCommand {
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
-        let computer = try LocalComputer(settings)
+        let computer = try settings.computer()
         let (version, given) = (try minimumVersion(settings), try peers(settings))
         guard computer.isRunning else { throw CommandError.noLocalNode }
         let directory = try DataDirectory(try settings.dataDirectory().file("curator"))
@@ -47,7 +48,7 @@ enum CurateCommand: ModelManagingCommand {
             .compactMap { DataDirectory.policy(of: swarm.signer, in: $0) }.max {
                 $0.sequence < $1.sequence
             }
-        guard computer.curated.invitation?.swarm ?? swarm.name == swarm.name else {
+        guard computer.curated.invitation?.swarm ?? .curated(swarm) == .curated(swarm) else {
             throw CommandError(
                 "This computer is in a curated swarm whose key is not in \(directory.path). Run "
                     + "this as "
@@ -56,7 +57,7 @@ enum CurateCommand: ModelManagingCommand {
         guard old != nil || !settings.operands.isEmpty else {
             throw UsageError("bored curate needs a repository. See bored curate --help.")
         }
-        try CuratedMembership.prepare(computer, for: swarm.name, settings)
+        try CuratedMembership.prepare(computer, for: .curated(swarm), settings)
         var catalog = try old.map(CuratedCatalog.init) ?? CuratedCatalog()
         catalog.minimumVersion = version ?? (old == nil ? .current() : catalog.minimumVersion)
         if !settings.operands.isEmpty {
@@ -65,23 +66,24 @@ enum CurateCommand: ModelManagingCommand {
         let policy = try sign(catalog, after: old, keys)
         try directory.keep(policy)
         let peers = given.isEmpty ? computer.curated.invitation?.peers ?? [] : given
-        var code = Invitation(swarm: swarm.name, addresses: peers.compactMap { PeerAddress($0) })
+        var code = Invitation(
+            swarm: .curated(swarm), addresses: peers.compactMap { PeerAddress($0) })
         code.hosts = peers.filter(Invitation.isHost)
-        if computer.curated.invitation == nil { try computer.lend(to: code) }
+        if computer.curated.invitation == nil { try computer.change(.join(code)) }
         show(code, catalog, settings)
         if old == nil {
             Console.note("(Back up \(directory.path). Only its key can change the catalog.)")
         }
         try deliver(policy, code, to: computer, settings)
         // New addresses restart the node, so they come last.
-        try computer.lend(to: code)
+        try computer.change(.join(code))
         _ = consume lock
         return 0
     }
 
     /// The values of `--address`: IP addresses and DNS names, each with a port.
     private static func peers(_ settings: Settings) throws -> [String] {
-        let texts = settings.list("address").flatMap { $0.split(separator: ",") }.map { typed in
+        let texts = settings.list(.address).flatMap { $0.split(separator: ",") }.map { typed in
             let text = String(typed).trimmingSpaces.lowercased()
             let hasPort = text.contains(":") && !text.hasSuffix("]")
             return (hasPort ? text : text + ":7778").replacing(".:", with: ":")
@@ -108,7 +110,7 @@ enum CurateCommand: ModelManagingCommand {
     }
 
     private static func minimumVersion(_ settings: Settings) throws -> SoftwareVersion? {
-        guard let text = settings.string("min-version") else { return nil }
+        guard let text = settings.string(.minVersion) else { return nil }
         let parts = text.trimmingSpaces.drop { $0 == "v" }.split(
             separator: ".", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { UInt8($0) }
@@ -148,12 +150,9 @@ enum CurateCommand: ModelManagingCommand {
             let node = computer.awaitCuratedNode(
                 of: code, atMost: .seconds(30), where: { _ in true })
         else { throw failure }
-        let client = try Settings(
-            HealthCommand.specification,
-            arguments: ["--join", code.text]
-                + (settings.string("data").map { ["--data", $0] } ?? []),
-            environment: { $0 == "HOME" ? environmentValue($0) : nil },
-            readFile: ServiceFollowing.localFile)
+        var choice = SwarmChoice(data: settings.mesh.data)
+        choice.codes = [code.text]
+        let client = try Settings(client: choice)
         let peers = BootstrapPeers(addresses: [node.reachableAddress], swarm: code.swarm)
         var visit = FleetVisit(
             try client.joinMesh(through: peers.addresses, isObserver: true), through: peers,
@@ -177,7 +176,7 @@ enum CurateCommand: ModelManagingCommand {
         }
         var line = JSONLine()
         line.add("invitation", code.text)
-        line.add("swarm", code.swarm)
+        line.add("swarm", code.swarm.name)
         line.add("addresses", code.peers)
         line.add("minVersion", catalog.minimumVersion.release)
         line.add(

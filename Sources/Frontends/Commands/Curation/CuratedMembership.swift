@@ -1,6 +1,8 @@
 import Discovery
 import Glibc
+import Identity
 import JSON
+import Membership
 import Platform
 import Primitives
 import Store
@@ -8,7 +10,7 @@ import Store
 /// Joins and leaves a curated swarm, with the owner's consent.
 enum CuratedMembership {
     static let consentOption = OptionSpecification(
-        "yes", .flag, "lend this computer to a curated swarm without being asked")
+        .yes, .flag, "lend this computer to a curated swarm without being asked")
 
     static let disclosure = [
         "Strangers' prompts will run on this computer while it is idle. You don't choose them.",
@@ -18,15 +20,34 @@ enum CuratedMembership {
         "Anyone can see this computer's addresses, its speed, and when it is idle, also through "
             + "the "
             + "BitTorrent DHT.",
-        "Your models, your other computers and your prompts stay private.",
+
         "If you send a prompt with --join curated, strangers can read it and its response.",
     ]
 
+    /// What becomes of the computer's first node, once strangers know its address.
+    static func privacy(in swarm: Swarm, isChosen: Bool) -> String {
+        swarm.isFleet
+            ? "Your models, your fleet's computers and your prompts stay private."
+            : isChosen
+                ? "Strangers who know or guess the name of your open \(swarm.title) can join it at "
+                    + "this address, download its models and read its prompts. A fleet keeps them "
+                    + "out."
+                : "Your models and your prompts stay private: your own node stops talking to other "
+                    + "computers. If more of yours run BoredMesh here, protect them with bored "
+                    + "invite."
+    }
+
     /// Says who can read what, and throws unless the owner agrees.
-    static func requireConsent(_ settings: Settings) throws {
+    static func requireConsent(for computer: LocalComputer, _ settings: Settings) throws {
         Console.note("Anyone can join a curated swarm.")
-        for sentence in disclosure { Console.note("- " + sentence) }
-        guard !settings.flag("yes") else { return }
+        let client = try settings.followingLocalNode()
+        let hasChosen =
+            try computer.runningNode?.hasChosenMesh ?? client.hasChosenMesh
+            || settings.hasInvited(settings.dataDirectory())
+        for sentence in disclosure + [privacy(in: client.swarm, isChosen: hasChosen)] {
+            Console.note("- " + sentence)
+        }
+        guard !settings.flag(.yes) else { return }
         guard isatty(STDIN_FILENO) == 1 else { throw CommandError("To agree, add --yes.") }
         Console.note("Lend this computer? [y/N]")
         Console.flush()
@@ -36,23 +57,25 @@ enum CuratedMembership {
     }
 
     /// Throws if the computer is in another curated swarm, and asks its owner if it is in none.
-    static func prepare(_ computer: LocalComputer, for swarm: String, _ settings: Settings) throws {
-        guard let joined = computer.curated.invitation else { return try requireConsent(settings) }
+    static func prepare(_ computer: LocalComputer, for swarm: Swarm, _ settings: Settings) throws {
+        guard let joined = computer.curated.invitation else {
+            return try requireConsent(for: computer, settings)
+        }
         guard joined.swarm == swarm else {
             throw CommandError("This computer is in another curated swarm. Run bored leave first.")
         }
     }
 
     static func join(_ code: Invitation, _ settings: Settings) throws -> Int32 {
-        let computer = try LocalComputer(settings)
-        let time = settings.isSet("wait") ? try settings.seconds("wait") : .seconds(90)
+        let computer = try settings.computer()
+        let time = settings.isSet(.wait) ? try settings.seconds(.wait) : .seconds(90)
         try prepare(computer, for: code.swarm, settings)
-        try computer.lend(to: code)
+        try computer.change(.join(code))
         if computer.isRunning { Console.note("(Looking for the swarm.)") }
         let models = computer.awaitCuratedNode(of: code, atMost: time) { !$0.models.isEmpty }?
             .models
         var line = JSONLine()
-        line.add("swarm", code.swarm)
+        line.add("swarm", code.swarm.name)
         line.add("models", models ?? [])
         let offer = models.map {
             ", which serves " + TerminalText.shown($0.joined(separator: ", "))
@@ -75,15 +98,6 @@ enum CuratedMembership {
 }
 
 extension LocalComputer {
-    /// Returns once the running node has deleted the second node's key and layers.
-    func leaveCuratedSwarm() throws {
-        try lend(to: nil)
-        let end = SystemClock.now() + .seconds(30)
-        while isRunning, Files.isDirectory(curated.nodePath), SystemClock.now() < end {
-            usleep(100_000)
-        }
-    }
-
     /// The second node once it meets a condition. Nil if it doesn't in time, or no node runs.
     func awaitCuratedNode(
         of code: Invitation, atMost time: Interval, where isMet: (RunningNode) -> Bool

@@ -1,5 +1,6 @@
 import Identity
 import JSON
+import Membership
 import MeshNode
 import MeshSession
 import Policies
@@ -14,7 +15,7 @@ extension Settings {
     /// The catalog in the data directory, or in the local node's if that is newer.
     func savedCatalog(of swarm: CuratedSwarm) throws -> CuratedCatalog? {
         let directory = try dataDirectory()
-        if let path = string("curated-node") {
+        if let path = mesh.curatedNodePath {
             try directory.keep(
                 DataDirectory.policies(of: swarm.signer, in: path).all, of: swarm.signer)
         }
@@ -36,7 +37,7 @@ extension Settings {
 
     /// The newest catalog. Without a local node that follows it, this asks the swarm.
     func catalog(of swarm: CuratedSwarm) throws -> CuratedCatalog {
-        if string("curated-node") != nil, let saved = try savedCatalog(of: swarm) { return saved }
+        if mesh.curatedNodePath != nil, let saved = try savedCatalog(of: swarm) { return saved }
         do { return try visitCuratedSwarm().catalog } catch let error as CommandError {
             // A server may start before the network is up, and keeps looking for peers.
             guard command.name == "serve", let saved = try savedCatalog(of: swarm) else {
@@ -84,7 +85,7 @@ extension Settings {
     }
 
     private func visitCuratedSwarm() throws -> (catalog: CuratedCatalog, health: HealthReport) {
-        let (peers, time) = (try bootstrapPeers(dataDirectory()), try seconds("wait"))
+        let (peers, time) = (try bootstrapPeers(dataDirectory()), try seconds(.wait))
         var session = try joinMesh(
             through: peers.addresses, isObserver: true, watchesSignals: false)
         guard let health = try session.health(within: time) else {

@@ -34,13 +34,13 @@ extension CuratedNode {
                 "It needs version \(catalog.minimumVersion) or later, so nothing is served.",
                 "Update BoredMesh, or run bored leave.")
         }
-        let sizes = try ["memory", "disk", "daily-data"].map {
+        let sizes = try [.memory, .disk, .dailyData].map {
             sizeText(try settings.byteCount($0) ?? 0)
         }
         var remedy =
             "It may use \(sizes[0]) of memory, \(sizes[1]) of disk and \(sizes[2]) of traffic a "
             + "day. " + usage
-        if let port = try settings.address("listen")?.port, ![0, loop.address.port].contains(port) {
+        if let port = try settings.address(.listen)?.port, ![0, loop.address.port].contains(port) {
             remedy += " UDP port \(port) was taken, so it uses \(loop.address.port)."
         }
         if loop.node.knownStates.isEmpty, loop.node.presence == .idle {

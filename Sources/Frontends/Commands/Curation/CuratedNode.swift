@@ -25,7 +25,7 @@ enum CuratedNode {
         let lock = try directory.lock()
         let (keys, isCopy) = try directory.unsharedKeys()
         let store = ModelStore(in: directory)
-        let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
+        let log = NodeLog(isJSON: settings.wantsJSON, swarm: settings.swarm)
         if isCopy { log.write("key", "this data directory is a copy, so it has a new key") }
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         try directory.noteSequence(first)

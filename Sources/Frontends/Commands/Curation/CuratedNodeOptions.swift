@@ -6,21 +6,21 @@ import Primitives
 enum CuratedNodeOptions {
     static let limits: [OptionSpecification] = [
         .init(
-            "curated-memory", .value("SIZE"),
+            .curatedMemory, .value("SIZE"),
             "further memory for a curated swarm's weights (default: half of --memory, or else "
                 + "what is left, up to a quarter of RAM)"),
         .init(
-            "curated-disk", .value("SIZE"),
+            .curatedDisk, .value("SIZE"),
             "further disk space for it (default: 20G, or --disk if that is less)"),
         .init(
-            "curated-traffic", .value("SIZE"),
+            .curatedTraffic, .value("SIZE"),
             "further traffic per day for it (default: 10G, or --daily-data if that is less)"),
     ]
 
     private static let inherited =
-        OptionSpecification.policy.map(\.name).filter { !["run", "daily-data"].contains($0) } + [
-            "no-port-mapping", "no-relay", "dht-router", "layers", "cache", "threads", "kernel",
-            "json",
+        OptionSpecification.policy.map(\.name).filter { ![.run, .dailyData].contains($0) } + [
+            .noPortMapping, .noRelay, .dhtRouter, .layers, .cache, .threads, .kernel,
+            .json,
         ]
 
     /// A curator must not get to use the owner's Hugging Face token or cache.
@@ -38,21 +38,21 @@ enum CuratedNodeOptions {
     }
 
     static func arguments(_ settings: Settings) throws -> [String] {
-        func size(_ name: String, otherwise standard: Int) throws -> Int {
+        func size(_ name: OptionName, otherwise standard: Int) throws -> Int {
             try settings.byteCount(name) ?? standard
         }
         let memory =
-            try settings.byteCount("curated-memory") ?? settings.byteCount("memory").map { $0 / 2 }
-        let disk = min(20 << 30, try size("disk", otherwise: .max))
-        let traffic = min(10 << 30, try size("daily-data", otherwise: .max))
-        let mode = settings.string("run") == "always" ? "always" : "auto"
+            try settings.byteCount(.curatedMemory) ?? settings.byteCount(.memory).map { $0 / 2 }
+        let disk = min(20 << 30, try size(.disk, otherwise: .max))
+        let traffic = min(10 << 30, try size(.dailyData, otherwise: .max))
+        let mode = settings.string(.run) == "always" ? "always" : "auto"
         var words = [
             "--run=\(mode)", "--tensor-parallel=off",
-            "--disk=\(try size("curated-disk", otherwise: disk))",
-            "--daily-data=\(try size("curated-traffic", otherwise: traffic))",
+            "--disk=\(try size(.curatedDisk, otherwise: disk))",
+            "--daily-data=\(try size(.curatedTraffic, otherwise: traffic))",
         ]
         if let memory { words.append("--memory=\(memory)") }
-        if let listen = try settings.address("listen") {
+        if let listen = try settings.address(.listen) {
             words.append("--listen=\(next(to: listen))")
         }
         words += try settings.advertisedAddresses().map { "--advertise=\(next(to: $0))" }
@@ -60,7 +60,7 @@ enum CuratedNodeOptions {
             if settings.command.option(name)?.kind != .flag {
                 words += settings.list(name).map { "--\(name)=\($0)" }
             } else if settings.flag(name) {
-                words.append("--" + name)
+                words.append("--\(name)")
             }
         }
         return words

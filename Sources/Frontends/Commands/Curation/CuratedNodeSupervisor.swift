@@ -1,8 +1,10 @@
 import Discovery
 import Glibc
+import Membership
 import MeshNode
 import Platform
 import Primitives
+import Runtime
 import Store
 import Wire
 
@@ -20,6 +22,7 @@ final class CuratedNodeSupervisor {
     private let files: CuratedSwarmFiles
     private let arguments: [String]
     private let log: NodeLog
+    private let exposure: () -> Exposure
     private var child: (process: ChildProcess, code: Invitation, directory: DataDirectory)?
     private var killAt = Instant.never
     private var isPaused: Bool?
@@ -28,23 +31,30 @@ final class CuratedNodeSupervisor {
     private var nextStart = Instant.origin
     private var restartWait = restartWaits.lowerBound
 
-    init(_ settings: Settings, in directory: DataDirectory, log: NodeLog) throws {
+    init(_ settings: Settings, of node: RunningNode, in directory: DataDirectory, log: NodeLog)
+        throws
+    {
+        exposure = { Exposure(of: node, in: directory.path) }
         (files, self.log) = (CuratedSwarmFiles(in: directory.path), log)
         arguments = try CuratedNodeOptions.arguments(settings)
-        guard let code = settings.string("lend") else { return }
-        try files.keep(try Joining.read(code))
-        log.write("curated", CuratedMembership.disclosure.joined(separator: " "))
+        guard let code = settings.mesh.lentTo else { return }
+        try files.keep(code)
+        let privacy = CuratedMembership.privacy(
+            in: settings.swarm, isChosen: settings.hasChosenMesh)
+        log.write("curated", (CuratedMembership.disclosure + [privacy]).joined(separator: " "))
     }
 
-    func advance(beside node: borrowing Node) {
+    func advance(beside loop: inout NodeLoop) {
         let now = SystemClock.now()
-        if node.isServing { yieldsUntil = now + Self.yieldTime }
+        if loop.node.isServing { yieldsUntil = now + Self.yieldTime }
         // The second node judges CPU load for itself, because only it can leave out its own.
         let mustPause =
-            now < yieldsUntil || ![.idle, .foreignLoad].contains(node.presenceForStrangers)
+            now < yieldsUntil || ![.idle, .foreignLoad].contains(loop.node.presenceForStrangers)
         if nextLook <= now {
             nextLook = now + Self.lookInterval
             look(at: now)
+            let isSecluded = exposure() == .local
+            loop.with { $0.setSecluded(isSecluded, at: $1, into: &$2) }
         }
         guard let child, isPaused != mustPause else { return }
         do {

@@ -1,5 +1,6 @@
 import Generating
 import Glibc
+import Identity
 import JSON
 import MeshNode
 import MeshSession
@@ -18,10 +19,10 @@ import Wire
 /// stage of the current request.
 enum CommuteDemo {
     static func run(_ settings: Settings) throws -> Int32 {
-        let nodeCount = try settings.integer("nodes", in: 4...64) ?? 8
-        let layers = try settings.integer("layers", in: 1...Limits.layerCount) ?? 2
-        let pace = try settings.integer("pace", in: 0...1_000) ?? 45
-        let textCount = try settings.integer("texts", in: 1...100) ?? 3
+        let nodeCount = try settings.integer(.nodes, in: 4...64) ?? 8
+        let layers = try settings.integer(.layers, in: 1...Limits.layerCount) ?? 2
+        let pace = try settings.integer(.pace, in: 0...1_000) ?? 45
+        let textCount = try settings.integer(.texts, in: 1...100) ?? 3
         let place = try TemporaryDirectory(prefix: "bored-commute")
         let fleet = DemoNodes(directory: place.path, swarm: "commute-\(getpid())", layers: layers)
         defer { fleet.stop() }
@@ -124,7 +125,7 @@ struct Reader {
     /// Generates the commute demo's responses on the mesh, and returns each paired with the same
     /// response generated in this process.
     func run(prompt: String, count: Int) throws -> [(mesh: Answer, alone: Answer)] {
-        let peers = BootstrapPeers(addresses: [try fleet.address()], swarm: fleet.swarm)
+        let peers = BootstrapPeers(addresses: [try fleet.address()], swarm: .open(fleet.swarm))
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
             ($0.session.timeout, $0.session.announcesReaders) = (.seconds(20), false)
             $0.draft = .none
@@ -134,7 +135,7 @@ struct Reader {
         let model = opened.text
         let local = try LocalGeneration.load(model, store: store)
         let promptIDs = try model.promptIDs(for: prompt, isRaw: false)
-        let seed = try client.seed("seed") ?? 7
+        let seed = try client.seed(.seed) ?? 7
         var answers: [(mesh: Answer, alone: Answer)] = []
         for number in 0..<UInt64(count) {
             let generation = GenerationSettings(

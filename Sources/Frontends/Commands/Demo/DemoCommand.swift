@@ -1,5 +1,6 @@
 import Generating
 import Glibc
+import Identity
 import JSON
 import MeshNode
 import MeshSession
@@ -18,24 +19,24 @@ enum DemoCommand: Command {
     static let specification = CommandSpecification(
         "demo", "run a prompt across five nodes on this machine",
         options: [
-            .init("nodes", .value("N"), "number of nodes (default: 5, or 8 with --commute)"),
-            .init("layers", .value("N"), "maximum layers per node", standard: "2"),
+            .init(.nodes, .value("N"), "number of nodes (default: 5, or 8 with --commute)"),
+            .init(.layers, .value("N"), "maximum layers per node", standard: "2"),
             .init(
-                "text", .value("TEXT"),
+                .text, .value("TEXT"),
                 "prompt (default: What is a mesh?, or Tell me a story with --commute)"),
-            .init("seed", .value("S"), "sampling seed", standard: "7"),
-            .init("commute", .flag, "make nodes leave and join during generation"),
-            .init("texts", .value("N"), "with --commute, number of responses", standard: "3"),
+            .init(.seed, .value("S"), "sampling seed", standard: "7"),
+            .init(.commute, .flag, "make nodes leave and join during generation"),
+            .init(.texts, .value("N"), "with --commute, number of responses", standard: "3"),
             .init(
-                "pace", .value("MS"), "with --commute, time per token", standard: "45"),
+                .pace, .value("MS"), "with --commute, time per token", standard: "45"),
             .config, .json,
         ],
         notes: ["exit codes: 0 the output matches a single machine's, 1 it differs."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        if settings.flag("commute") { return try CommuteDemo.run(settings) }
-        let nodeCount = try settings.integer("nodes", in: 1...64) ?? 5
-        let layers = try settings.integer("layers", in: 1...Limits.layerCount) ?? 2
+        if settings.flag(.commute) { return try CommuteDemo.run(settings) }
+        let nodeCount = try settings.integer(.nodes, in: 1...64) ?? 5
+        let layers = try settings.integer(.layers, in: 1...Limits.layerCount) ?? 2
         let place = try TemporaryDirectory(prefix: "bored-demo")
         let fleet = DemoNodes(directory: place.path, swarm: "demo-\(getpid())", layers: layers)
         defer { fleet.stop() }
@@ -93,7 +94,7 @@ enum DemoCommand: Command {
         let directory = try client.dataDirectory()
         let store = ModelStore(in: directory)
         try EmbeddedModel.add(to: store, keys: try directory.keys())
-        let peers = BootstrapPeers(addresses: [address], swarm: fleet.swarm)
+        let peers = BootstrapPeers(addresses: [address], swarm: .open(fleet.swarm))
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
             ($0.session.timeout, $0.session.announcesReaders) = (.seconds(20), false)
         }
@@ -103,7 +104,7 @@ enum DemoCommand: Command {
         let prompt = try model.promptIDs(for: client.operands[0], isRaw: false)
         let sampling = try SamplingSettings(
             temperature: SamplingDefaults.standardTemperature, topP: SamplingDefaults.standardTopP,
-            seed: try client.seed("seed") ?? 7)
+            seed: try client.seed(.seed) ?? 7)
         let generation = GenerationSettings(
             sampling: sampling, maximumTokenCount: 200, stopIDs: model.stopIDs)
         say(settings, "\nprompt> \(client.operands[0])\n")
@@ -245,9 +246,9 @@ final class DemoNodes {
         try Settings(
             PromptCommand.specification,
             arguments: [
-                settings.string("text") ?? text, "--peer", peer.description, "--swarm", swarm,
+                settings.string(.text) ?? text, "--peer", peer.description, "--swarm", swarm,
                 "--data", directory + "/client", "--stats", "--seed",
-                settings.string("seed") ?? "7",
+                settings.string(.seed) ?? "7",
             ], environment: { _ in nil }, readFile: { _ in nil })
     }
 

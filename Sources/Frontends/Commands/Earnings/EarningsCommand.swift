@@ -1,6 +1,7 @@
 import FleetAdministration
 import JSON
 import Ledger
+import Membership
 import Platform
 import Primitives
 import Runtime
@@ -11,10 +12,10 @@ enum EarningsCommand: Command {
     static let specification = CommandSpecification(
         "earnings", "show this computer's work, energy cost and pay by day",
         options: [
-            .init("since", .value("DAY"), "first day to show, such as 2027-01-31"),
-            .init("month", .value("MONTH"), "show only this month, such as 2027-01"),
+            .init(.since, .value("DAY"), "first day to show, such as 2027-01-31"),
+            .init(.month, .value("MONTH"), "show only this month, such as 2027-01"),
             .watts, .price, .data, .config, .json,
-            .init("csv", .flag, "print one row of comma-separated values per day"),
+            .init(.csv, .flag, "print one row of comma-separated values per day"),
         ],
         notes: [
             "Days are in UTC. One unit is a billion multiply-adds. Without --data, the command",
@@ -23,13 +24,13 @@ enum EarningsCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard !settings.typedNames.isSuperset(of: ["json", "csv"]) else {
+        guard !settings.typedNames.isSuperset(of: [.json, .csv]) else {
             throw UsageError("--json and --csv cannot be combined.")
         }
         let given = Electricity(watts: try settings.watts(), price: try settings.price())
         let report = try EarningsReport(
             in: try directory(settings), on: try days(settings), electricity: given)
-        if settings.flag("csv"), !settings.typedNames.contains("json") {
+        if settings.flag(.csv), !settings.typedNames.contains(.json) {
             Console.out(report.csv)
         } else if settings.wantsJSON {
             Console.line(report.json.text)
@@ -44,7 +45,7 @@ enum EarningsCommand: Command {
 
     /// The data directory whose ledger `bored earnings` reads.
     private static func directory(_ settings: Settings) throws -> String {
-        if let path = settings.string("data") {
+        if let path = settings.mesh.data {
             return path.hasSuffix("-#") ? try settings.dataDirectory().path : path
         }
         let own = DataDirectory.defaultPath(environment: environmentValue)
@@ -60,13 +61,13 @@ enum EarningsCommand: Command {
             UTCTime.seconds(ofDate: text).map { CalendarDay(unixSeconds: $0) }
         }
         var days = CalendarDay.first...CalendarDay.last
-        if let text = settings.string("month") {
+        if let text = settings.string(.month) {
             guard let first = day((text.trimmingSpaces + "-01")[...]) else {
                 throw UsageError("--month takes a month such as 2027-01, not '\(text)'.")
             }
             days = first.month
         }
-        guard let text = settings.string("since") else { return days }
+        guard let text = settings.string(.since) else { return days }
         guard let since = day(text.trimmingSpaces[...]) else {
             throw UsageError("--since takes a date such as 2027-01-31, not '\(text)'.")
         }

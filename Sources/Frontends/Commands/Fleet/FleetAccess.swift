@@ -1,6 +1,7 @@
 import Discovery
 import FleetAdministration
 import Identity
+import Membership
 import MeshSession
 import Platform
 import Policies
@@ -23,14 +24,16 @@ struct FleetAccess {
     {
         let invitation = roster.temporaryInvitation(
             secret: Bytes32(SystemEntropy.bytes(32)), at: WallTime.now().seconds)
-        var arguments = ["--join", invitation.text, "--data", directory.path]
-        arguments += ["--wait", given.string("wait") ?? "5"]
-        arguments += given.list("peer").flatMap { ["--peer", $0] }
-        if !looksAround { arguments.append("--no-local-discovery") }
+        guard MemberList(of: roster.fleet, savedIn: directory).trustsKey else {
+            throw CommandError(
+                "The fleet no longer takes orders from this key, because the computer that had it "
+                    + "has left or was revoked. Use bored invite and bored revoke on a member.")
+        }
+        var choice = SwarmChoice(data: directory.path)
+        (choice.codes, choice.peers) = ([invitation.text], given.mesh.peers)
         settings = try Settings(
-            PromptCommand.specification, arguments: arguments,
-            environment: { $0 == "BORED_NO_LOCAL_DISCOVERY" ? environmentValue($0) : nil },
-            readFile: { _ in nil })
+            client: choice, wait: given.string(.wait) ?? "5",
+            looksAround: looksAround && Settings.allowsLocalDiscovery)
         (self.directory, fleet) = (directory, roster.fleet)
     }
 
@@ -45,7 +48,7 @@ struct FleetAccess {
     ///
     /// - Parameter isSurvey: Whether to make room for the states of all of the fleet's nodes.
     func visit(through peers: BootstrapPeers, isSurvey: Bool = false) throws -> FleetVisit {
-        let timeout = try settings.seconds("wait")
+        let timeout = try settings.seconds(.wait)
         let session = try settings.joinMesh(
             through: peers.addresses, stateLimit: isSurvey ? Limits.fleetNodeCount : nil,
             isObserver: true)

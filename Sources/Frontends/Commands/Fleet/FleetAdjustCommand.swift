@@ -13,12 +13,12 @@ enum FleetAdjustCommand: Command {
         operandCount: 1...1,
         options: [
             .init(
-                "credit", .value("AMOUNT"), "lower a customer's invoice, or raise a member's payout"
+                .credit, .value("AMOUNT"), "lower a customer's invoice, or raise a member's payout"
             ),
             .init(
-                "charge", .value("AMOUNT"), "raise a customer's invoice, or lower a member's payout"
+                .charge, .value("AMOUNT"), "raise a customer's invoice, or lower a member's payout"
             ),
-            .init("reason", .value("TEXT"), "what the customer or owner reads"), .data, .config,
+            .init(.reason, .value("TEXT"), "what the customer or owner reads"), .data, .config,
             .json,
         ],
         notes: [
@@ -28,7 +28,7 @@ enum FleetAdjustCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let (credit, charge) = (settings.string("credit"), settings.string("charge"))
+        let (credit, charge) = (settings.string(.credit), settings.string(.charge))
         guard let typed = credit ?? charge, credit == nil || charge == nil,
             let micros = Figures.micros(of: String(typed.trimmingSpaces)),
             (1...PaymentTerms.priceLimit).contains(micros)
@@ -38,7 +38,7 @@ enum FleetAdjustCommand: Command {
                     + "12.50."
             )
         }
-        let reason = String((settings.string("reason") ?? "").trimmingSpaces)
+        let reason = String((settings.string(.reason) ?? "").trimmingSpaces)
         guard reason.isPlain, (1...Adjustment.reasonByteCountLimit).contains(reason.utf8.count)
         else {
             throw UsageError(

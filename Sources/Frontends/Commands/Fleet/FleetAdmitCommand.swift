@@ -2,6 +2,7 @@ import Discovery
 import FleetAdministration
 import Identity
 import JSON
+import Membership
 import Platform
 import Primitives
 import Store
@@ -47,15 +48,15 @@ enum FleetInviteCommand: Command {
 /// The options and logic with which the holder of a fleet key admits members.
 enum Admission {
     static let terms: [OptionSpecification] = [
-        .init("name", .value("NAME"), "the member's name in bored fleet list"),
-        .init("region", .value("NAME"), "the member's region, up to 8 characters"),
+        .init(.name, .value("NAME"), "the member's name in bored fleet list"),
+        .init(.region, .value("NAME"), "the member's region, up to 8 characters"),
         .init(
-            "until", .value("DAY"),
+            .until, .value("DAY"),
             "date the membership expires, such as 2027-01-31 (default: in a year, or 100 at home)"),
     ]
     static let ways: [OptionSpecification] = [
-        .init("peer", .list("ADDR:PORT"), "a node in the fleet (default: the local node)"),
-        .init("wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
+        .init(.peer, .list("ADDR:PORT"), "a node in the fleet (default: the local node)"),
+        .init(.wait, .value("SECONDS"), "how long to wait for the node", standard: "5"),
         .data, .config, .json,
     ]
     static let options = terms + ways
@@ -67,7 +68,7 @@ enum Admission {
             let access = try FleetAccess(to: roster, from: directory, settings, looksAround: false)
             if secret != nil {
                 try roster.requireUnused(
-                    name(settings.string("name") ?? ""), at: WallTime.now().seconds)
+                    name(settings.string(.name) ?? ""), at: WallTime.now().seconds)
             } else if !roster.members.contains(where: { $0.ids.contains(member) }) {
                 // The node may be in the fleet already, with an invite code.
                 try? access.update(&roster, seeking: member.description)
@@ -104,8 +105,8 @@ enum Admission {
     /// The region that `--region` gives a fleet's member, if the option was typed.
     static func region(_ settings: Settings) throws -> String? {
         // A region from the config file or the environment describes this machine, not the member.
-        guard settings.typedNames.contains("region"),
-            let region = settings.string("region")?.trimmingSpaces.lowercased()
+        guard settings.typedNames.contains(.region),
+            let region = settings.string(.region)?.trimmingSpaces.lowercased()
         else { return nil }
         guard region.utf8.count <= Certificate.regionByteCount,
             region.utf8.allSatisfy({ (32..<127).contains($0) })
@@ -119,9 +120,8 @@ enum Admission {
     /// term if that is earlier.
     static func until(_ settings: Settings, in roster: Roster, years: UInt64 = 1) throws -> UInt64 {
         let now = WallTime.now().seconds
-        // Nobody renews the certificates of a household.
-        let years = roster.isHome ? 100 : years
-        let day = settings.string("until") ?? dateText(now + years * 365 * 86_400)
+        let dayCount = roster.isHome ? Delegation.householdDayCount : years * 365
+        let day = settings.string(.until) ?? dateText(now + dayCount * 86_400)
         guard let until = UTCTime.seconds(ofDate: day.trimmingSpaces), until > now else {
             throw UsageError(
                 "--until takes a date after \(dateText(now)), in that format, not '\(day)'.")
@@ -133,7 +133,7 @@ enum Admission {
 
     /// The addresses for a fleet's invite code: those of `--peer`, or else the local node's.
     static func addresses(_ settings: Settings, _ access: FleetAccess) throws -> [PeerAddress] {
-        settings.list("peer").isEmpty
+        settings.mesh.peers.isEmpty
             ? (try? InviteCommand.addresses(ofOwnNode: access.settings)) ?? []
             : Array(try settings.contacts(exitCode: 1).prefix(Limits.directAddressCount))
     }
@@ -142,7 +142,7 @@ enum Admission {
     static func admit(_ id: NodeID, to roster: inout Roster, _ settings: Settings) throws
         -> Invitation
     {
-        let (name, region) = (try settings.string("name").map(name), try region(settings))
+        let (name, region) = (try settings.string(.name).map(name), try region(settings))
         let until = try until(settings, in: roster)
         return try roster.admit(
             id, name: name, region: region, until: until, at: WallTime.now().seconds)

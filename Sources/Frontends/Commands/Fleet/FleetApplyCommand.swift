@@ -15,11 +15,11 @@ enum FleetApplyCommand: Command {
         operandCount: 1...1,
         options: [
             .init(
-                "since", .value("DAY"),
+                .since, .value("DAY"),
                 "apply the payment terms from this past day, as a correction",
                 variable: "payment-since"),
             .init(
-                "force", .flag, "with --since, also undo the changes of rates since that day",
+                .force, .flag, "with --since, also undo the changes of rates since that day",
                 variable: "force-rates"),
         ] + PolicyUpdate.options,
         notes: [
@@ -34,8 +34,8 @@ enum FleetApplyCommand: Command {
         var file = try PolicyFile(
             Array(try TextFile.read(path).utf8), named: path == "-" ? "Standard input" : path,
             at: WallTime.now().seconds)
-        file.replacesPastChanges = settings.flag("force")
-        let since = try settings.string("since").map { text in
+        file.replacesPastChanges = settings.flag(.force)
+        let since = try settings.string(.since).map { text in
             guard let day = CalendarDay(text.trimmingSpaces),
                 day <= CalendarDay(unixSeconds: WallTime.now().seconds), file.hasPayment
             else {

@@ -1,5 +1,6 @@
 import FleetAdministration
 import JSON
+import Membership
 import Platform
 import Primitives
 import Store
@@ -24,7 +25,7 @@ enum FleetBackupCommand: Command {
     }
 
     fileprivate static func access(_ settings: Settings) throws -> FleetBackup.Access {
-        guard settings.flag("service") || settings.string("data") != nil else {
+        guard settings.flag(.service) || settings.mesh.data != nil else {
             return try FleetKeyDirectory(settings).use
         }
         return try TargetDirectory(settings, isForChanges: true).change
@@ -47,7 +48,7 @@ enum FleetRestoreCommand: Command {
         operandCount: 1...1,
         options: [
             .init(
-                "force", .flag, "move existing keys and databases aside",
+                .force, .flag, "move existing keys and databases aside",
                 variable: "force-restoring"), .data, .service,
             .config, .json,
         ], notes: ["Stop the node and the API server first."])
@@ -55,7 +56,7 @@ enum FleetRestoreCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let path = settings.operands[0]
         let (names, replaced) = try FleetBackup(at: path).restore(
-            to: try FleetBackupCommand.access(settings), replaces: settings.flag("force"),
+            to: try FleetBackupCommand.access(settings), replaces: settings.flag(.force),
             at: SystemClock.wallSeconds())
         FleetBackupCommand.show(names, "Restored", "from \(path)", settings)
         if let replaced { Console.note("(The files that were replaced are in \(replaced).)") }

@@ -11,7 +11,7 @@ import Store
 enum FleetCollectCommand: Command {
     static let specification = CommandSpecification(
         "fleet collect", "fetch the vouchers of the fleet's nodes",
-        options: [.init("all", .flag, "also fetch the days that earlier runs have collected")]
+        options: [.init(.all, .flag, "also fetch the days that earlier runs have collected")]
             + Admission.ways,
         notes: [
             "It also reads the ledger and the customers of this data directory. For a gateway "
@@ -23,7 +23,7 @@ enum FleetCollectCommand: Command {
         try FleetKeyDirectory(settings).use { directory in
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let books = try directory.books(of: roster)
-            let isComplete = settings.flag("all")
+            let isComplete = settings.flag(.all)
             var collection = VoucherCollection(
                 after: try books.addOwn(
                     in: directory.path, seconds: SystemClock.wallSeconds(), isComplete: isComplete))

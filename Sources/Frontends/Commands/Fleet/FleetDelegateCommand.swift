@@ -13,7 +13,7 @@ enum FleetDelegateCommand: Command {
         operands: "NAME", operandCount: 1...1,
         options: [
             .init(
-                "until", .value("DAY"),
+                .until, .value("DAY"),
                 "the end of the term (default: in three years, or 100 at home)"), .data,
             .config, .json,
         ],
@@ -33,9 +33,9 @@ enum FleetTokenCommand: Command {
         "fleet token", "print one code that gives each machine a certificate of its own",
         operands: "NAME", operandCount: 1...1,
         options: [
-            .init("region", .value("NAME"), "the machines' region, up to 8 characters"),
+            .init(.region, .value("NAME"), "the machines' region, up to 8 characters"),
             .init(
-                "until", .value("DAY"),
+                .until, .value("DAY"),
                 "date the token expires (default: in a year, or 100 at home)"),
         ] + Admission.ways,
         notes: [
@@ -52,19 +52,14 @@ enum FleetTokenCommand: Command {
 /// Creates a key that acts for a fleet's key, lists it in the roster, and prints its code.
 enum Appointment {
     /// Creates a key with a role in the fleet, and returns its code.
-    ///
-    /// - Parameter terms: Returns the key's name in the member list, and its default term.
     static func code(
-        _ role: Delegation.Role, _ settings: Settings,
-        terms: (Roster) throws -> (name: String, years: UInt64)
-    )
-        throws -> (code: Invitation, id: NodeID)
-    {
+        _ role: Delegation.Role, named name: String, years: UInt64, _ settings: Settings
+    ) throws -> (code: Invitation, id: NodeID) {
         let keys = NodeKeys(onlySigningWith: Bytes32(SystemEntropy.bytes(32)))
         return try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
-            let (name, years) = try terms(roster)
+
             try roster.checkAppointment(of: name, at: WallTime.now().seconds)
             let region = try Admission.region(settings) ?? ""
             let until = try Admission.until(settings, in: roster, years: years)
@@ -85,7 +80,7 @@ enum Appointment {
 
     static func run(_ role: Delegation.Role, years: UInt64, _ settings: Settings) throws -> Int32 {
         let name = try Admission.name(settings.operands[0])
-        let (code, id) = try code(role, settings) { _ in (name, years) }
+        let (code, id) = try code(role, named: name, years: years, settings)
         var line = JSONLine()
         line.add("code", code.text)
         line.add("id", id.description)
@@ -106,7 +101,7 @@ enum FleetAcceptCommand: Command {
         notes: ["CODE is from bored fleet delegate. If it is -, it is read from standard input."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try accept(try FleetJoinCommand.code(settings.operands[0]), settings)
+        try accept(try JoinCommand.code(settings.operands[0]), settings)
     }
 
     static func accept(_ code: Invitation, _ settings: Settings) throws -> Int32 {

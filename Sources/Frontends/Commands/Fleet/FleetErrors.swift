@@ -24,7 +24,7 @@ extension FleetError {
         switch self {
         case .noFleetKey:
             "This computer has no fleet key. Run this where the fleet was created, or create one "
-                + "with bored fleet new NAME."
+                + "with bored invite or bored fleet new NAME."
         case .administratorRevoked: "Your term as administrator was revoked. \(Self.newTermAdvice)"
         case .administratorTermEnded(let end):
             "Your term as administrator ended on \(dateText(end)). \(Self.newTermAdvice)"

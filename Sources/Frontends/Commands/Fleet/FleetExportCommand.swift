@@ -1,6 +1,7 @@
 import FleetAdministration
 import Identity
 import JSON
+import Membership
 import MeshSession
 import Platform
 import Policies
@@ -16,7 +17,7 @@ enum FleetExportCommand: Command {
     static let specification = CommandSpecification(
         "fleet export", "write this member's vouchers to a file", operands: "FILE",
         operandCount: 1...1,
-        options: [.init("since", .value("DAY"), "first day to export, such as 2027-01-01")]
+        options: [.init(.since, .value("DAY"), "first day to export, such as 2027-01-01")]
             + FleetLedger.options,
         notes: [
             "On a gateway, the file also has the customers' names and usage. Pass it to bored "
@@ -24,7 +25,7 @@ enum FleetExportCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let typed = settings.string("since")
+        let typed = settings.string(.since)
         guard let since = typed.map({ UTCTime.seconds(ofDate: $0.trimmingSpaces) }) ?? 0 else {
             throw UsageError("--since takes a date such as 2027-01-01, not '\(typed ?? "")'.")
         }

@@ -1,3 +1,4 @@
+import Membership
 import Platform
 import Primitives
 import Store
@@ -12,15 +13,15 @@ struct FleetKeyDirectory {
 
     /// - Parameter isForService: Whether a new key would be for the installed service.
     init(_ settings: Settings, isForService: Bool = false) throws {
-        path = settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
+        path = settings.mesh.data ?? DataDirectory.defaultPath(environment: environmentValue)
         let caller = UserAccount.caller(environment: environmentValue)
         let callers = caller.home + "/.bored"
         // The paths are equal if `sudo` has kept `HOME`.
-        guard settings.string("data") == nil, caller.id != user.id, !caller.home.isEmpty,
+        guard settings.mesh.data == nil, caller.id != user.id, !caller.home.isEmpty,
             path == callers || !ModelFiles.isThere(DataDirectory.rosterPath(in: path))
         else { return }
         let hasKey = try caller.act { ModelFiles.isThere(DataDirectory.rosterPath(in: callers)) }
-        if hasKey || isForService || settings.flag("service") { (user, path) = (caller, callers) }
+        if hasKey || isForService || settings.flag(.service) { (user, path) = (caller, callers) }
     }
 
     /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.

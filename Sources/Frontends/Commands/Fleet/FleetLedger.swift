@@ -1,4 +1,5 @@
 import Identity
+import Membership
 import MeshSession
 import Platform
 import Store
@@ -7,8 +8,8 @@ import Store
 struct FleetLedger {
     static let options: [OptionSpecification] = [
         .data,
-        .init("service", .flag, "use the installed service's ledger (needs sudo)"),
-        .init("join", .value("CODE"), "the member's invite code (default: the one already joined)"),
+        .init(.service, .flag, "use the installed service's ledger (needs sudo)"),
+        .init(.join, .value("CODE"), "the member's invite code (default: the one already joined)"),
         .config, .json,
     ]
 
@@ -18,13 +19,12 @@ struct FleetLedger {
     /// Finds the ledger that `--data` or `--service` names. Throws if it is not a fleet member's.
     init(_ settings: Settings) throws {
         directory = try TargetDirectory(settings, isForChanges: true)
-        let join = settings.string("join").map { ["--join", $0] } ?? []
-        let own = try Settings(
-            HealthCommand.specification, arguments: ["--data", directory.path] + join,
-            environment: { _ in nil }, readFile: ServiceFollowing.localFile)
+        var choice = SwarmChoice(data: directory.path)
+        choice.codes = settings.list(.join)
+        let own = try Settings(client: choice)
         guard let membership = try directory.change({ _ in try own.membership() }) else {
             let remedy =
-                ServiceMembership.isLeftOut(by: settings) && !directory.isOfService
+                settings.isBesideService && !directory.isOfService
                 ? "For the installed service's ledger, run the command with sudo and --service."
                 : "Pass the data directory of a member with --data, or its code with --join."
             throw CommandError("\(directory.path) has not joined a fleet. \(remedy)")

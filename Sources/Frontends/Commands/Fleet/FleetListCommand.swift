@@ -1,6 +1,7 @@
 import FleetAdministration
 import Identity
 import JSON
+import Membership
 import MeshSession
 import Platform
 import Primitives
@@ -10,12 +11,20 @@ import Store
 /// `bored fleet list`: shows the fleet's key and members.
 enum FleetListCommand: Command {
     static let specification = CommandSpecification(
-        "fleet list", "show the fleet's key and members", options: Admission.ways,
+        "fleet list", "show the fleet's members and codes", options: Admission.ways,
         notes: [
-            "If a node is reachable, the list shows who uses each code from bored fleet invite."
+            "In a fleet from bored invite, every computer has this list. In another, run it where "
+                + "the fleet's key is."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
+        if try HouseholdVisit.isMeant(by: settings) {
+            var visit = try HouseholdVisit.begin(settings)
+            try visit.publish()
+            MemberListing(visit).show(settings)
+            try visit.finish()
+            return 0
+        }
         let (roster, owners) = try FleetKeyDirectory(settings).use { directory in
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
             try? FleetAccess(to: roster, from: directory, settings, looksAround: false)
@@ -27,7 +36,10 @@ enum FleetListCommand: Command {
     }
 
     static func show(_ roster: Roster, owners: [NodeID: String] = [:], _ settings: Settings) {
-        guard !settings.wantsJSON else { return Console.line(json(roster, owners: owners).text) }
+        guard !settings.wantsJSON else {
+            let members = roster.members.map { json($0, owner: owners[$0.id]) }
+            return Console.line(json(roster.name, roster.fleet, members: members).text)
+        }
         var lines = ["fleet     \(roster.name)", "key       \(roster.fleet.key)"]
         let now = WallTime.now().seconds
         let ends = Dictionary(roster.members.map { ($0.id, $0.until) }, uniquingKeysWith: max)
@@ -58,21 +70,22 @@ enum FleetListCommand: Command {
                 + "\(MembershipStatus.warningDayCount) days. Renew with bored fleet renew.)")
     }
 
-    private static func json(_ roster: Roster, owners: [NodeID: String]) -> JSONLine {
+    static func json(_ name: String, _ fleet: Fleet, members: [String]) -> JSONLine {
         var line = JSONLine()
-        line.add("name", roster.name)
-        line.add("key", roster.fleet.key.description)
+        line.add("name", name)
+        line.add("key", fleet.key.description)
         line.add(
             "members",
-            raw: "[" + roster.members.map { json($0, owner: owners[$0.id]) }.joined(separator: ",")
+            raw: "[" + members.joined(separator: ",")
                 + "]")
         return line
     }
 
     /// Formats a fleet member as a JSON object. Escaping only the fields that need it makes the
     /// list of a large fleet much faster.
-    private static func json(_ member: Roster.Member, owner: String?) -> String {
-        var texts = JSONLine()
+    static func json(_ member: Roster.Member, owner: String?, more: JSONLine = JSONLine()) -> String
+    {
+        var texts = more
         texts.add("name", member.name)
         texts.add("region", member.region)
         if let owner { texts.add("owner", owner) }

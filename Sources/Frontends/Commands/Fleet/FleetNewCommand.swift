@@ -1,6 +1,7 @@
 import Discovery
 import FleetAdministration
 import Identity
+import Membership
 import Platform
 import Primitives
 import Store
@@ -19,8 +20,10 @@ enum FleetNewCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let name = try Admission.name(settings.operands[0])
-        let service = settings.flag("service") ? try ServiceMembership(settings) : nil
-        let serviceID = try service?.keys().id
+        let service = settings.flag(.service) ? try settings.computer(.services) : nil
+        let serviceID = try service.map { _ in
+            try TargetDirectory(settings).change { try $0.keys().id }
+        }
         let (roster, own, path) = try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
             var roster = Roster(name: name, seed: Bytes32(SystemEntropy.bytes(32)))
@@ -39,13 +42,13 @@ enum FleetNewCommand: Command {
             if service == nil { try directory.keep(own) }
             return (roster, own, directory.rosterPath)
         }
-        try service?.join(own)
+        try service?.change(.join(own))
         FleetListCommand.show(roster, settings)
-        let isPackaged = service == nil && ServiceMembership.isLeftOut(by: settings)
+        let isPackaged = service == nil && settings.isBesideService
         let next = service == nil && !isPackaged ? "run bored node, then" : "add computers with"
         Console.note("(Back up \(path) and keep it secret. Next, \(next) bored fleet invite.)")
         if isPackaged {
-            ServiceMembership.noteLeftOut(
+            JoinCommand.noteServicesStay(
                 "sudo bored fleet new \(TargetDirectory.quoted(name)) --service")
         }
         return 0

@@ -11,10 +11,10 @@ enum FleetRenewCommand: Command {
         "fleet renew", "renew certificates over the mesh, without a restart", operands: "[MEMBER]",
         operandCount: 0...1,
         options: [
-            .init("within", .value("DAYS"), "renew those that expire this soon", standard: "60"),
-            .init("all", .flag, "renew all, as before revoking an administrator"),
+            .init(.within, .value("DAYS"), "renew those that expire this soon", standard: "60"),
+            .init(.all, .flag, "renew all, as before revoking an administrator"),
             .init(
-                "until", .value("DAY"), "the new expiry date (default: in a year, or 100 at home)"),
+                .until, .value("DAY"), "the new expiry date (default: in a year, or 100 at home)"),
         ] + Admission.ways,
         notes: [
             "Machines that enrolled with a token are always renewed, and added to the member list. "
@@ -28,7 +28,7 @@ enum FleetRenewCommand: Command {
             let lock = try directory.lockRoster()
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
             // An invalid --wait is reported before the search for a node.
-            _ = try settings.seconds("wait")
+            _ = try settings.seconds(.wait)
             var visit = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
                 .survey()
             visit.catchUp(&roster)
@@ -51,11 +51,11 @@ enum FleetRenewCommand: Command {
         let named = try settings.operands.first.map { word in
             try roster.ids(meantBy: word.trimmingSpaces.lowercased(), at: now)
         }
-        guard let days = UInt16(settings.string("within")?.trimmingSpaces ?? "") else {
+        guard let days = UInt16(settings.string(.within)?.trimmingSpaces ?? "") else {
             throw UsageError("--within takes a number of days.")
         }
         let scope: Renewal.Scope =
-            named.map { .member($0) } ?? (settings.flag("all") ? .all : .expiring(dayCount: days))
+            named.map { .member($0) } ?? (settings.flag(.all) ? .all : .expiring(dayCount: days))
         return Renewal(scope, in: roster, except: delegations, until: until, at: now)
     }
 

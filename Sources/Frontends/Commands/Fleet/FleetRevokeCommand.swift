@@ -13,14 +13,24 @@ enum FleetRevokeCommand: Command {
             "MEMBER is a name or an ID from bored fleet list, or a node's ID from bored health. "
                 + "If a node joined with a code from bored fleet invite, revoking it also revokes "
                 + "that code and all other nodes that use it.",
-            "A code from bored invite or bored fleet token stays valid until you revoke it by its "
-                + "own name, such as invite-1. That also shuts out the computers that joined with "
-                + "it, unless bored fleet renew has replaced their certificates.",
+            "A code from bored fleet token stays valid until you revoke it by its own name. That "
+                + "also shuts out its computers, unless bored fleet renew has replaced their "
+                + "certificates. In a fleet from bored invite, this command is bored revoke.",
             "exit codes: 0 the fleet was notified, 1 it was not (retry when a node is reachable).",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let word = settings.operands[0].trimmingSpaces.lowercased()
+        if try HouseholdVisit.isMeant(by: settings) { return try RevokeCommand.run(settings) }
+        try revoke(settings.operands[0], settings)
+        return 0
+    }
+
+    static let rendezvousNote =
+        "(It can still look up your computers' addresses, until you turn bored fleet rendezvous "
+        + "off and on.)"
+
+    static func revoke(_ typed: String, _ settings: Settings) throws {
+        let word = typed.trimmingSpaces.lowercased()
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
@@ -41,11 +51,7 @@ enum FleetRevokeCommand: Command {
                 throw error
             }
             FleetListCommand.show(roster, settings)
-            if access.rendezvousSecret != nil {
-                Console.note(
-                    "(It can still look up your computers' addresses, until you turn bored fleet "
-                        + "rendezvous off and on.)")
-            }
+            if access.rendezvousSecret != nil { Console.note(rendezvousNote) }
             let tokens = try directory.delegations().filter { $0.role == .enrollment }.map(\.id)
             if !roster.isHome,
                 roster.members(named: word).contains(where: { tokens.contains($0.id) })
@@ -54,14 +60,7 @@ enum FleetRevokeCommand: Command {
                     "(Machines that enrolled with this token are shut out too, unless bored fleet "
                         + "renew has replaced their certificates. Give them a new token.)")
             }
-            if roster.name == Roster.homeName, !settings.wantsJSON, !word.hasPrefix("invite-") {
-                Console.note(
-                    "(Whoever has a code from bored invite can still join. To withdraw one, revoke "
-                        + "it too, such as invite-1.)"
-                )
-            }
         }
-        return 0
     }
 
     /// Marks the fleet member that `word` names as revoked, and signs the new revocation list.

@@ -9,9 +9,9 @@ enum FleetSetCommand: Command {
         "fleet set", "rename a member, or set the owner who gets its pay", operands: "MEMBER...",
         operandCount: 1...Int.max,
         options: [
-            .init("name", .value("NAME"), "the member's new name", variable: "member-name"),
+            .init(.name, .value("NAME"), "the member's new name", variable: "member-name"),
             .init(
-                "owner", .value("NAME"), "who gets the members' pay, or none",
+                .owner, .value("NAME"), "who gets the members' pay, or none",
                 variable: "member-owner"), .data, .config, .json,
         ],
         notes: [
@@ -20,7 +20,7 @@ enum FleetSetCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        func text(_ option: String) throws -> String? {
+        func text(_ option: OptionName) throws -> String? {
             guard settings.typedNames.contains(option),
                 let text = settings.string(option)?.trimmingSpaces
             else { return nil }
@@ -33,7 +33,7 @@ enum FleetSetCommand: Command {
             }
             return String(text)
         }
-        let (name, owner, now) = (try text("name"), try text("owner"), WallTime.now().seconds)
+        let (name, owner, now) = (try text(.name), try text(.owner), WallTime.now().seconds)
         guard name != nil || owner != nil else {
             throw UsageError("bored fleet set needs --name or --owner.")
         }

@@ -10,13 +10,13 @@ enum FleetStatementCommand: Command {
     static let specification = CommandSpecification(
         "fleet statement", "write a month's invoices, payouts and statements",
         options: [
-            .init("month", .value("MONTH"), "the month to bill, in UTC, such as 2027-01"),
-            .init("output", .value("DIR"), "directory for the CSV files and the statements"),
-            .init("provisional", .flag, "preview a month that is over, without closing it"),
+            .init(.month, .value("MONTH"), "the month to bill, in UTC, such as 2027-01"),
+            .init(.output, .value("DIR"), "directory for the CSV files and the statements"),
+            .init(.provisional, .flag, "preview a month that is over, without closing it"),
             .init(
-                "force", .flag, "close the month even if the books may be incomplete",
+                .force, .flag, "close the month even if the books may be incomplete",
                 variable: "force-closing"),
-            .init("decimal-comma", .flag, "write 1,5 and separate cells by semicolons"),
+            .init(.decimalComma, .flag, "write 1,5 and separate cells by semicolons"),
             .data, .config, .json,
         ],
         notes: [
@@ -29,18 +29,18 @@ enum FleetStatementCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard let month = try settings.billingMonth(), let output = settings.string("output"),
+        guard let month = try settings.billingMonth(), let output = settings.string(.output),
             !output.isEmpty
         else { throw UsageError("bored fleet statement needs --month MONTH and --output DIR.") }
         let today = CalendarDay(unixSeconds: SystemClock.wallSeconds())
-        let closes = month.days.upperBound < today && !settings.flag("provisional")
+        let closes = month.days.upperBound < today && !settings.flag(.provisional)
         let (totals, doubts) = try FleetKeyDirectory(settings).use { directory in
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let books = try directory.books(of: roster)
             var style = try directory.statementStyle(of: roster)
-            style.hasDecimalComma = settings.flag("decimal-comma")
+            style.hasDecimalComma = settings.flag(.decimalComma)
             let doubts =
-                closes && !settings.flag("force") ? try books.doubts(aboutClosing: month) : []
+                closes && !settings.flag(.force) ? try books.doubts(aboutClosing: month) : []
             let totals = try books.writeStatements(
                 for: month, closes: closes && doubts.isEmpty, to: output, signer: roster.signer,
                 style: style, on: today)
@@ -140,7 +140,7 @@ extension StatementTotals {
 extension Settings {
     /// The value of `--month`.
     func billingMonth() throws(UsageError) -> BillingMonth? {
-        guard let typed = string("month") else { return nil }
+        guard let typed = string(.month) else { return nil }
         guard let month = BillingMonth(typed) else {
             throw UsageError("--month takes a year and a month, such as 2027-01, not '\(typed)'.")
         }

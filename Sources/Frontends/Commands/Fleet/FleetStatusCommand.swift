@@ -14,7 +14,7 @@ enum FleetStatusCommand: Command {
         "fleet status", "show who is online, with their policy, layers and work",
         options: [
             .init(
-                "sample", .flag,
+                .sample, .flag,
                 "ask only a random sample of the nodes (default: above 1,000 members)")
         ] + Admission.ways,
         notes: [
@@ -35,7 +35,7 @@ enum FleetStatusCommand: Command {
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
             let samples =
-                settings.flag("sample")
+                settings.flag(.sample)
                 || roster.members.count { !$0.isRevoked } > Limits.polledMemberCount
             var (findings, failure) = (Findings(), CommandError?.none)
             do {
@@ -62,7 +62,7 @@ enum FleetStatusCommand: Command {
             var visit = try access.visit(through: peers, isSurvey: true)
             return Findings(reports: try visit.memberReports { try $0.survey() })
         }
-        let timeout = try settings.seconds("wait")
+        let timeout = try settings.seconds(.wait)
         var visit = FleetVisit(try SwarmHealth.start(settings), through: peers, timeout: timeout)
         var estimate: Estimate?
         let reports = try visit.memberReports { visit in

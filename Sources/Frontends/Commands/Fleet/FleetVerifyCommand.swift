@@ -1,5 +1,6 @@
 import Identity
 import JSON
+import Membership
 import MeshSession
 import Platform
 import Policies

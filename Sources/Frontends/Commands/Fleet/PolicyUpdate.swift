@@ -12,7 +12,7 @@ import Wire
 /// and reports the result.
 struct PolicyUpdate {
     static let options: [OptionSpecification] =
-        [.init("dry-run", .flag, "show what would change, and sign nothing")] + Admission.ways
+        [.init(.dryRun, .flag, "show what would change, and sign nothing")] + Admission.ways
 
     /// Whether the fleet has received its newest policy.
     enum Delivery {
@@ -30,7 +30,7 @@ struct PolicyUpdate {
     static func run(_ settings: Settings, change: (inout PolicyDraft, Roster) throws -> Void) throws
         -> Int32
     {
-        var update = PolicyUpdate(isDryRun: settings.flag("dry-run"))
+        var update = PolicyUpdate(isDryRun: settings.flag(.dryRun))
         let delivery = try update.perform(settings, change: change)
         if settings.wantsJSON { Console.line(update.json(delivery).text) }
         update.show(delivery, isQuiet: settings.wantsJSON)
@@ -77,7 +77,7 @@ struct PolicyUpdate {
         revise: (PolicyHistory) throws -> SignedPolicy?
     ) throws -> Delivery {
         // An invalid --wait is reported even if no node is found.
-        _ = try access.settings.seconds("wait")
+        _ = try access.settings.seconds(.wait)
         let peers: BootstrapPeers
         do { peers = try access.peers() } catch is CommandError {
             _ = try revise(saved)
@@ -94,7 +94,7 @@ struct PolicyUpdate {
         }
     }
 
-    private func json(_ delivery: Delivery) -> JSONLine {
+    func json(_ delivery: Delivery) -> JSONLine {
         var line = JSONLine()
         line.add("policy", raw: "\(sequence)")
         line.add("signed", isChanged && !isDryRun)

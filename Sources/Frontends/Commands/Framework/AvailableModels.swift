@@ -1,5 +1,6 @@
 import Circle
 import Identity
+import Membership
 import MeshNode
 import MeshSession
 import Platform
@@ -33,10 +34,9 @@ enum AvailableModels {
         // A lookup must not create a directory. A path containing `#` stands for several.
         let isThere = !path.contains("#") && ModelFiles.isThere(path)
         let node = isThere ? try DataDirectory(path).runningNode() : nil
-        let swarm =
-            try node?.swarm ?? environmentValue("BORED_SWARM")
-            ?? ServiceFollowing.swarm(ServiceFollowing.localFile)
-        let settings = try Settings.visiting(swarm ?? "public", from: path)
+        var choice = SwarmChoice(data: environmentValue("BORED_DATA"))
+        choice.swarmName = node?.swarm.name ?? environmentValue("BORED_SWARM")
+        let settings = try Settings(client: choice)
         let address = node?.reachableAddress ?? PeerAddress(127, 0, 0, 1, port: 7777)
         var session = try settings.joinMesh(through: [address])
         try session.wait(atMost: end.since(SystemClock.now())) { $0.knowsItsModels }

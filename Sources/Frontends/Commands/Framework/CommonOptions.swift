@@ -2,6 +2,7 @@ import Chats
 import Discovery
 import Identity
 import JSON
+import Membership
 import MeshNode
 import Networking
 import Platform
@@ -13,39 +14,39 @@ import Transformers
 /// Definitions of the command-line options that several commands share, such as `--json` and
 /// `--data`.
 extension OptionSpecification {
-    static let json = OptionSpecification("json", .flag, "print one JSON object per line")
+    static let json = OptionSpecification(.json, .flag, "print one JSON object per line")
     static let config = OptionSpecification(
-        "config", .value("FILE"), "read options from a JSON object of names and values")
+        .config, .value("FILE"), "read options from a JSON object of names and values")
     static let data = OptionSpecification(
-        "data", .value("DIR"), "data directory for keys, peers and models (default: ~/.bored)")
+        .data, .value("DIR"), "data directory for keys, peers and models (default: ~/.bored)")
     static let swarm = OptionSpecification(
-        "swarm", .value("NAME"),
+        .swarm, .value("NAME"),
         "swarm to join; nodes only talk to others in the same swarm", standard: "public")
     static let peers = OptionSpecification(
-        "peer", .list("ADDR:PORT"),
+        .peer, .list("ADDR:PORT"),
         "bootstrap peer to join through; a host name may have several addresses")
     static let threads = OptionSpecification(
-        "threads", .value("N"),
+        .threads, .value("N"),
         "compute threads (default: all CPUs available to this machine or container)")
     static let kernel = OptionSpecification(
-        "kernel", .value("LEVEL"),
+        .kernel, .value("LEVEL"),
         "SIMD target: scalar, avx2, avx512bw, avx512, neon, dotprod or i8mm (default: the best "
             + "that the CPU supports)")
     static let tensorParallel = OptionSpecification(
-        "tensor-parallel", .value("MODE"),
+        .tensorParallel, .value("MODE"),
         "share matmuls with the fleet's computers on the local network: auto (where that is "
             + "faster), on or off", standard: "auto")
 
     static let activations = OptionSpecification(
-        "activations", .value("FORMAT"),
+        .activations, .value("FORMAT"),
         "precision of the activations: f32, bf16 or q8. Smaller formats are faster on slow links, "
             + "and change the output slightly", standard: "f32")
     static let kvCache = OptionSpecification(
-        "kv-cache", .value("FORMAT"),
+        .kvCache, .value("FORMAT"),
         "precision of the KV cache: f16 or q8. q8 takes half the memory and is faster in long "
             + "contexts, and changes the output slightly", standard: "f16")
     static let wait = OptionSpecification(
-        "wait", .value("SECONDS"),
+        .wait, .value("SECONDS"),
         "how long to wait for busy nodes and missing layers; if not set, a node that goes silent "
             + "mid-response gets 40 seconds", standard: "15")
 
@@ -68,35 +69,35 @@ enum SamplingOptions {
     static func all(temperature: String, topP: String) -> [OptionSpecification] {
         [
             .init(
-                "temperature", .value("T"),
+                .temperature, .value("T"),
                 "sampling temperature; 0 always picks the most likely token",
                 standard: temperature),
             .init(
-                "top-p", .value("P"),
+                .topP, .value("P"),
                 "sample from the most likely tokens whose probabilities add up to P",
                 standard: topP),
             .init(
-                "top-k", .value("K"), "sample from the K most likely tokens; 0 for no limit",
+                .topK, .value("K"), "sample from the K most likely tokens; 0 for no limit",
                 standard: "0"),
             .init(
-                "min-p", .value("P"),
+                .minP, .value("P"),
                 "sample from tokens at least P times as likely as the top token",
                 standard: "0"),
             .init(
-                "repetition-penalty", .value("R"),
+                .repetitionPenalty, .value("R"),
                 "values above 1 penalize tokens already in the prompt or response",
                 standard: "1"
             ),
             .init(
-                "frequency-penalty", .value("F"),
+                .frequencyPenalty, .value("F"),
                 "subtract F from a token's logit each time it is generated",
                 standard: "0"),
             .init(
-                "presence-penalty", .value("F"),
+                .presencePenalty, .value("F"),
                 "subtract F from a token's logit once it has been generated",
                 standard: "0"),
             .init(
-                "logit-bias", .list("ID=B"), "add B to the logit of token ID",
+                .logitBias, .list("ID=B"), "add B to the logit of token ID",
                 variable: "logit-biases"),
         ]
     }
@@ -104,7 +105,7 @@ enum SamplingOptions {
 
 extension OptionSpecification {
     static let likelihood = OptionSpecification(
-        "logprobs", .value("K"),
+        .logprobs, .value("K"),
         "with --json, include the logprobs of each token and its top K candidates")
 }
 
@@ -112,20 +113,20 @@ extension Settings {
     /// How many top candidates' log probabilities to report for each token, from `--logprobs`; nil
     /// if it is not set.
     func likelihoodCount() throws -> Int? {
-        try integer("logprobs", in: 0...Limits.likelihoodCount)
+        try integer(.logprobs, in: 0...Limits.likelihoodCount)
     }
 
     /// The sampling options that the user set. The others follow the model's recommended defaults.
     func samplingOverrides() throws -> SamplingOverrides {
         let values = try sampling(seed: 0)
         var overrides = SamplingOverrides()
-        if isSet("temperature") { overrides.temperature = values.temperature }
-        if isSet("top-k") { overrides.topK = values.topK }
-        if isSet("top-p") { overrides.topP = values.topP }
-        if isSet("min-p") { overrides.minP = values.minP }
-        if isSet("repetition-penalty") { overrides.repetitionPenalty = values.repetitionPenalty }
-        if isSet("frequency-penalty") { overrides.frequencyPenalty = values.frequencyPenalty }
-        if isSet("presence-penalty") { overrides.presencePenalty = values.presencePenalty }
+        if isSet(.temperature) { overrides.temperature = values.temperature }
+        if isSet(.topK) { overrides.topK = values.topK }
+        if isSet(.topP) { overrides.topP = values.topP }
+        if isSet(.minP) { overrides.minP = values.minP }
+        if isSet(.repetitionPenalty) { overrides.repetitionPenalty = values.repetitionPenalty }
+        if isSet(.frequencyPenalty) { overrides.frequencyPenalty = values.frequencyPenalty }
+        if isSet(.presencePenalty) { overrides.presencePenalty = values.presencePenalty }
         return overrides
     }
 
@@ -134,24 +135,27 @@ extension Settings {
     func sampling(
         seed: UInt64, advised: SamplingDefaults = SamplingDefaults()
     ) throws -> SamplingSettings {
-        func advice<Value>(_ name: String, _ value: Value?) -> Value? { isSet(name) ? nil : value }
-        func number(_ name: String, _ range: ClosedRange<Double>, _ standard: Float) throws -> Float
+        func advice<Value>(_ name: OptionName, _ value: Value?) -> Value? {
+            isSet(name) ? nil : value
+        }
+        func number(_ name: OptionName, _ range: ClosedRange<Double>, _ standard: Float) throws
+            -> Float
         {
             Float(try self.number(name, in: range) ?? Double(standard))
         }
         do {
             return try SamplingSettings(
-                temperature: try advice("temperature", advised.temperature)
-                    ?? number("temperature", 0...100, 0),
-                topK: try advice("top-k", advised.topK) ?? integer("top-k", in: 0...1_000_000) ?? 0,
-                topP: try advice("top-p", advised.topP)
-                    ?? Float(self.number("top-p", above: 0, upTo: 1) ?? 1),
-                minP: try advice("min-p", advised.minP) ?? number("min-p", 0...1, 0),
-                repetitionPenalty: try advice("repetition-penalty", advised.repetitionPenalty)
-                    ?? Float(self.number("repetition-penalty", above: 0, upTo: 100) ?? 1),
-                frequencyPenalty: try number("frequency-penalty", -100...100, 0),
-                presencePenalty: try number("presence-penalty", -100...100, 0),
-                biases: try list("logit-bias").map(bias), seed: seed)
+                temperature: try advice(.temperature, advised.temperature)
+                    ?? number(.temperature, 0...100, 0),
+                topK: try advice(.topK, advised.topK) ?? integer(.topK, in: 0...1_000_000) ?? 0,
+                topP: try advice(.topP, advised.topP)
+                    ?? Float(self.number(.topP, above: 0, upTo: 1) ?? 1),
+                minP: try advice(.minP, advised.minP) ?? number(.minP, 0...1, 0),
+                repetitionPenalty: try advice(.repetitionPenalty, advised.repetitionPenalty)
+                    ?? Float(self.number(.repetitionPenalty, above: 0, upTo: 100) ?? 1),
+                frequencyPenalty: try number(.frequencyPenalty, -100...100, 0),
+                presencePenalty: try number(.presencePenalty, -100...100, 0),
+                biases: try list(.logitBias).map(bias), seed: seed)
         } catch let error as GenerationError {
             if case .invalidSetting(let name) = error {
                 throw UsageError("The \(name) is out of range. See --help.")
@@ -193,15 +197,15 @@ extension LogProbabilities {
 /// Reads and validates the command-line options that several commands share, such as `--data` and
 /// `--threads`.
 extension Settings {
-    var wantsJSON: Bool { flag("json") }
+    var wantsJSON: Bool { flag(.json) }
 
     func dataDirectory() throws -> DataDirectory {
-        try DataDirectory(named: string("data"), environment: environmentValue)
+        try DataDirectory(named: mesh.data, environment: environmentValue)
     }
 
     /// The SIMD target named by `--kernel`, or else the best one that this CPU supports.
     func kernelLevel() throws -> KernelLevel {
-        guard let name = string("kernel") else { return .detected }
+        guard let name = string(.kernel) else { return .detected }
         guard let level = KernelLevel(named: name) else {
             throw UsageError(
                 "--kernel takes scalar, avx2, avx512bw, avx512, neon, dotprod or i8mm, "
@@ -215,11 +219,11 @@ extension Settings {
     }
 
     func precision() throws(UsageError) -> Precision {
-        let name = string("activations") ?? ActivationFormat.f32.name
+        let name = string(.activations) ?? ActivationFormat.f32.name
         guard let format = ActivationFormat(name: name.lowercased()) else {
             throw UsageError("--activations takes f32, bf16 or q8, not '\(name)'.")
         }
-        let cacheName = string("kv-cache") ?? CacheFormat.f16.name
+        let cacheName = string(.kvCache) ?? CacheFormat.f16.name
         guard let cache = CacheFormat(name: cacheName.lowercased()) else {
             throw UsageError("--kv-cache takes f16 or q8, not '\(cacheName)'.")
         }
@@ -227,26 +231,16 @@ extension Settings {
     }
 
     func threadCount() throws -> Int {
-        try integer("threads", in: 1...256) ?? MachineCPUs.count
+        try integer(.threads, in: 1...256) ?? MachineCPUs.count
     }
 
-    func swarmName() throws -> String {
-        let name = string("swarm") ?? "public"
-        guard !name.isEmpty,
-            name.utf8.count <= 64 || Fleet(swarm: name) != nil || curatedSwarm != nil
-        else {
-            throw UsageError("--swarm takes a name of 1 to 64 bytes.")
-        }
-        return name
-    }
-
-    func seconds(_ name: String) throws -> Interval {
+    func seconds(_ name: OptionName) throws -> Interval {
         .milliseconds(Int((try number(name, in: 0...86_400) ?? 0) * 1_000))
     }
 
     /// The bootstrap peers from `--peer`, as host names or addresses.
-    func contactNames(of option: String = "peer") throws(UsageError) -> [PeerName] {
-        let texts = list(option)
+    func contactNames(of option: OptionName = .peer) throws(UsageError) -> [PeerName] {
+        let texts = option == .peer ? mesh.peers : list(option)
         guard texts.count <= Limits.firstContactCount else {
             throw UsageError("--\(option) takes at most \(Limits.firstContactCount) addresses.")
         }
@@ -273,7 +267,7 @@ extension Settings {
                 "Cannot find the node in the swarm's code: \(failure). Check this "
                 + "computer's network, or ask the curator."
             throw CommandError(
-                invitation()?.hosts.isEmpty == false ? fromCode : failure.sentence,
+                mesh.givenCode?.hosts.isEmpty == false ? fromCode : failure.sentence,
                 exitCode: exitCode)
         }
         for failure in failures { Console.note("(\(failure))") }
@@ -282,7 +276,7 @@ extension Settings {
 
     /// The addresses from `--advertise`, at which peers can reach this node.
     func advertisedAddresses() throws(UsageError) -> [PeerAddress] {
-        let texts = list("advertise")
+        let texts = list(.advertise)
         guard texts.count <= Limits.recordAddressCount else {
             throw UsageError("--advertise takes at most \(Limits.recordAddressCount) addresses.")
         }

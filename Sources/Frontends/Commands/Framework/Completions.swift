@@ -42,7 +42,7 @@ public enum Completions {
     }
 
     private static func takesModel(_ option: OptionSpecification) -> Bool {
-        ["model", "draft"].contains(option.name)
+        [.model, .draft].contains(option.name)
     }
 
     /// What shell completion offers for a command's positional argument: model names, files or
@@ -112,7 +112,7 @@ public enum Completions {
     private static func bash(_ commands: [CommandSpecification]) -> String {
         func list(_ words: [String]) -> String { words.joined(separator: " ") }
         func names(_ options: [OptionSpecification]) -> String {
-            list(options.map { "--" + $0.name })
+            list(options.map { "--\($0.name)" })
         }
         var lines = [
             bashStart.replacing("@models@", with: models) + "    if [ \"$count\" = 1 ]; then",

@@ -83,7 +83,10 @@ public enum Help {
 
     /// What users of other programs type, and the nearest command.
     private static let synonyms = [
-        "create": "model import", "download": "pull", "get": "pull", "delete": "rm", "remove": "rm",
+        "create": "model import", "download": "pull", "get": "pull", "delete": "rm",
+        "remove": "rm (a model) or bored revoke (a computer)", "kick": "revoke",
+        "members": "fleet list", "computers": "status",
+
         "models": "list", "pin": "model load", "unpin": "stop", "up": "join",
         "share": "page --share",
         "version": "--version",
@@ -131,21 +134,21 @@ enum HelpCommand: Command {
         "help", "show help, man pages or shell completions", operands: "[COMMAND]",
         operandCount: 0...2,
         options: [
-            .init("manual", .flag, "print the man page for COMMAND, or for all commands"),
+            .init(.manual, .flag, "print the man page for COMMAND, or for all commands"),
             .init(
-                "manuals", .value("DIR"),
+                .manuals, .value("DIR"),
                 "write all man pages to DIR: bored.1, bored-prompt.1 and so on"),
-            .init("completions", .value("SHELL"), "print completions for bash, zsh or fish"),
+            .init(.completions, .value("SHELL"), "print completions for bash, zsh or fish"),
             .init(
-                "model-names", .flag, "list available model names, for shell completion"),
+                .modelNames, .flag, "list available model names, for shell completion"),
         ],
         notes: ["The installer, the package and make install set up man pages and completions."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let commands = Program.specifications
-        if let folder = settings.string("manuals") {
+        if let folder = settings.string(.manuals) {
             try Manual.write(commands, into: folder)
-        } else if settings.flag("manual") {
+        } else if settings.flag(.manual) {
             Console.out(
                 settings.operands.isEmpty
                     ? Manual.page(of: commands)
@@ -153,12 +156,12 @@ enum HelpCommand: Command {
                         of: try Help.command(
                             settings.operands.joined(separator: " "), among: commands),
                         among: commands))
-        } else if let name = settings.string("completions") {
+        } else if let name = settings.string(.completions) {
             guard let shell = Completions.Shell(rawValue: name) else {
                 throw UsageError("--completions takes bash, zsh or fish, not '\(name)'.")
             }
             Console.out(Completions.script(for: shell, of: commands))
-        } else if settings.flag("model-names") {
+        } else if settings.flag(.modelNames) {
             for name in AvailableModels.names() { Console.line(name) }
         } else {
             Console.out(Help.front)

@@ -6,7 +6,8 @@ struct HelpTopic {
     let commands: [String]
 
     static let everyday = [
-        "run", "pull", "list", "rm", "status", "invite", "join", "page", "pause", "resume",
+        "run", "pull", "list", "rm", "status", "invite", "join", "revoke", "page", "pause",
+        "resume",
     ]
 
     static let all = [
@@ -27,7 +28,8 @@ struct HelpTopic {
         HelpTopic(
             name: "computer", summary: "this computer's limits, and finding faults",
             commands: [
-                "service set", "service unset", "service show", "node", "leave", "doctor", "health",
+                "service set", "service unset", "service show", "node", "leave", "fleet list",
+                "doctor", "health",
                 "presence", "counters", "devices", "key", "clear-cache",
             ]),
         HelpTopic(
@@ -54,25 +56,27 @@ enum OptionGroups {
     /// The most options that are listed without headings.
     static let plainCount = 16
 
-    static let all: KeyValuePairs<String, [String]> = [
+    static let all: KeyValuePairs<String, [OptionName]> = [
         "sampling": [
-            "temperature", "top-p", "top-k", "min-p", "repetition-penalty", "frequency-penalty",
-            "presence-penalty", "logit-bias", "logprobs",
+            .temperature, .topP, .topK, .minP, .repetitionPenalty, .frequencyPenalty,
+            .presencePenalty, .logitBias, .logprobs,
         ],
-        "privacy and verification": ["alone", "private", "private-layers", "check", "trust"],
+        "privacy and verification": [.alone, .private, .privateLayers, .check, .trust],
         "when to serve others": OptionSpecification.policy.map(\.name),
         "in a curated swarm": CuratedNodeOptions.limits.map(\.name),
         "speed": [
-            "threads", "kernel", "device", "device-memory", "cache", "keep", "draft", "activations",
-            "kv-cache", "expert-memory", "draft-limit", "tensor-parallel", "as",
+            .threads, .kernel, .device, .deviceMemory, .cache, .keep, .draft, .activations,
+            .kvCache, .expertMemory, .draftLimit, .tensorParallel, .as,
         ],
         "network": [
-            "peer", "join", "fleet", "swarm", "region", "advertise", "no-local-discovery",
-            "no-port-mapping", "no-relay", "wait",
+            .peer, .join, .fleet, .swarm, .region, .advertise, .noLocalDiscovery,
+            .noPortMapping, .noRelay, .wait,
         ],
         "monitoring": OptionSpecification.watching.map(\.name),
-        "general": ["data", "config", "json"],
+        "general": [.data, .config, .json],
     ]
 
-    static func title(of option: String) -> String? { all.first { $0.value.contains(option) }?.key }
+    static func title(of option: OptionName) -> String? {
+        all.first { $0.value.contains(option) }?.key
+    }
 }

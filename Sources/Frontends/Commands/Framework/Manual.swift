@@ -94,7 +94,7 @@ public enum Manual {
             let form = option.form.isEmpty ? "" : " \\fI\(escaped(option.form))\\fR"
             let standard = option.standard.map { " [\($0)]" } ?? ""
             return [
-                ".TP", "\\fB\\-\\-\(escaped(option.name))\\fR\(form)",
+                ".TP", "\\fB\\-\\-\(escaped(option.name.rawValue))\\fR\(form)",
                 escaped("\(option.help)\(standard) (\(option.environmentName))"),
             ]
         }

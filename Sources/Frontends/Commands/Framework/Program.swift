@@ -1,5 +1,6 @@
 import Glibc
 import Identity
+import Membership
 import Platform
 import Primitives
 
@@ -33,8 +34,8 @@ public enum Program {
         RunCommand.self, PullCommand.self, FleetModelsCommand.self, LoadedModelsCommand.self,
         ShowCommand.self, StopCommand.self, DeleteCommand.self, StatusCommand.self,
         JoinCommand.self,
-        LeaveCommand.self,
-        DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
+        LeaveCommand.self, RevokeCommand.self, DemoCommand.self, PromptCommand.self,
+        ChatCommand.self, BatchCommand.self,
         JobRunCommand.self, JobListCommand.self, JobFollowCommand.self, JobCancelCommand.self,
         TrainCommand.self,
         ServeCommand.self, LaunchCommand.self, PageCommand.self, NodeCommand.self,
@@ -108,6 +109,12 @@ public enum Program {
         } catch let error as UsageError {
             Console.fail(error)
             return UsageError.exitCode
+        } catch let error as MembershipError {
+            Console.fail(error == .needsRoot ? TargetDirectory.needsRoot as any Error : error)
+            return switch error {
+            case .usage, .administratorCode: UsageError.exitCode
+            default: 1
+            }
         } catch let error as CommandError {
             Console.fail(error)
             return error.exitCode

@@ -1,5 +1,6 @@
 import Identity
 import JSON
+public import Membership
 import Platform
 public import Primitives
 import TextInput
@@ -12,45 +13,59 @@ public struct Settings: Sendable {
     public let command: CommandSpecification
     public let operands: [String]
     public let wantsHelp: Bool
-    private let values: [String: [String]]
+    private let values: [OptionName: [String]]
     /// The names of the options that the user set explicitly, on the command line, in the
     /// environment or in the config file.
-    private let setNames: Set<String>
+    private let setNames: Set<OptionName>
     /// The names of the options that were given on the command line, as opposed to the environment
     /// or the config file.
-    let typedNames: Set<String>
+    let typedNames: Set<OptionName>
     /// The version of the running program, which `bored node` reports to its peers.
     var software: SoftwareVersion?
+    /// The swarm that the options stand for. Use its peers and data directory, not theirs.
+    public let mesh: ResolvedSwarm
 
     /// Resolves a command's options from its arguments, the environment, the config file and the
     /// defaults. `readFile` returns a file's contents, or nil if it cannot be read.
     public init(
         _ command: CommandSpecification, arguments: [String],
         environment: (String) -> String?, readFile: (String) -> [UInt8]?
-    ) throws(UsageError) {
+    ) throws {
         let parsed = try ParsedArguments(arguments, of: command)
         self.command = command
         operands = parsed.operands
         wantsHelp = parsed.wantsHelp
-        var values: [String: [String]] = [:]
-        let path = parsed.values["config"]?.first ?? environment("BORED_CONFIG")
+        var values: [OptionName: [String]] = [:]
+        let path = parsed.values[.config]?.first ?? environment("BORED_CONFIG")
         if let path, !path.isEmpty, !wantsHelp {
             guard let bytes = readFile(path) else {
                 throw UsageError("Cannot read the configuration file \(path).")
             }
             try Self.read(bytes, path: path, of: command, into: &values)
         }
+        var codes = values[.join] ?? []
         for option in command.options {
             guard let text = environment(option.environmentName), !text.isEmpty else { continue }
             values[option.name] = try Self.value(text, of: option)
+            if option.name == .join { codes.append(text) }
         }
         for option in command.options {
             if let given = parsed.values[option.name] { values[option.name] = given }
         }
         setNames = Set(values.keys)
         typedNames = Set(parsed.values.keys)
-        if !wantsHelp {
-            try Joining.fill(&values, of: command, environment: environment, readFile: readFile)
+        var choice = SwarmChoice(data: values[.data]?.last, environment: environment)
+        choice.role = ["node": .node, "serve": .server][command.name] ?? .command
+        (choice.swarmName, choice.fleetKey) = (values[.swarm]?.last, values[.fleet]?.last)
+        (choice.codes, choice.peers) = (codes + (parsed.values[.join] ?? []), values[.peer] ?? [])
+        choice.isAlone = values[.alone]?.last == "true"
+        mesh =
+            wantsHelp || command.option(.swarm) == nil
+            ? ResolvedSwarm(peers: choice.peers, data: choice.data) : try choice.resolve(readFile)
+        if parsed.values[.join]?.count == 2, !wantsHelp,
+            mesh.lentTo == nil || mesh.givenCode == nil
+        {
+            throw UsageError("--join takes two codes only if exactly one is a curated swarm's.")
         }
         for option in command.options where values[option.name] == nil {
             if let standard = option.standard { values[option.name] = [standard] }
@@ -58,18 +73,25 @@ public struct Settings: Sendable {
         self.values = values
     }
 
+    /// The settings of a client that a command runs for its own purposes.
+    init(client choice: SwarmChoice, wait: String? = nil, looksAround: Bool = true) throws {
+        (command, operands, wantsHelp) = (CommandSpecification("", ""), [], false)
+        values = [.wait: [wait ?? "5"], .noLocalDiscovery: ["\(!looksAround)"]]
+        (setNames, typedNames, mesh) = (wait == nil ? [] : [.wait], [], try choice.resolve())
+    }
+
     // MARK: Accessors
 
     /// Whether the user set an option explicitly, on the command line, in the environment or in the
     /// config file. If not, it has its default value, if any.
-    public func isSet(_ name: String) -> Bool { setNames.contains(name) }
-    public func flag(_ name: String) -> Bool { values[name]?.last == "true" }
-    public func string(_ name: String) -> String? { values[name]?.last }
-    public func list(_ name: String) -> [String] { values[name] ?? [] }
+    public func isSet(_ name: OptionName) -> Bool { setNames.contains(name) }
+    public func flag(_ name: OptionName) -> Bool { values[name]?.last == "true" }
+    public func string(_ name: OptionName) -> String? { values[name]?.last }
+    public func list(_ name: OptionName) -> [String] { values[name] ?? [] }
 
     /// Parses a command-line option's value as an integer, and throws unless it is in `range`. Nil
     /// if the option is not set.
-    public func integer(_ name: String, in range: ClosedRange<Int>) throws(UsageError) -> Int? {
+    public func integer(_ name: OptionName, in range: ClosedRange<Int>) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let value = Int(text), range.contains(value) else {
             throw wrong(name, text, "an integer from \(range.lowerBound) to \(range.upperBound)")
@@ -79,7 +101,9 @@ public struct Settings: Sendable {
 
     /// Parses a command-line option's value as a whole percentage in `range`, with or without
     /// the percent sign. Nil if the option is not set.
-    public func percentage(_ name: String, in range: ClosedRange<Int>) throws(UsageError) -> Int? {
+    public func percentage(_ name: OptionName, in range: ClosedRange<Int>) throws(UsageError)
+        -> Int?
+    {
         guard let text = string(name) else { return nil }
         guard let value = Int(text.dropLast(text.hasSuffix("%") ? 1 : 0)), range.contains(value)
         else {
@@ -90,7 +114,8 @@ public struct Settings: Sendable {
 
     /// Parses a command-line option's value as a number, and throws unless it is in `range`. Nil if
     /// the option is not set.
-    public func number(_ name: String, in range: ClosedRange<Double>) throws(UsageError) -> Double?
+    public func number(_ name: OptionName, in range: ClosedRange<Double>) throws(UsageError)
+        -> Double?
     {
         guard let text = string(name) else { return nil }
         guard let value = Double(text), range.contains(value) else {
@@ -101,7 +126,7 @@ public struct Settings: Sendable {
 
     /// Parses a command-line option's value as a number, and throws unless it is greater than
     /// `lower` and at most `upper`. Nil if the option is not set.
-    public func number(_ name: String, above lower: Double, upTo upper: Double)
+    public func number(_ name: OptionName, above lower: Double, upTo upper: Double)
         throws(UsageError) -> Double?
     {
         guard let value = try number(name, in: lower...upper) else { return nil }
@@ -113,7 +138,7 @@ public struct Settings: Sendable {
 
     /// Parses a command-line option's value as a random seed, which can be any unsigned 64-bit
     /// integer.
-    public func seed(_ name: String) throws(UsageError) -> UInt64? {
+    public func seed(_ name: OptionName) throws(UsageError) -> UInt64? {
         guard let text = string(name) else { return nil }
         guard let value = UInt64(text) else {
             throw wrong(name, text, "an unsigned 64-bit integer")
@@ -123,7 +148,7 @@ public struct Settings: Sendable {
 
     /// Parses a command-line option's value as a size in bytes, such as `512`, `300M`, `2G` or
     /// `1.5GiB`. Units are powers of 1024.
-    public func byteCount(_ name: String) throws(UsageError) -> Int? {
+    public func byteCount(_ name: OptionName) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let count = parseByteCount(text) else {
             throw wrong(name, text, "a size such as 512M or 2G")
@@ -133,7 +158,7 @@ public struct Settings: Sendable {
 
     /// Parses a command-line option's value as an `ADDR:PORT` to bind a socket to. A bare port
     /// means all addresses.
-    public func address(_ name: String) throws(UsageError) -> PeerAddress? {
+    public func address(_ name: OptionName) throws(UsageError) -> PeerAddress? {
         guard let text = string(name) else { return nil }
         guard let address = PeerAddress(text) else {
             throw wrong(name, text, "an address such as 0.0.0.0:7777")
@@ -141,7 +166,7 @@ public struct Settings: Sendable {
         return address
     }
 
-    private func wrong(_ name: String, _ text: String, _ expected: String) -> UsageError {
+    private func wrong(_ name: OptionName, _ text: String, _ expected: String) -> UsageError {
         UsageError("--\(name) takes \(expected), not '\(text)'.")
     }
 
@@ -166,7 +191,7 @@ public struct Settings: Sendable {
 
     private static func read(
         _ bytes: [UInt8], path: String, of command: CommandSpecification,
-        into values: inout [String: [String]]
+        into values: inout [OptionName: [String]]
     ) throws(UsageError) {
         let document: JSONValue
         do throws(DataError) {
@@ -179,8 +204,8 @@ public struct Settings: Sendable {
         }
         for (name, value) in zip(object.keys, object.values) {
             // Several commands can share one file.
-            guard let option = command.option(name) else {
-                if Program.specifications.contains(where: { $0.option(name) != nil }) { continue }
+            guard let option = OptionName(rawValue: name).flatMap(command.option) else {
+                if OptionName(rawValue: name) != nil { continue }
                 throw UsageError("In \(path), '\(name)' is not an option of any command.")
             }
             let texts = value.array?.map(text) ?? [text(value)]
@@ -188,9 +213,9 @@ public struct Settings: Sendable {
             guard !texts.contains(nil), isList || value.array == nil else {
                 throw UsageError("In \(path), '\(name)' cannot be \(value.kind).")
             }
-            values[name] = texts.compactMap { $0 }
+            values[option.name] = texts.compactMap { $0 }
             if case .flag = option.kind, let text = texts.first ?? nil {
-                values[name] = try Self.flag(text, of: "In \(path), '\(name)'")
+                values[option.name] = try Self.flag(text, of: "In \(path), '\(name)'")
             }
         }
     }
@@ -220,7 +245,7 @@ public enum OptionKind: Hashable, Sendable {
 /// Describes one option of a command, for the parser, help, man pages and completions.
 public struct OptionSpecification: Hashable, Sendable {
     /// The command-line option's name without leading dashes, such as `max-tokens`.
-    public var name: String
+    public var name: OptionName
     public var kind: OptionKind
     public var help: String
     /// The command-line option's default value, which the help also shows.
@@ -232,7 +257,7 @@ public struct OptionSpecification: Hashable, Sendable {
     var group: String? { OptionGroups.title(of: name) }
 
     public init(
-        _ name: String, _ kind: OptionKind, _ help: String, standard: String? = nil,
+        _ name: OptionName, _ kind: OptionKind, _ help: String, standard: String? = nil,
         variable: String? = nil
     ) {
         self.variable = variable
@@ -246,7 +271,7 @@ public struct OptionSpecification: Hashable, Sendable {
     /// Repeatable options use the plural: `BORED_PEERS`.
     public var environmentName: String {
         let isList = if case .list = kind { true } else { false }
-        let word = variable ?? (isList ? name + "s" : name)
+        let word = variable ?? (isList ? "\(name)s" : name.rawValue)
         return "BORED_" + word.uppercased().map { $0 == "-" ? "_" : String($0) }.joined()
     }
 }
@@ -285,7 +310,7 @@ public struct CommandSpecification: Hashable, Sendable {
         return command
     }
 
-    func option(_ name: String) -> OptionSpecification? { options.first { $0.name == name } }
+    func option(_ name: OptionName) -> OptionSpecification? { options.first { $0.name == name } }
 }
 
 /// An invalid command line. The process exits with 64 (EX_USAGE in sysexits.h).
@@ -299,7 +324,7 @@ public struct UsageError: Error, Hashable, Sendable, CustomStringConvertible {
 /// A parsed command line: option values by name, and operands.
 public struct ParsedArguments: Hashable, Sendable {
     public private(set) var operands: [String] = []
-    private(set) var values: [String: [String]] = [:]
+    private(set) var values: [OptionName: [String]] = [:]
     /// Whether `--help` or `-h` was given, in which case nothing else is validated.
     public private(set) var wantsHelp = false
 
@@ -336,7 +361,9 @@ public struct ParsedArguments: Hashable, Sendable {
     ) throws(UsageError) {
         let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         let typed = String(parts[0])
-        guard typed.hasPrefix("--"), let option = command.option(String(typed.dropFirst(2))) else {
+        guard typed.hasPrefix("--"),
+            let option = OptionName(rawValue: String(typed.dropFirst(2))).flatMap(command.option)
+        else {
             throw unknownOption(typed, of: command)
         }
         if option.kind == .flag {
@@ -356,10 +383,12 @@ public struct ParsedArguments: Hashable, Sendable {
             values[option.name, default: []].append(value)
             return
         }
-        guard values[option.name] == nil else {
+        // A node can be in a curated swarm beside its own.
+        let limit = option.name == .join && command.name == "node" ? 2 : 1
+        guard values[option.name, default: []].count < limit else {
             throw UsageError("\(typed) was given more than once.")
         }
-        values[option.name] = [value]
+        values[option.name, default: []].append(value)
     }
 
     private func wrongOperands(of command: CommandSpecification) -> UsageError {
@@ -373,7 +402,7 @@ public struct ParsedArguments: Hashable, Sendable {
     }
 
     private func unknownOption(_ typed: String, of command: CommandSpecification) -> UsageError {
-        let known = command.options.map { "--" + $0.name } + ["--help"]
+        let known = command.options.map { "--\($0.name)" } + ["--help"]
         var sentence = "bored \(command.name) has no option \(typed)"
         if command.name == "service set", typed.hasPrefix("--key") {
             return UsageError(sentence + ". To open the web UI to a phone, run: bored page --share")

@@ -1,4 +1,5 @@
 import Glibc
+import Membership
 import ModelManagement
 import Platform
 import Primitives
@@ -8,7 +9,7 @@ import Wire
 
 extension OptionSpecification {
     static let service = OptionSpecification(
-        "service", .flag, "use only the installed service's data (changes need sudo)")
+        .service, .flag, "use only the installed service's data (changes need sudo)")
 }
 
 /// The data directory whose models and key a command reads or changes: the one from `--data`, or
@@ -30,7 +31,7 @@ struct TargetDirectory {
     /// Selects the directory whose store a command changes. Without options, root changes the
     /// installed service's.
     init(ofStore settings: Settings) throws {
-        let isShared = settings.string("data") == nil && Installation.isPresent
+        let isShared = settings.mesh.data == nil && Installation.isPresent
         let store = Installation.store
         // The model must not go to the user's own store only because a disk is missing.
         if isShared, store.writeFailure?.code != EACCES, let problem = store.writeProblem {
@@ -49,18 +50,13 @@ struct TargetDirectory {
     init(_ settings: Settings, isForChanges: Bool = false, isOfService isForced: Bool = false)
         throws
     {
-        isOfService = isForced || settings.flag("service")
+        isOfService = isForced || settings.flag(.service)
         path =
             isOfService
             ? Installation.path
-            : settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
-        isDefault = !isOfService && settings.string("data") == nil
-        let found = UserAccount.owner(of: path)
-        guard !isOfService || found != nil else {
-            throw CommandError(
-                "The service is not installed or has never started. Omit --service, or check "
-                    + "systemctl status bored-node.")
-        }
+            : settings.mesh.data ?? DataDirectory.defaultPath(environment: environmentValue)
+        isDefault = !isOfService && settings.mesh.data == nil
+        let found = isOfService ? try Installation.owner() : UserAccount.owner(of: path)
         let isRoot = UserAccount.current.id == 0
         owner = isRoot && found?.id != 0 ? found : nil
         if isOfService, isForChanges, !isRoot { throw Self.needsRoot }

@@ -3,6 +3,7 @@ import Discovery
 import Glibc
 import HTTP
 import Identity
+import Membership
 import MeshNode
 import MeshSession
 import Networking
@@ -21,6 +22,8 @@ struct Checkup {
     /// Whether a node should have responded, and none did.
     var isUnanswered = false
     var isInFleet = false
+    /// Whether this computer is off its household's list, which explains why it is alone.
+    var isDelisted = false
     var fleet = FleetSnapshot()
 
     static func run(_ settings: Settings) throws -> Checkup {
@@ -47,7 +50,7 @@ struct Checkup {
         }
         let running = here.node.flatMap { $0.askPresence() }
         let report =
-            try running ?? (settings.command.option("run") == nil ? nil : measured(settings, here))
+            try running ?? (settings.command.option(.run) == nil ? nil : measured(settings, here))
         let isRunning = fleet?.isShutOut == true ? here.running != nil : mesh.place != .none
         let own = snapshot.members.first { $0.inventory.node == here.running?.id }
         let servesFleet = own?.state?.isWorking == true
@@ -60,22 +63,17 @@ struct Checkup {
         }
         findings += activity(running, here)
         if let fleet { findings.append(fleet.finding) }
-        if fleet?.isShutOut != true { findings += Diagnosis.mesh(mesh) }
-        if ServiceMembership.isLeftOut(by: settings), here.directory?.runningNode() == nil {
+        let isDelisted = (try? client.membership())?.status(of: here.running?.id) == .delisted
+        if fleet?.isShutOut != true, !isDelisted { findings += Diagnosis.mesh(mesh) }
+        if settings.isBesideService, here.directory?.runningNode() == nil {
             findings += ["bored-node", "bored-serve"].compactMap(Diagnosis.service)
-            if let swarm = RunningNode.ofInstalledService()?.swarm, Fleet(swarm: swarm) == nil,
-                Fleet(swarm: try settings.swarmName()) != nil
+            if let swarm = RunningNode.ofInstalledService()?.swarm, !swarm.isFleet,
+                settings.swarm.isFleet
             {
                 findings.append(Diagnosis.servicesOutsideFleet)
             }
         }
-        // The job sandbox may have been installed since the node started.
-        let warnings = (here.running?.warnings ?? []).filter {
-            $0.subject != "jobs" || WebAssemblyWorkload.missingRuntime != nil
-        }
-        findings += warnings.map {
-            Finding($0.subject, .hint, $0.sentence, $0.remedy)
-        }
+        findings += warnings(here).filter { !isDelisted || $0.subject != "local network" }
         findings += storeFaults(here, own)
         findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
         if let path = here.node?.path ?? here.directory?.path,
@@ -90,8 +88,16 @@ struct Checkup {
         findings += Diagnosis.environment(environmentNames)
         let isUnanswered = !mesh.answers && (mesh.place != .none || mesh.hasPeers)
         return Checkup(
-            findings: findings, isUnanswered: isUnanswered, isInFleet: fleet != nil, fleet: snapshot
+            findings: findings, isUnanswered: isUnanswered, isInFleet: fleet != nil,
+            isDelisted: isDelisted, fleet: snapshot
         )
+    }
+
+    private static func warnings(_ here: Surroundings) -> [Finding] {
+        // The job sandbox may have been installed since the node started.
+        (here.running?.warnings ?? []).filter {
+            $0.subject != "jobs" || WebAssemblyWorkload.missingRuntime != nil
+        }.map { Finding($0.subject, .hint, $0.sentence, $0.remedy) }
     }
 
     /// The node's tensor-parallel groups and disk cache. Without a node, commands keep a cache.
@@ -139,7 +145,7 @@ struct Checkup {
                 modelsPath = ModelStore(in: directory).path
                 return
             }
-            let other = settings.string("data").map { ControlClient(path: $0) } ?? .service
+            let other = settings.mesh.data.map { ControlClient(path: $0) } ?? .service
             modelsPath = other.path + "/models"
             running = other.runningNode()
             node = running == nil ? nil : other
@@ -194,10 +200,10 @@ struct Checkup {
 
     /// The options with which `bored doctor` joins the local node's swarm, or that of `--peer`.
     private static func client(_ settings: Settings, _ here: Surroundings) throws -> Settings {
-        guard settings.list("peer").isEmpty, let swarm = here.running?.swarm,
-            try swarm != settings.swarmName()
+        guard settings.mesh.peers.isEmpty, let swarm = here.running?.swarm,
+            swarm != settings.swarm
         else { return settings }
-        return try Settings.visiting(swarm, from: settings.string("data"))
+        return try Settings.visiting(swarm, from: settings.mesh.data)
     }
 
     /// The number of models that the local node should serve, but that are neither stored here nor
@@ -226,9 +232,9 @@ struct Checkup {
         if let running = here.running {
             mesh.place = .folder
             if names.isEmpty { contacts = [running.reachableAddress] }
-        } else if settings.string("data") == nil,
+        } else if settings.mesh.data == nil,
             // Finds the service's node for users who cannot read its directory.
-            let usual = PeerSearch(swarm: try settings.swarmName(), directory: nil).localNode
+            let usual = PeerSearch(swarm: settings.swarm, directory: nil).localNode
         {
             mesh.place = .port
             if names.isEmpty { contacts = [usual] }
@@ -237,10 +243,10 @@ struct Checkup {
         }
         mesh.answers = false
         guard !contacts.isEmpty else { return mesh }
-        mesh.isInvited = client.joined()?.addresses.isEmpty == false
-        mesh.isFleet = Fleet(swarm: try client.swarmName()) != nil
+        mesh.isInvited = client.mesh.code?.addresses.isEmpty == false
+        mesh.isFleet = client.swarm.isFleet
         var session = try client.joinMesh(through: contacts, isObserver: true)
-        let report = try session.health(within: try settings.seconds("wait"))
+        let report = try session.health(within: try settings.seconds(.wait))
         if let report {
             mesh.answers = true
             mesh.unknownModelCount = unknownModelCount(report, here)

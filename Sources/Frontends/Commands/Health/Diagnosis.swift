@@ -1,6 +1,8 @@
 import Identity
 import JSON
+import Membership
 import MeshSession
+import Platform
 import Primitives
 import Runtime
 import Store
@@ -296,7 +298,7 @@ enum Diagnosis {
     /// A user joined a fleet before the services were installed.
     static let servicesOutsideFleet = Finding(
         "service", .hint, "You are in a fleet, but this computer's services are not.",
-        "Run bored join CODE again, or bored invite if you created the fleet here.")
+        "Run bored join with a new code from another of its computers.")
 
     /// Diagnoses whether the API server is listening on its default port.
     ///

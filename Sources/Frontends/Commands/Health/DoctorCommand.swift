@@ -11,7 +11,7 @@ enum DoctorCommand: Command {
         options: [
             .peers, .swarm, .data,
             .init(
-                "wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
+                .wait, .value("SECONDS"), "how long to wait for a first response", standard: "5"),
         ] + OptionSpecification.policy + [.config, .json],
         notes: [
             "Checks the data directory, disk, clock, power, load, network, models, gateway and",

@@ -2,6 +2,7 @@ import Circle
 import Generating
 import Identity
 import JSON
+import Membership
 import MeshNode
 import MeshSession
 import Platform
@@ -17,23 +18,23 @@ enum HealthCommand: Command {
         "health", "show the mesh's nodes, models and layers at risk",
         options: [
             .peers, .swarm, .data,
-            .init("here", .flag, "query the local node, whatever its port and swarm"),
-            .init("watch", .flag, "refresh every two seconds"),
-            .init("all", .flag, "query every node in the swarm, not just one neighborhood"),
+            .init(.here, .flag, "query the local node, whatever its port and swarm"),
+            .init(.watch, .flag, "refresh every two seconds"),
+            .init(.all, .flag, "query every node in the swarm, not just one neighborhood"),
             SwarmHealth.option, HealthPage.option,
             .init(
-                "wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
+                .wait, .value("SECONDS"), "how long to wait for a first response", standard: "5"),
             .config, .json,
         ],
         notes: ["exit codes: 0 all known models are complete, 1 some are not, 2 no node responded."]
     )
 
     static func run(_ given: Settings) throws -> Int32 {
-        if given.flag("swarm-wide") || given.isSet("html") { return try SwarmHealth.run(given) }
+        if given.flag(.swarmWide) || given.isSet(.html) { return try SwarmHealth.run(given) }
         let settings = try resolvingHere(given)
         let directory = try? settings.dataDirectory()
         let contacts = try settings.bootstrapPeers(directory)
-        let isSurvey = settings.flag("all")
+        let isSurvey = settings.flag(.all)
         // If this computer's fleet membership has ended, no node can respond.
         if let membership = try settings.membership(),
             case let status = membership.status(of: nil), status.hasEnded
@@ -43,7 +44,7 @@ enum HealthCommand: Command {
         var session = try settings.joinMesh(
             through: contacts.addresses,
             stateLimit: isSurvey ? Limits.surveyNodeCount : nil, isObserver: true)
-        let timeout = try settings.seconds("wait")
+        let timeout = try settings.seconds(.wait)
         repeat {
             guard let report = try session.health(within: timeout, isSurvey: isSurvey) else {
                 if session.isInterrupted { break }
@@ -58,11 +59,11 @@ enum HealthCommand: Command {
                     fleet: session.loop.node.isInFleet
                         ? given.report(on: try session.takeStock()) : nil)
                 // Clear the screen and home the cursor so that the table redraws in place.
-                let isStill = settings.flag("watch") && Console.isScreen
+                let isStill = settings.flag(.watch) && Console.isScreen
                 Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + table)
-                if settings.flag("watch"), !isStill { Console.out("\n") }
+                if settings.flag(.watch), !isStill { Console.out("\n") }
             }
-            guard settings.flag("watch") else {
+            guard settings.flag(.watch) else {
                 let isServed =
                     try settings.curatedSwarm == nil
                     || isCatalogServed(report, &session, within: timeout)
@@ -108,23 +109,23 @@ enum HealthCommand: Command {
 
     /// The command's options, with `--here` replaced by the local node's address and swarm.
     static func resolvingHere(_ settings: Settings) throws -> Settings {
-        guard settings.flag("here") else { return settings }
+        guard settings.flag(.here) else { return settings }
         let directory = try settings.dataDirectory()
-        let service = settings.string("data") == nil ? RunningNode.ofInstalledService() : nil
+        let service = settings.mesh.data == nil ? RunningNode.ofInstalledService() : nil
         guard let node = directory.runningNode() ?? service else {
             throw CommandError(
                 CommandError.noLocalNode.description,
                 exitCode: 2)
         }
-        var arguments = ["--data", directory.path, "--swarm", node.swarm]
+        var arguments = ["--data", directory.path, "--swarm", node.swarm.name]
         arguments += ["--peer", node.reachableAddress.description]
-        arguments += ["--wait", settings.string("wait") ?? "5"]
-        for name in ["watch", "all", "json"] where settings.flag(name) {
-            arguments.append("--" + name)
+        arguments += ["--wait", settings.string(.wait) ?? "5"]
+        for name in [OptionName.watch, .all, .json] where settings.flag(name) {
+            arguments.append("--\(name)")
         }
         return try Settings(
             specification, arguments: arguments, environment: { _ in nil },
-            readFile: ServiceFollowing.localFile)
+            readFile: SwarmChoice.localFile)
     }
 }
 

@@ -5,13 +5,13 @@ import Primitives
 /// A swarm's health as static files for a web server. They name no node and no address.
 struct HealthPage {
     static let option = OptionSpecification(
-        "html", .value("DIR"), "like --swarm-wide, and also write a page to publish to DIR")
+        .html, .value("DIR"), "like --swarm-wide, and also write a page to publish to DIR")
 
     private let directory: String
 
     /// Returns nil without `--html`.
     init?(_ settings: Settings) throws {
-        guard let directory = settings.string("html") else { return nil }
+        guard let directory = settings.string(.html) else { return nil }
         if !directory.isEmpty { try Files.makeDirectory(directory) }
         guard Files.isDirectory(directory) else {
             throw UsageError("--html takes a directory, not '\(directory)'.")

@@ -1,4 +1,5 @@
 import Generating
+import Membership
 import MeshSession
 import Platform
 import Primitives
@@ -10,7 +11,7 @@ extension HealthReport {
     /// runs by itself for its own prompts, because they are stored here and fit in memory. Empty
     /// with `--peer`, because such prompts run only on that mesh.
     func modelsAnsweredHere(_ settings: Settings) -> Set<Digest> {
-        guard !isComplete, settings.list("peer").isEmpty, let store = try? settings.askedStore()
+        guard !isComplete, settings.mesh.peers.isEmpty, let store = try? settings.askedStore()
         else { return [] }
         let digests = models.filter { !$0.missing.isEmpty }.map(\.digest).filter { digest in
             guard let stored = store.model(digest), stored.writesText else { return false }

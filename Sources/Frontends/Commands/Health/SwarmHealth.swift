@@ -11,11 +11,11 @@ import Wire
 /// with no central registry.
 enum SwarmHealth {
     static let option = OptionSpecification(
-        "swarm-wide", .flag, "estimate a swarm of any size from a sample of a few hundred nodes")
+        .swarmWide, .flag, "estimate a swarm of any size from a sample of a few hundred nodes")
 
     static func run(_ settings: Settings) throws -> Int32 {
-        for other in ["all", "watch"] where settings.flag(other) {
-            let own = settings.flag("swarm-wide") ? "swarm-wide" : "html"
+        for other in [OptionName.all, .watch] where settings.flag(other) {
+            let own = settings.flag(.swarmWide) ? "swarm-wide" : "html"
             throw UsageError(
                 "--\(own) takes a single sample and cannot be combined with --\(other).")
         }
@@ -60,7 +60,7 @@ enum SwarmHealth {
     )
         throws -> Census
     {
-        let timeout = try settings.seconds("wait")
+        let timeout = try settings.seconds(.wait)
         guard let census = try session.census(through: contacts.addresses, startingWithin: timeout)
         else { throw CommandError(noResponseFrom: contacts, exitCode: 2) }
         return census
@@ -70,7 +70,7 @@ enum SwarmHealth {
     static func start(_ settings: Settings) throws -> MeshSession {
         let identity = ClientIdentity()
         let node = NodeSettings.visitor(
-            swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)
+            swarm: settings.swarm.key, firstSequence: identity.firstSequence)
         var given = NodeLoopSettings(client: node)
         try settings.addMembership(to: &given, for: identity.keys.id)
         return try MeshSession(

@@ -14,14 +14,14 @@ extension JobPlan {
         let operands = settings.operands.dropFirst()
         words.arguments = Array(
             operands.prefix { isOlder || !JobParameters.separators.contains($0) })
-        words.input = settings.string("input")
-        (words.files, words.variables) = (settings.list("file"), try Self.variables(settings))
+        words.input = settings.string(.input)
+        (words.files, words.variables) = (settings.list(.file), try Self.variables(settings))
         let mode = try Self.mode(settings, values: operands.dropFirst(words.arguments.count))
         let (path, limits) = (settings.operands[0], try Self.limits(settings))
         let readsValues = operands.drop { !$0.hasPrefix("::::") }.contains {
             ["-", "/dev/stdin"].contains($0)
         }
-        if !isOlder { try Self.checkPadding(of: settings.string("each") ?? "", in: words) }
+        if !isOlder { try Self.checkPadding(of: settings.string(.each) ?? "", in: words) }
         // `--each` and `--steps` leave a pipe to the shell loop that may be reading it.
         if case .values = mode, words.input == nil, path != "-", !readsValues, Self.hasStandardInput
         {
@@ -44,14 +44,14 @@ extension JobPlan {
     var noun: String { isSequence ? "step" : "task" }
 
     private static func mode(_ settings: Settings, values: ArraySlice<String>) throws -> Mode {
-        let options = JobRunCommand.specification.options.map { "--" + $0.name }
+        let options = JobRunCommand.specification.options.map { "--\($0.name)" }
         if let word = values.first(where: { options.contains(String($0.prefix { $0 != "=" })) }) {
             throw UsageError(
                 "\(word) would be a task's value, because it follows --. Put it before that, or "
                     + "list such values in a file after ::::.")
         }
-        let stepCount = try settings.integer("steps", in: 1...Limits.jobTaskCount)
-        switch (settings.string("each"), stepCount, values.isEmpty) {
+        let stepCount = try settings.integer(.steps, in: 1...Limits.jobTaskCount)
+        switch (settings.string(.each), stepCount, values.isEmpty) {
         case (let text?, nil, true): return .each(try JobIndexes(parsing: text))
         case (nil, let count?, true): return .steps(count)
         case (nil, nil, _): return .values(try JobParameters(values))
@@ -72,7 +72,7 @@ extension JobPlan {
     }
 
     private static func variables(_ settings: Settings) throws(UsageError) -> [String] {
-        try settings.list("env").map { word throws(UsageError) in
+        try settings.list(.env).map { word throws(UsageError) in
             guard !word.hasPrefix("="),
                 let variable = word.contains("=")
                     ? word : environmentValue(word).map({ word + "=" + $0 })
@@ -105,7 +105,7 @@ extension JobPlan {
     }
 
     private static func limits(_ settings: Settings) throws(UsageError) -> WebAssemblyLimits {
-        func byteCount(_ name: String, upTo maximum: Int) throws(UsageError) -> Int? {
+        func byteCount(_ name: OptionName, upTo maximum: Int) throws(UsageError) -> Int? {
             guard let count = try settings.byteCount(name) else { return nil }
             guard (1...maximum).contains(count) else {
                 throw UsageError("--\(name) takes a size from 1 B to \(size(UInt64(maximum))).")
@@ -114,7 +114,7 @@ extension JobPlan {
         }
         let maximum = WebAssemblyLimits.maximum
         var limits = WebAssemblyLimits.standard
-        if let text = settings.string("max-fuel") {
+        if let text = settings.string(.maxFuel) {
             guard let fuel = Double(text), (1...Double(maximum.fuel)).contains(fuel) else {
                 throw UsageError(
                     "--max-fuel takes a number from 1 to \(maximum.fuel / 1_000_000_000)e9, not "
@@ -123,9 +123,9 @@ extension JobPlan {
             limits.fuel = UInt64(fuel)
         }
         limits.memoryByteCount =
-            try byteCount("max-memory", upTo: maximum.memoryByteCount) ?? limits.memoryByteCount
+            try byteCount(.maxMemory, upTo: maximum.memoryByteCount) ?? limits.memoryByteCount
         limits.outputByteCount =
-            try byteCount("max-output", upTo: maximum.outputByteCount) ?? limits.outputByteCount
+            try byteCount(.maxOutput, upTo: maximum.outputByteCount) ?? limits.outputByteCount
         return limits
     }
 }

@@ -18,40 +18,40 @@ enum JobRunCommand: Command {
         options: OptionSpecification.joined(
             [
                 .init(
-                    "each", .value("LIST"),
+                    .each, .value("LIST"),
                     "run one task for each index, such as 0-255 or 1,5,10-20"),
                 .init(
-                    "steps", .value("N"),
+                    .steps, .value("N"),
                     "run N tasks in sequence; each one's output and files are the next one's inputs"
                 ),
                 .init(
-                    "input", .value("FILE"),
+                    .input, .value("FILE"),
                     "standard input of every task, or of the first step; - reads it from a pipe"),
-                .init("file", .list("[NAME=]PATH"), "a file or directory that the tasks can read"),
-                .init("env", .list("NAME[=VALUE]"), "an environment variable for the tasks"),
+                .init(.file, .list("[NAME=]PATH"), "a file or directory that the tasks can read"),
+                .init(.env, .list("NAME[=VALUE]"), "an environment variable for the tasks"),
                 .init(
-                    "output", .value("DIR"),
+                    .output, .value("DIR"),
                     "write each task's standard output to DIR/INDEX, and its files to "
                         + "DIR/INDEX.files"),
-                .init("detach", .flag, "run in the background; see bored job list"),
+                .init(.detach, .flag, "run in the background; see bored job list"),
                 .init(
-                    "max-fuel", .value("N"),
+                    .maxFuel, .value("N"),
                     "limit on a task's work, in WebAssembly instructions (default: 500e9)"),
-                .init("max-memory", .value("SIZE"), "limit on a task's memory (default: 256M)"),
+                .init(.maxMemory, .value("SIZE"), "limit on a task's memory (default: 256M)"),
                 .init(
-                    "max-output", .value("SIZE"),
+                    .maxOutput, .value("SIZE"),
                     "limit on a task's output and files (default: 64M)"),
-                .init("alone", .flag, "run every task on this computer, without a mesh"),
+                .init(.alone, .flag, "run every task on this computer, without a mesh"),
                 .init(
-                    "threads", .value("N"),
+                    .threads, .value("N"),
                     "tasks to run at once on this computer (default: one for each CPU)"),
                 .peers, .swarm, .data,
                 .init(
-                    "wait", .value("SECONDS"),
+                    .wait, .value("SECONDS"),
                     "how long to wait while no node takes a task; unless given, a job "
                         + "that has started waits without limit",
                     standard: "15"),
-            ], OptionSpecification.trusting.filter { !$0.name.hasPrefix("private") },
+            ], OptionSpecification.trusting.filter { !$0.name.rawValue.hasPrefix("private") },
             [.json, .config]),
         notes: [
             "MODULE is a program built for wasm32-wasi. It runs in a sandbox without a network,",
@@ -71,11 +71,11 @@ enum JobRunCommand: Command {
     }
 
     private static func runJob(_ settings: Settings) throws -> Int32 {
-        guard let path = settings.string("output"), !path.isEmpty else {
+        guard let path = settings.string(.output), !path.isEmpty else {
             throw UsageError("bored job run needs --output DIR.")
         }
         _ = try settings.check()
-        let isDetached = settings.flag("detach")
+        let isDetached = settings.flag(.detach)
         guard !isDetached || Detaching.isSecondProcess else {
             return try Detaching.start(
                 among: JobList(in: try settings.dataDirectory()), wantsJSON: settings.wantsJSON)
@@ -111,7 +111,7 @@ enum JobRunCommand: Command {
             try Detaching.leaveTerminal(log: status.logPath)
         }
         let patience: JobRun.Patience =
-            settings.isSet("wait") ? .never : isDetached ? .always : .onceStarted
+            settings.isSet(.wait) ? .never : isDetached ? .always : .onceStarted
         var code: Int32 = 1
         defer {
             Console.flush()

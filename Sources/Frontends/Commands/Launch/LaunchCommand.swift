@@ -37,7 +37,7 @@ enum LaunchCommand: Command {
         defer { own?.stop() }
         if let own { server = LocalServer(address: try own.address(), key: own.key) }
         let target = try target(
-            settings.string("model"), on: server, patience: own == nil ? .zero : searchTime)
+            settings.string(.model), on: server, patience: own == nil ? .zero : searchTime)
         Console.note("(\(target.model), with a context of \(target.contextLength) tokens)")
         if target.isLimitedByMemory {
             Console.note(
@@ -70,9 +70,9 @@ enum LaunchCommand: Command {
     }
 
     private static func needsOwnServer(_ settings: Settings, _ server: LocalServer) throws -> Bool {
-        let others = settings.typedNames.subtracting(["model", "listen", "config"]).sorted()
-        guard settings.typedNames.contains("listen") else {
-            return !others.isEmpty || settings.flag("alone") || !server.isRunning
+        let others = settings.typedNames.subtracting([.model, .listen, .config]).sorted()
+        guard settings.typedNames.contains(.listen) else {
+            return !others.isEmpty || settings.flag(.alone) || !server.isRunning
         }
         guard let other = others.first else { return false }
         throw UsageError("--listen names a running server, which --\(other) can't change.")

@@ -12,11 +12,11 @@ enum BenchCommand: Command {
         operands: "[SOURCE]", operandCount: 0...1,
         options: [
             .init(
-                "shape", .value("NAME"),
+                .shape, .value("NAME"),
                 "use a model with random weights: llama-1b or llama-110m"),
-            .init("tokens", .value("N"), "tokens to generate", standard: "32"),
-            .init("requests", .value("N,.."), "also measure these numbers of concurrent requests"),
-            .init("depth", .value("N"), "also measure decoding after this many tokens"),
+            .init(.tokens, .value("N"), "tokens to generate", standard: "32"),
+            .init(.requests, .value("N,.."), "also measure these numbers of concurrent requests"),
+            .init(.depth, .value("N"), "also measure decoding after this many tokens"),
             .kvCache, .threads, .kernel, .data, .config, .json,
         ],
         notes: [
@@ -26,8 +26,8 @@ enum BenchCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let tokenCount = try settings.integer("tokens", in: 8...4_096) ?? 32
-        let depth = try settings.integer("depth", in: 32...Limits.contextLength)
+        let tokenCount = try settings.integer(.tokens, in: 8...4_096) ?? 32
+        let depth = try settings.integer(.depth, in: 32...Limits.contextLength)
         let kernels = try settings.kernels()
         let pool = try ThreadPool(threadCount: try settings.threadCount())
         let (name, model) = try model(settings)
@@ -68,7 +68,7 @@ enum BenchCommand: Command {
 
     private static func requestCounts(_ settings: Settings) throws -> [Int] {
         let limit = Limits.shortStepRowCount
-        return try (settings.string("requests") ?? "").split(separator: ",").map { word in
+        return try (settings.string(.requests) ?? "").split(separator: ",").map { word in
             guard let count = Int(word), (1...limit).contains(count) else {
                 throw UsageError("--requests takes numbers from 1 to \(limit), not '\(word)'.")
             }
@@ -79,7 +79,7 @@ enum BenchCommand: Command {
     /// Loads the model to benchmark: the one named on the command line, or a random-weight model of
     /// the shape from `--shape`.
     private static func model(_ settings: Settings) throws -> (String, LocalModel) {
-        if let shape = settings.string("shape") {
+        if let shape = settings.string(.shape) {
             guard settings.operands.isEmpty else {
                 throw UsageError("bored bench takes a model or --shape, not both.")
             }

@@ -23,11 +23,11 @@ enum EmbedCommand: Command {
             ModelSource.textOptions,
             [
                 .init(
-                    "output", .value("FILE"),
+                    .output, .value("FILE"),
                     "embed each line or row of --file, and write the results to FILE: JSON lines, "
                         + "or a NumPy array if it ends in .npy"),
-                .init("prefix", .value("TEXT"), "put TEXT before each text, such as 'passage: '"),
-                .init("peers-only", .flag, "with --output, leave the computing to other nodes"),
+                .init(.prefix, .value("TEXT"), "put TEXT before each text, such as 'passage: '"),
+                .init(.peersOnly, .flag, "with --output, leave the computing to other nodes"),
             ], TextRows.Layout.options, SequenceClient.options, [.json]),
         notes: [
             ModelSource.note,
@@ -37,12 +37,12 @@ enum EmbedCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         // An output file in the environment or a configuration file is meant for another command.
-        if settings.typedNames.contains("output"), let output = settings.string("output") {
+        if settings.typedNames.contains(.output), let output = settings.string(.output) {
             try embedFile(settings, output: output)
             return 0
         }
         let layout = try TextRows.Layout(settings)
-        if let path = settings.string("file"), layout.format != .plain,
+        if let path = settings.string(.file), layout.format != .plain,
             TableFormat(fileName: path) != nil || path.hasSuffix(".parquet")
                 || !layout.textColumns.isEmpty
         {
@@ -56,7 +56,7 @@ enum EmbedCommand: Command {
         let encoder = try source.encoder(kernels)
         let tokenizer = try Tokenizer(try source.tokenizerModel())
         var ids = try tokenizer.encodeWhole(
-            (settings.string("prefix") ?? "") + settings.text(), addSpecial: true,
+            (settings.string(.prefix) ?? "") + settings.text(), addSpecial: true,
             parseSpecial: true)
         guard !ids.isEmpty else {
             throw CommandError("The text has no tokens for \(source.name). Try a different text.")
@@ -84,7 +84,7 @@ enum EmbedCommand: Command {
     }
 
     private static func embedFile(_ settings: Settings, output: String) throws {
-        guard let path = settings.string("file"), settings.string("text") == nil, path != "-",
+        guard let path = settings.string(.file), settings.string(.text) == nil, path != "-",
             !output.isEmpty, output != "-"
         else {
             throw UsageError(
@@ -93,7 +93,7 @@ enum EmbedCommand: Command {
         }
         let input = FileEmbedding.Input(
             path: path, layout: try TextRows.Layout(settings),
-            prefix: settings.string("prefix") ?? "")
+            prefix: settings.string(.prefix) ?? "")
         try FileEmbedding.check(input, output: output)
         let client = try SequenceClient(settings, for: .embedding)
         defer { client.leave() }
@@ -102,7 +102,7 @@ enum EmbedCommand: Command {
         var reporter = ProgressReporter(.everyMinute)
         defer { reporter.clear() }
         try embedding.run(
-            computesLocally: !settings.flag("peers-only"), now: SystemClock.now,
+            computesLocally: !settings.flag(.peersOnly), now: SystemClock.now,
             openPool: client.openPool
         ) { phase in
             guard signals.take() == nil else {

@@ -10,13 +10,13 @@ enum GenerateCommand: Command {
         operandCount: 1...1,
         options: OptionSpecification.joined(
             [
-                .init("tokens", .value("ID,ID,..."), "token IDs to continue"),
-                .init("max-tokens", .value("N"), "maximum tokens to generate", standard: "64"),
+                .init(.tokens, .value("ID,ID,..."), "token IDs to continue"),
+                .init(.maxTokens, .value("N"), "maximum tokens to generate", standard: "64"),
             ], SamplingOptions.all(temperature: "0", topP: "1"),
             [
-                .init("seed", .value("S"), "seed for reproducible output", standard: "0"),
+                .init(.seed, .value("S"), "seed for reproducible output", standard: "0"),
                 .likelihood,
-                .init("ignore-end", .flag, "continue past the end-of-sequence token"),
+                .init(.ignoreEnd, .flag, "continue past the end-of-sequence token"),
                 .data, .threads, .kernel, .config, .json,
             ]), notes: [ModelSource.note])
 
@@ -48,7 +48,7 @@ enum GenerateCommand: Command {
             line.add("ids", Array(generation.answerIDs))
             line.add("text", text)
             line.add("finish", (generation.finishReason ?? .length).rawValue)
-            if settings.string("logprobs") != nil {
+            if settings.string(.logprobs) != nil {
                 line.add("logprobs", generation.likelihoods.map(\.object))
             }
             Console.line(line.text)
@@ -64,10 +64,10 @@ enum GenerateCommand: Command {
     private static func generation(
         _ settings: Settings, _ promptIDs: [Int], _ tokenizer: Tokenizer, _ shape: ModelShape
     ) throws -> Generation {
-        let stopIDs = settings.flag("ignore-end") ? [] : tokenizer.model.eosIDs
-        let count = try settings.integer("max-tokens", in: 1...Limits.positionCount) ?? 64
+        let stopIDs = settings.flag(.ignoreEnd) ? [] : tokenizer.model.eosIDs
+        let count = try settings.integer(.maxTokens, in: 1...Limits.positionCount) ?? 64
         do {
-            let sampling = try settings.sampling(seed: try settings.seed("seed") ?? 0)
+            let sampling = try settings.sampling(seed: try settings.seed(.seed) ?? 0)
             if let bias = sampling.biases.first(where: { $0.id >= shape.vocabularySize }) {
                 throw UsageError(
                     "--logit-bias uses token ID \(bias.id), but the model's IDs range from 0 to "

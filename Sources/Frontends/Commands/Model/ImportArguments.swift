@@ -1,3 +1,5 @@
+import Identity
+import Membership
 import ModelManagement
 import Platform
 import Store
@@ -5,28 +7,28 @@ import Store
 /// The options by which a command says how to store a model.
 extension OptionSpecification {
     static let adapter = OptionSpecification(
-        "adapter", .value("ADAPTER"),
+        .adapter, .value("ADAPTER"),
         "merge a LoRA adapter: a PEFT directory, a GGUF file or a Hugging Face repository")
     static let textOnly = OptionSpecification(
-        "text-only", .flag, "leave out the vision encoder, so that older nodes can serve the model")
+        .textOnly, .flag, "leave out the vision encoder, so that older nodes can serve the model")
     static let projector = OptionSpecification(
-        "mmproj", .value("FILE"),
+        .mmproj, .value("FILE"),
         "the vision encoder of a GGUF model (default: the mmproj file beside it)")
     static let compatible = OptionSpecification(
-        "compatible", .flag,
+        .compatible, .flag,
         "expand newer quantizations so that older nodes can serve the model; implies --text-only")
     static let spread = OptionSpecification(
-        "spread", .flag,
+        .spread, .flag,
         "store the layers across your computers (default: only if this disk is too small)")
 }
 
 extension ImportOptions {
     init(_ settings: Settings) throws {
         self.init()
-        name = settings.string("name")
-        (adapter, projector) = (settings.string("adapter"), settings.string("mmproj"))
-        (isTextOnly, isCompatible) = (settings.flag("text-only"), settings.flag("compatible"))
-        spreads = settings.flag("spread")
+        name = settings.string(.name)
+        (adapter, projector) = (settings.string(.adapter), settings.string(.mmproj))
+        (isTextOnly, isCompatible) = (settings.flag(.textOnly), settings.flag(.compatible))
+        spreads = settings.flag(.spread)
         guard includesVision || projector == nil else {
             throw UsageError("--mmproj can't be combined with --text-only or --compatible.")
         }
@@ -49,7 +51,7 @@ extension TargetDirectory: ImportDestination {
     func visitCircle(from directory: DataDirectory) throws -> CircleVisit {
         try Settings(
             LoadCommand.specification, arguments: Self.meshArguments(directory) + ["MODEL"],
-            environment: environmentValue, readFile: ServiceFollowing.localFile
+            environment: environmentValue, readFile: SwarmChoice.localFile
         ).visitCircle(importingInto: ModelStore(in: directory))
     }
 
@@ -58,12 +60,12 @@ extension TargetDirectory: ImportDestination {
             PlanCommand.specification,
             arguments: Self.meshArguments(directory) + ["--wait", "2", "SOURCE"],
             environment: environmentValue, readFile: { try? FileBytes.read($0) })
-        return try settings.meshCapacity(isAlone: settings.flag("alone"))
+        return try settings.meshCapacity(isAlone: settings.flag(.alone))
     }
 
     /// The options with which a command reaches the mesh of a data directory's node.
     private static func meshArguments(_ directory: DataDirectory) -> [String] {
         (directory.isDefault ? [] : ["--data", directory.path]) + ["--no-local-discovery"]
-            + (directory.runningNode().map { ["--swarm", $0.swarm] } ?? [])
+            + (directory.runningNode().map { ["--swarm", $0.swarm.name] } ?? [])
     }
 }

@@ -12,8 +12,8 @@ final class ImportPrinter {
     /// - Parameter reportsConversion: whether `--progress` also covers the conversion.
     init(_ settings: Settings, reportsConversion: Bool) {
         isQuiet = settings.wantsJSON
-        printsConversionJSON = reportsConversion && settings.flag("progress")
-        modelDownload = DownloadDisplay(wantsBar: !isQuiet, printsJSON: settings.flag("progress"))
+        printsConversionJSON = reportsConversion && settings.flag(.progress)
+        modelDownload = DownloadDisplay(wantsBar: !isQuiet, printsJSON: settings.flag(.progress))
         adapterDownload = DownloadDisplay(wantsBar: !isQuiet, printsJSON: false)
     }
 

@@ -14,7 +14,7 @@ enum LoadCommand: ModelManagingCommand {
     static let specification = CommandSpecification(
         "model load", "load a model on your computers, and keep it loaded", operands: "NAME",
         operandCount: 1...1,
-        options: [.init("no-pin", .flag, "let other models replace it, as after a prompt")]
+        options: [.init(.noPin, .flag, "let other models replace it, as after a prompt")]
             + OptionSpecification.circleVisit,
         notes: [
             "NAME is a model in bored list. Your computers download their layers, "
@@ -35,7 +35,7 @@ enum LoadCommand: ModelManagingCommand {
             return 0
         }
         var progress = LoadProgress(model, settings)
-        let chain = try visit.load(model, isPinned: !settings.flag("no-pin")) {
+        let chain = try visit.load(model, isPinned: !settings.flag(.noPin)) {
             progress.show($0, downloads: $1)
         }
         let names = visit.names
@@ -138,7 +138,7 @@ extension OptionSpecification {
     static let circleVisit: [OptionSpecification] = [
         .peers, .swarm, .data,
         .init(
-            "wait", .value("SECONDS"), "how long to wait for nodes that make no progress",
+            .wait, .value("SECONDS"), "how long to wait for nodes that make no progress",
             standard: "30"), .config, .json,
     ]
 }
@@ -150,7 +150,7 @@ extension Settings {
     ///   handles signals.
     func visitCircle(importingInto target: ModelStore? = nil) throws -> CircleVisit {
         let contacts = try bootstrapPeers(try dataDirectory())
-        let (store, timeout) = (try target ?? askedStore(), try seconds("wait"))
+        let (store, timeout) = (try target ?? askedStore(), try seconds(.wait))
         let session = try joinMesh(
             through: contacts.addresses, store: store, watchesSignals: target == nil)
         return try CircleVisit.start(session, through: contacts, store: store, timeout: timeout) {

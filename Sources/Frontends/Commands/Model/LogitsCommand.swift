@@ -10,10 +10,10 @@ enum LogitsCommand: Command {
         "model logits", "print next-token logits for a token sequence", operands: "SOURCE",
         operandCount: 1...1,
         options: [
-            .init("tokens", .value("ID,ID,..."), "token IDs"),
-            .init("all", .flag, "print logits at every position, not just the last"),
+            .init(.tokens, .value("ID,ID,..."), "token IDs"),
+            .init(.all, .flag, "print logits at every position, not just the last"),
             .init(
-                "top", .value("K"),
+                .top, .value("K"),
                 "print only the top K (default: all, in token ID order)"),
             .activations, .kvCache, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
@@ -22,11 +22,11 @@ enum LogitsCommand: Command {
         let offline = try OfflineModel(settings)
         let shape = offline.model.shape
         let ids = try settings.tokens(for: shape)
-        let top = try settings.integer("top", in: 1...shape.vocabularySize)
+        let top = try settings.integer(.top, in: 1...shape.vocabularySize)
         let tokenizer = settings.wantsJSON ? nil : try? offline.tokenizer()
         var positions: [JSONLine] = []
         let isFinite = offline.scorer.listLogits(
-            of: ids, atEveryPosition: settings.flag("all"), topCount: top
+            of: ids, atEveryPosition: settings.flag(.all), topCount: top
         ) { listing in
             guard settings.wantsJSON else { return Console.out(listing.text(tokenizer)) }
             positions.append(listing.json)

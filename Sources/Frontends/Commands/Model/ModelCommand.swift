@@ -16,7 +16,7 @@ enum ImportCommand: ModelManagingCommand {
         "model import", "import a GGUF file or a safetensors directory into the store",
         operands: "PATH", operandCount: 1...1,
         options: [
-            .init("name", .value("NAME"), "model name (default: the name in the file)"),
+            .init(.name, .value("NAME"), "model name (default: the name in the file)"),
             .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
@@ -30,14 +30,14 @@ enum ImportCommand: ModelManagingCommand {
         let target = try TargetDirectory(ofStore: settings)
         let importer = try settings.importer(into: target, isDownload: false)
         try requireUsableName(settings)
-        if settings.string("adapter") != nil { try settings.copyFromFleet(settings.operands[0]) }
+        if settings.string(.adapter) != nil { try settings.copyFromFleet(settings.operands[0]) }
         let model = try importer.importModel(settings.operands[0])
         try report(model, in: target, settings)
         return 0
     }
 
     static func requireUsableName(_ settings: Settings) throws {
-        guard let name = settings.string("name"), !ModelStore.isUsableName(name) else { return }
+        guard let name = settings.string(.name), !ModelStore.isUsableName(name) else { return }
         throw UsageError(
             "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
                 + "characters. It must not start with '-' or '.', or end in .gguf, .json or "
@@ -134,8 +134,8 @@ enum ImportCommand: ModelManagingCommand {
                     + "layers and stays available by that digest. Restart bored node and bored "
                     + "serve to switch.)")
         }
-        if settings.flag("service") { return try target.serve(manifest, replacing: variants) }
-        guard !settings.wantsJSON, ServiceMembership.isLeftOut(by: settings) else { return }
+        if settings.flag(.service) { return try target.serve(manifest, replacing: variants) }
+        guard !settings.wantsJSON, settings.isBesideService else { return }
         guard target.isOfService || Installation.sharesStore else {
             return Console.note(
                 "Only your own commands can use this model, because you are not in the group bored."
@@ -237,7 +237,7 @@ enum ListCommand: Command {
                     + "\(model.manifest.digest.short) shares its layers.)")
         }
         let path =
-            ServiceMembership.isLeftOut(by: settings)
+            settings.isBesideService
             ? Installation.path : try TargetDirectory(settings).path
         let others = (DataDirectory.inventories(in: path)?.inventories ?? []).flatMap(\.copies)
             .filter { copy in !models.contains { $0.manifest.digest == copy.model } }

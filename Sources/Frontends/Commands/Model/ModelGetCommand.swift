@@ -11,8 +11,8 @@ enum GetCommand: ModelManagingCommand {
         "model get", "download a model from Hugging Face into the store",
         operands: "NAME", operandCount: 1...1,
         options: [
-            .init("name", .value("NAME"), "local model name (default: the name in the file)"),
-            .init("progress", .flag, "with --json, print progress objects before the result"),
+            .init(.name, .value("NAME"), "local model name (default: the name in the file)"),
+            .init(.progress, .flag, "with --json, print progress objects before the result"),
             .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
@@ -28,12 +28,12 @@ enum GetCommand: ModelManagingCommand {
 
     static func manage(_ settings: Settings) throws -> Int32 {
         let name = settings.operands[0]
-        guard settings.wantsJSON || !settings.flag("progress") else {
+        guard settings.wantsJSON || !settings.flag(.progress) else {
             throw UsageError("--progress requires --json.")
         }
         if ModelReference.isFile(name) { return try ImportCommand.run(settings) }
         let target = try TargetDirectory(ofStore: settings)
-        let isPlain = settings.typedNames.isSubset(of: ["data", "config", "json", "progress"])
+        let isPlain = settings.typedNames.isSubset(of: [.data, .config, .json, .progress])
         if isPlain, let model = try copy(name, settings) {
             Console.line(
                 settings.wantsJSON ? JSONLine(model).text : "\(model.name) is on this computer.")
@@ -48,7 +48,7 @@ enum GetCommand: ModelManagingCommand {
         throws -> ImportedModel
     {
         let model = try settings.importer(into: target, isDownload: true).downloadModel(source)
-        if settings.string("adapter") == nil {
+        if settings.string(.adapter) == nil {
             try target.change { ModelStore(in: $0).noteOrigin(source, of: model.manifest.digest) }
         }
         return model

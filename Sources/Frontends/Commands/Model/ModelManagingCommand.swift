@@ -18,7 +18,7 @@ extension ModelManagingCommand {
         do {
             return try manage(settings)
         } catch let error as ModelManagementError {
-            throw CommandError(error, isOfService: settings.flag("service"))
+            throw CommandError(error, isOfService: settings.flag(.service))
         }
     }
 }

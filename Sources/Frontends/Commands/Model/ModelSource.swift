@@ -1,5 +1,6 @@
 import Checkpoints
 import Identity
+import Membership
 import ModelManagement
 import ModelMeasurement
 import Platform
@@ -25,7 +26,7 @@ enum ModelSource {
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
         let isPath = ModelReference.isPath(word)
         if !isPath || !ModelFiles.isThere(word) {
-            let given = settings.string("data")
+            let given = settings.mesh.data
             let store = ModelStore(
                 visibleIn: given ?? DataDirectory.defaultPath(environment: environmentValue),
                 isDefault: given == nil)
@@ -51,8 +52,8 @@ enum ModelSource {
     /// The `--text` and `--file` options, through which commands such as `bored embed` take their
     /// input text.
     static let textOptions: [OptionSpecification] = [
-        .init("text", .value("TEXT"), "input text"),
-        .init("file", .value("FILE"), "read the input text from FILE; - for standard input"),
+        .init(.text, .value("TEXT"), "input text"),
+        .init(.file, .value("FILE"), "read the input text from FILE; - for standard input"),
     ]
 
     var name: String {
@@ -185,7 +186,7 @@ extension Settings {
     /// The token IDs from `--tokens`. They must be in the vocabulary and fit in the context, and
     /// there must be at least one.
     func tokens(for shape: ModelShape) throws -> [Int] {
-        guard let text = string("tokens") else {
+        guard let text = string(.tokens) else {
             throw UsageError("bored \(command.name) needs --tokens ID,ID,...")
         }
         var ids: [Int] = []
@@ -210,13 +211,13 @@ extension Settings {
     /// The command's input text, from `--text` or from the file that `--file` names; `-` means
     /// standard input.
     func text() throws -> String {
-        if let text = string("text") {
-            guard string("file") == nil else {
+        if let text = string(.text) {
+            guard string(.file) == nil else {
                 throw UsageError("bored \(command.name) takes --text or --file, not both.")
             }
             return text
         }
-        guard let path = string("file") else {
+        guard let path = string(.file) else {
             throw UsageError("bored \(command.name) needs --text TEXT or --file FILE.")
         }
         return try TextFile.read(path)

@@ -1,5 +1,6 @@
 import Glibc
 import JSON
+import Membership
 import Platform
 import Primitives
 import Store
@@ -21,8 +22,8 @@ enum MoveCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let isService =
-            ServiceMembership.isLeftOut(by: settings)
-            || settings.string("data") == Installation.path
+            settings.isBesideService
+            || settings.mesh.data == Installation.path
         let target = try TargetDirectory(settings, isForChanges: true, isOfService: isService)
         let store = ModelStore(path: target.path + "/models")
         let move = try StoreMove(store, into: settings.operands[0])

@@ -17,7 +17,7 @@ enum PerplexityCommand: Command {
         operandCount: 1...1,
         options: ModelSource.textOptions + [
             .init(
-                "window", .value("TOKENS"),
+                .window, .value("TOKENS"),
                 "split longer text into windows of this size and score each separately (default: "
                     + "the context length)"),
             .activations, .kvCache, .data, .threads, .kernel, .config, .json,
@@ -36,7 +36,7 @@ enum PerplexityCommand: Command {
                 "The tokenizer produced ID \(id), which is outside the model's vocabulary.")
         }
         let context = offline.model.shape.contextLength
-        let length = try settings.integer("window", in: 2...max(2, context)) ?? context
+        let length = try settings.integer(.window, in: 2...max(2, context)) ?? context
         var progress = Progress(tokenCount: ids.count)
         let result = offline.scorer.perplexity(of: ids, tokenizer, windowLength: length) {
             partial in

@@ -2,6 +2,7 @@ import Checkpoints
 import Downloads
 import Glibc
 import JSON
+import Membership
 import MeshSession
 import ModelManagement
 import ModelMeasurement
@@ -18,12 +19,12 @@ enum PlanCommand: ModelManagingCommand {
         options: OptionSpecification.joined(
             [
                 .peers, .swarm, .data, .projector, .textOnly, .compatible,
-                .init("alone", .flag, "plan for this computer only, without a mesh"),
+                .init(.alone, .flag, "plan for this computer only, without a mesh"),
                 .init(
-                    "memory", .value("SIZE"),
+                    .memory, .value("SIZE"),
                     "this computer's memory for weights if no node runs (default: 75% of RAM)"),
                 .init(
-                    "wait", .value("SECONDS"), "how long to wait for a first response",
+                    .wait, .value("SECONDS"), "how long to wait for a first response",
                     standard: "5"),
             ],
             [.threads, .kernel, .config, .json]),
@@ -45,7 +46,7 @@ enum PlanCommand: ModelManagingCommand {
         do {
             found = try candidates(settings.operands[0], settings)
             mesh = try settings.meshCapacity(
-                isAlone: found.models.isEmpty || settings.flag("alone"),
+                isAlone: found.models.isEmpty || settings.flag(.alone),
                 stored: found.models.first?.digest)
         } catch let error as CommandError where error.exitCode == 1 {
             throw CommandError(error.description, exitCode: 2)
@@ -129,13 +130,13 @@ extension Settings {
     /// The nodes that could hold a new model: the mesh's, or this computer if it knows no peer.
     func meshCapacity(isAlone: Bool, stored: Digest? = nil) throws -> MeshCapacity {
         let memory =
-            try byteCount("memory")
+            try byteCount(.memory)
             ?? Int(clamping: MemoryBudget.ceiling(of: MachineMemory.byteCount))
         guard !isAlone else { return MeshCapacity(localMemoryByteCount: memory) }
         let contacts: BootstrapPeers
         do {
             contacts = try bootstrapPeers(try? dataDirectory())
-        } catch is CommandError where list("peer").isEmpty {
+        } catch is CommandError where mesh.peers.isEmpty {
             return MeshCapacity(localMemoryByteCount: memory)
         }
         // The client node catches these signals, which must still end the command afterward.
@@ -143,7 +144,7 @@ extension Settings {
         defer { for action in actions { action.restore() } }
         return try MeshCapacity(
             surveying: try joinMesh(through: contacts.addresses, isObserver: true),
-            through: contacts, timeout: try seconds("wait"), localMemoryByteCount: memory,
+            through: contacts, timeout: try seconds(.wait), localMemoryByteCount: memory,
             stored: stored, localNode: (try? dataDirectory()).flatMap(askedNode)?.id)
     }
 }

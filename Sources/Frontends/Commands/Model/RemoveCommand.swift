@@ -14,12 +14,12 @@ enum RemoveCommand: ModelManagingCommand {
         "model remove", "remove a model from this computer's store", operands: "NAME",
         operandCount: 1...1,
         options: [
-            .init("everywhere", .flag, "delete it from all of your computers, like bored rm"),
+            .init(.everywhere, .flag, "delete it from all of your computers, like bored rm"),
             .data, .service, .config, .json,
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
-        guard !settings.flag("everywhere") else { return try DeleteCommand.manage(settings) }
+        guard !settings.flag(.everywhere) else { return try DeleteCommand.manage(settings) }
         let (target, name) = (try TargetDirectory(ofStore: settings), settings.operands[0])
         guard let (model, digests) = try target.find(name, settings) else {
             throw CommandError(
@@ -33,7 +33,7 @@ enum RemoveCommand: ModelManagingCommand {
         } else {
             for digest in digests { Console.line("removed \(model) \(digest)") }
         }
-        let path = ServiceMembership.isLeftOut(by: settings) ? Installation.path : target.path
+        let path = settings.isBesideService ? Installation.path : target.path
         let others = (DataDirectory.inventories(in: path)?.inventories ?? []).filter {
             $0.copy(of: digests[0]) != nil
         }
@@ -70,7 +70,7 @@ enum DeleteCommand: ModelManagingCommand {
         var visit = try settings.visitFleet(with: try settings.askedStore())
         let fleet = try visit?.report() ?? FleetReport()
         if visit == nil, !settings.isGuest,
-            Fleet(swarm: try settings.followingLocalNode().swarmName()) != nil
+            try settings.followingLocalNode().swarm.isFleet
         {
             throw CommandError.noLocalNode
         }
@@ -158,7 +158,7 @@ extension TargetDirectory {
             let own = store.lender.flatMap { $0.path == Installation.store.path ? nil : [$0] } ?? []
             return try ([ModelStore(in: directory)] + own).map(body)
         }
-        guard isOfService, !settings.flag("service") else { return first }
+        guard isOfService, !settings.flag(.service) else { return first }
         return first + [try TargetDirectory(settings).change { try body(ModelStore(in: $0)) }]
     }
 

@@ -14,13 +14,13 @@ enum RerankCommand: Command {
         operandCount: 1...Int.max,
         options: OptionSpecification.joined(
             [
-                .init("query", .value("TEXT"), "the query to compare the documents with"),
+                .init(.query, .value("TEXT"), "the query to compare the documents with"),
                 .init(
-                    "file", .value("FILE"),
+                    .file, .value("FILE"),
                     "read the documents from FILE's lines or rows; - for standard input"),
-                .init("top", .value("N"), "print only the N most relevant documents"),
+                .init(.top, .value("N"), "print only the N most relevant documents"),
                 .init(
-                    "instruction", .value("TEXT"),
+                    .instruction, .value("TEXT"),
                     "what counts as relevant, for a reranker that takes instructions"),
             ], TextRows.Layout.options, SequenceClient.options, [.json]),
         notes: [
@@ -29,13 +29,13 @@ enum RerankCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard let query = settings.string("query"), !query.isEmpty else {
+        guard let query = settings.string(.query), !query.isEmpty else {
             throw UsageError("bored rerank needs --query TEXT.")
         }
-        let count = try settings.integer("top", in: 1...1_000_000_000) ?? .max
+        let count = try settings.integer(.top, in: 1...1_000_000_000) ?? .max
         let (typed, rows) = (Array(settings.operands.dropFirst()), try rows(settings))
         var request = RerankRequest(model: "", query: query, documents: typed + rows.map(\.text))
-        request.instruction = settings.string("instruction")
+        request.instruction = settings.string(.instruction)
         let client = try SequenceClient(settings, for: .reranking)
         defer { client.leave() }
         let ranking = try rank(request, client)
@@ -80,7 +80,7 @@ enum RerankCommand: Command {
 
     /// The rows of `--file`, or none if the documents are the command's operands.
     private static func rows(_ settings: Settings) throws -> [TextRows.Row] {
-        guard let path = settings.string("file") else {
+        guard let path = settings.string(.file) else {
             guard settings.operands.count == 1 else { return [] }
             throw UsageError("bored rerank needs documents: as arguments, or with --file FILE.")
         }

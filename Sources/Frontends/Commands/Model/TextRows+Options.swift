@@ -4,26 +4,26 @@ import TextInput
 extension TextRows.Layout {
     /// The options with which `bored embed` and `bored rerank` read a table.
     static let options: [OptionSpecification] = [
-        .init("column", .list("NAME"), "the column of --file with the texts (default: detected)"),
+        .init(.column, .list("NAME"), "the column of --file with the texts (default: detected)"),
         .init(
-            "id-column", .value("NAME"), "the column to copy to the output (default: id, if any)"),
+            .idColumn, .value("NAME"), "the column to copy to the output (default: id, if any)"),
         .init(
-            "format", .value("NAME"),
+            .format, .value("NAME"),
             "format of --file: plain, json, csv or tsv (default: detected)"),
-        .init("skip-bad-lines", .flag, "leave out the rows that are damaged or have no text"),
+        .init(.skipBadLines, .flag, "leave out the rows that are damaged or have no text"),
     ]
 
     init(_ settings: Settings) throws(UsageError) {
         self.init()
         // A format in the environment or a configuration file is meant for another command.
-        if settings.typedNames.contains("format"), let name = settings.string("format") {
+        if settings.typedNames.contains(.format), let name = settings.string(.format) {
             format = TableFormat(rawValue: name == "jsonl" ? "json" : name)
             guard format != nil else {
                 throw UsageError("--format takes plain, json, csv or tsv, not '\(name)'.")
             }
         }
-        (textColumns, idColumn) = (settings.list("column"), settings.string("id-column"))
-        skipsBadRows = settings.flag("skip-bad-lines")
+        (textColumns, idColumn) = (settings.list(.column), settings.string(.idColumn))
+        skipsBadRows = settings.flag(.skipBadLines)
     }
 
     /// Tells the user which columns were read, and how many rows were not.

@@ -10,8 +10,8 @@ enum TokenizeCommand: Command {
     static let specification = CommandSpecification(
         "model tokenize", "split a text into tokens", operands: "SOURCE", operandCount: 1...1,
         options: ModelSource.textOptions + [
-            .init("special", .flag, "parse special tokens in the text"),
-            .init("begin", .flag, "add the model's BOS and EOS tokens, as for a prompt"),
+            .init(.special, .flag, "parse special tokens in the text"),
+            .init(.begin, .flag, "add the model's BOS and EOS tokens, as for a prompt"),
             .data, .config, .json,
         ],
         notes: [
@@ -23,7 +23,7 @@ enum TokenizeCommand: Command {
         let text = try settings.text()
         let tokenizer = try ModelSource.open(settings.operands[0], settings).tokenizer()
         let ids = try tokenizer.encodeWhole(
-            text, addSpecial: settings.flag("begin"), parseSpecial: settings.flag("special"))
+            text, addSpecial: settings.flag(.begin), parseSpecial: settings.flag(.special))
         let listing = TokenListing(ids, tokenizer)
         if settings.wantsJSON {
             Console.line(listing.json.text)
@@ -55,15 +55,15 @@ enum RenderCommand: Command {
         operandCount: 1...1,
         options: [
             .init(
-                "messages", .value("FILE"),
+                .messages, .value("FILE"),
                 "a JSON list of messages, or an object with \"messages\" and \"tools\""),
             .init(
-                "no-generation-prompt", .flag, "omit the start of the assistant's turn"),
+                .noGenerationPrompt, .flag, "omit the start of the assistant's turn"),
             .data, .config, .json,
         ], notes: [ModelSource.note])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard let path = settings.string("messages") else {
+        guard let path = settings.string(.messages) else {
             throw UsageError("bored model render needs --messages FILE.")
         }
         let chat = try ChatFile(path: path)
@@ -80,7 +80,7 @@ enum RenderCommand: Command {
         do throws(TemplateError) {
             text = try template.render(
                 chat.messages, tools: chat.tools, documents: chat.documents,
-                addsGenerationPrompt: !settings.flag("no-generation-prompt"), others: chat.others,
+                addsGenerationPrompt: !settings.flag(.noGenerationPrompt), others: chat.others,
                 secondsSince1970: Int(SystemClock.wallSeconds()))
         } catch {
             throw CommandError("\(error)")

@@ -1,4 +1,5 @@
 import JSON
+import Membership
 import MeshNode
 import Primitives
 import Runtime
@@ -9,7 +10,7 @@ enum CountersCommand: Command {
     static let specification = CommandSpecification(
         "counters", "show the local node's work, traffic and energy use",
         options: [
-            .init("all", .flag, "also list every counter of every module"), .watts, .price, .data,
+            .init(.all, .flag, "also list every counter of every module"), .watts, .price, .data,
             .config,
             .json,
         ],
@@ -22,7 +23,7 @@ enum CountersCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         guard let modules = try settings.meantNode().node.askCounters() else {
-            let refusal = settings.string("data") == nil ? ControlClient.service.refusal : nil
+            let refusal = settings.mesh.data == nil ? ControlClient.service.refusal : nil
             throw CommandError(
                 refusal
                     ?? CommandError.noLocalNode.description
@@ -37,8 +38,8 @@ enum CountersCommand: Command {
             for line in columns(summary(modules, energy, price: price)) { Console.line(line) }
             if let sentence = sentence(energy, price: price) { Console.sentence("\n" + sentence) }
             // Scripts pick counters from the listing, so a pipe or a file always gets one.
-            if settings.flag("all") || Terminal.columnCount() == nil {
-                Console.out("\n" + table(modules, includesZeros: settings.flag("all")))
+            if settings.flag(.all) || Terminal.columnCount() == nil {
+                Console.out("\n" + table(modules, includesZeros: settings.flag(.all)))
             }
         }
         return 0
@@ -110,13 +111,13 @@ enum CountersCommand: Command {
 
 extension OptionSpecification {
     static let watts = OptionSpecification(
-        "watts", .value("N"),
+        .watts, .value("N"),
         "this machine's power draw at full load, used if it cannot be measured")
     static let price = OptionSpecification(
-        "price", .value("P"), "price per kWh, for reporting the cost of the node's energy")
+        .price, .value("P"), "price per kWh, for reporting the cost of the node's energy")
 }
 
 extension Settings {
-    func watts() throws -> Double? { try number("watts", above: 0, upTo: 100_000) }
-    func price() throws -> Double? { try number("price", above: 0, upTo: 1_000_000) }
+    func watts() throws -> Double? { try number(.watts, above: 0, upTo: 100_000) }
+    func price() throws -> Double? { try number(.price, above: 0, upTo: 1_000_000) }
 }

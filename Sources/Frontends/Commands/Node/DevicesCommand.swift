@@ -14,7 +14,7 @@ enum DevicesCommand: Command {
         "devices", "list and test GPUs",
         options: [
             .threads,
-            .init("serve", .value("NUMBER"), "run as a device's worker process (internal)"),
+            .init(.serve, .value("NUMBER"), "run as a device's worker process (internal)"),
             .config, .json,
         ])
 
@@ -35,7 +35,7 @@ enum DevicesCommand: Command {
     }
 
     static func run(_ settings: Settings) throws -> Int32 {
-        if let number = try settings.integer("serve", in: 0...255) {
+        if let number = try settings.integer(.serve, in: 0...255) {
             return DeviceDescription.serve(number: number)
         }
         let listing = DeviceListing(program: program)
@@ -105,10 +105,10 @@ extension OptionSpecification {
     static let computing: [OptionSpecification] = [
         .kernel,
         .init(
-            "device", .value("NAME"),
+            .device, .value("NAME"),
             "GPU to use: none, auto, or a number or name from bored devices",
             standard: "none"),
-        .init("device-memory", .value("SIZE"), "GPU memory to use (default: three quarters)"),
+        .init(.deviceMemory, .value("SIZE"), "GPU memory to use (default: three quarters)"),
     ]
 }
 
@@ -119,7 +119,7 @@ extension Settings {
 
     /// The compute kernels selected by `--kernel` (CPU instruction set) and `--device` (GPU).
     func kernels() throws -> Kernels {
-        let word = string("device")?.trimmingSpaces.lowercased() ?? "none"
+        let word = string(.device)?.trimmingSpaces.lowercased() ?? "none"
         let device = try Self.chosen.withLock { chosen -> Device? in
             guard word != "none" else { return nil }
             if let chosen { return chosen }
@@ -127,12 +127,12 @@ extension Settings {
             chosen = .some(device)
             return device
         }
-        guard string("kernel") != nil else { return .best(device: device) }
+        guard string(.kernel) != nil else { return .best(device: device) }
         return Kernels(level: try kernelLevel(), device: device)
     }
 
     func tensorParallelism() throws -> TensorParallelism {
-        let word = string("tensor-parallel")?.trimmingSpaces.lowercased() ?? "auto"
+        let word = string(.tensorParallel)?.trimmingSpaces.lowercased() ?? "auto"
         guard let mode = TensorParallelism(rawValue: word) else {
             throw UsageError("--tensor-parallel takes auto, on or off.")
         }
@@ -170,7 +170,7 @@ extension Settings {
     fileprivate func start(_ description: DeviceDescription, takesAll: Bool) throws -> Device {
         try Device(
             description,
-            byteLimit: try byteCount("device-memory") ?? description.memoryByteCount / 4 * 3,
+            byteLimit: try byteCount(.deviceMemory) ?? description.memoryByteCount / 4 * 3,
             takesAll: takesAll, beside: try kernelLevel(),
             pool: try ThreadPool(threadCount: try threadCount())
         ) { Console.note("(\($0))") }

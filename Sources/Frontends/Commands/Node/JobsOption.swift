@@ -4,7 +4,7 @@ import Workloads
 
 extension OptionSpecification {
     static let jobs = OptionSpecification(
-        "jobs", .list("WHO"),
+        .jobs, .list("WHO"),
         "run sandboxed programs for: fleet, a publisher's signing key, or any "
             + "(default: none)", variable: "jobs")
 }
@@ -13,7 +13,7 @@ extension Settings {
     /// Whose sandboxed programs a node may run, from `--jobs`.
     func jobPermission() throws(UsageError) -> JobPermission {
         var permission = JobPermission.nobody
-        let words = list("jobs").flatMap { $0.split { $0 == "," || $0.isWhitespace } }
+        let words = list(.jobs).flatMap { $0.split { $0 == "," || $0.isWhitespace } }
         for word in words.map({ $0.lowercased() }) where word != "none" {
             if word == "any" {
                 permission.allowsAnyone = true

@@ -41,7 +41,7 @@ enum KeyCommand: Command {
 
     /// The installed service's public keys and node, or nil if the user means a node of their own.
     private static func ofService(_ settings: Settings) throws -> (PublicKeys, RunningNode?)? {
-        guard ServiceMembership.isLeftOut(by: settings),
+        guard settings.isBesideService,
             (try? settings.dataDirectory())?.runningNode() == nil
         else { return nil }
         if UserAccount.current.id == 0 {

@@ -9,7 +9,7 @@ import Store
 /// routers' addresses. No name is resolved while rendezvous is off.
 struct MainlineAccess: ~Copyable {
     static let option = OptionSpecification(
-        "dht-router", .list("ADDR:PORT"),
+        .dhtRouter, .list("ADDR:PORT"),
         "where rendezvous enters the BitTorrent DHT (default: three public routers)")
 
     private static let publicRouters = [
@@ -33,12 +33,12 @@ struct MainlineAccess: ~Copyable {
         let isNeeded = loop.node.needsMainlineRouters
         if exchange(&wasNeeded, with: isNeeded) != isNeeded { resolver.hurry() }
         if saved == nil {
-            let contacts = directory.mainlineContacts()
+            let contacts = directory.addresses(of: .mainlineNodes)
             loop.with { node, _, _ in node.mainlineContacts = contacts }
             saved = loop.node.mainlineContacts
         } else if !isNeeded, saved != loop.node.mainlineContacts {
             saved = loop.node.mainlineContacts
-            try? directory.keep(mainlineContacts: loop.node.mainlineContacts)
+            try? directory.keep(loop.node.mainlineContacts, as: .mainlineNodes)
         }
         let answer = try resolver.advance(isMetered: loop.node.record.isMetered) { isNeeded }
         if let addresses = answer?.addresses, !addresses.isEmpty {

@@ -1,6 +1,7 @@
 import Devices
 import Discovery
 import Identity
+import Membership
 import MeshNode
 import Platform
 import Presence
@@ -17,48 +18,48 @@ extension NodeCommand {
         "node", "run a node that shares this computer with the mesh",
         options: [
             .init(
-                "listen", .value("ADDR:PORT"),
+                .listen, .value("ADDR:PORT"),
                 "address to listen on; [::] covers IPv6 and IPv4, and port 0 picks a free port",
                 standard: "[::]:7777"),
             .init(
-                "advertise", .list("ADDR:PORT"),
+                .advertise, .list("ADDR:PORT"),
                 "public address, if the node cannot detect it: a published or forwarded port",
                 variable: "advertise"),
-            .init("no-port-mapping", .flag, "don't ask the router for a port mapping"),
-            .init("no-relay", .flag, "don't relay traffic between other peers"),
+            .init(.noPortMapping, .flag, "don't ask the router for a port mapping"),
+            .init(.noRelay, .flag, "don't relay traffic between other peers"),
             .peers, MainlineAccess.option, .swarm, .data,
             .init(
-                "name", .value("NAME"),
+                .name, .value("NAME"),
                 "name that your other computers see (default: the fleet member's, or the host "
                     + "name)",
                 variable: "node-name"),
             .init(
-                "no-shared-models", .flag,
+                .noSharedModels, .flag,
                 "serve only --model, whatever the fleet or its policy asks for"),
             .init(
-                "model", .list("NAME"),
+                .model, .list("NAME"),
                 "model to serve, by name or digest (default: the built-in model)"),
             .init(
-                "memory", .value("SIZE"),
+                .memory, .value("SIZE"),
                 "memory for weights (default: what other programs leave, up to 75% of RAM)"),
             .init(
-                "expert-memory", .value("PERCENT"),
+                .expertMemory, .value("PERCENT"),
                 "for MoE models larger than --memory: keep this share of each layer in memory, "
                     + "and read the other experts from disk", standard: "100"),
             .init(
-                "disk", .value("SIZE"),
+                .disk, .value("SIZE"),
                 "disk space for models fetched from peers (default: unlimited)"
             ),
-            .init("layers", .value("N"), "maximum layers to run per model"),
+            .init(.layers, .value("N"), "maximum layers to run per model"),
             .init(
-                "cache", .value("SIZE"),
+                .cache, .value("SIZE"),
                 "memory for KV caches (default: half of --memory or 1G, up to a quarter of RAM)"
             ),
             .init(
-                "keep", .value("SECONDS"),
+                .keep, .value("SECONDS"),
                 "how long a request's KV cache stays in memory; if set, none is kept on disk",
                 standard: "600"),
-            .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
+            .init(.region, .value("NAME"), "this computer's region, up to 8 characters"),
             .jobs, .threads, .kernel, .tensorParallel,
         ] + CuratedNodeOptions.limits + OptionSpecification.policy + OptionSpecification.watching
             + [.config, .json],
@@ -71,49 +72,48 @@ extension NodeCommand {
         _ settings: Settings, _ directory: DataDirectory, firstSequence: UInt64, log: NodeLog
     ) throws -> NodeLoopSettings {
         var node = NodeSettings(
-            swarm: SwarmKey(name: try settings.swarmName()), firstSequence: firstSequence)
+            swarm: settings.swarm.key, firstSequence: firstSequence)
         node.software = settings.software
-        let memory = try settings.byteCount("memory").map { UInt64($0) }
+        let memory = try settings.byteCount(.memory).map { UInt64($0) }
         let whole = MachineMemory.byteCount
-        node.diskByteLimit = try settings.byteCount("disk").map { UInt64($0) }
-        node.layerLimit = try settings.integer("layers", in: 0...Limits.layerCount)
-        node.region = settings.string("region") ?? ""
+        node.diskByteLimit = try settings.byteCount(.disk).map { UInt64($0) }
+        node.layerLimit = try settings.integer(.layers, in: 0...Limits.layerCount)
+        node.region = settings.string(.region) ?? ""
         guard node.region.utf8.count <= 8, node.region.utf8.allSatisfy({ (32..<127).contains($0) })
         else {
             throw UsageError("--region takes at most eight printable ASCII characters.")
         }
-        guard let listen = try settings.address("listen") else {
+        guard let listen = try settings.address(.listen) else {
             throw UsageError("--listen takes an address such as [::]:7777.")
         }
         node.advertisedAddresses = try settings.advertisedAddresses()
-        if let code = settings.joined(), try code.swarm == settings.swarmName(), code.admitsToFleet
-        {
+        if let code = settings.mesh.code, code.admitsToFleet {
             node.rendezvousSecret = code.rendezvousSecret
         }
-        node.isRelay = !settings.flag("no-relay")
+        node.isRelay = !settings.flag(.noRelay)
         var loop = NodeLoopSettings(node: node, listen: listen)
-        loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
+        loop.asksRouter = !settings.flag(.noPortMapping) && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
         loop.node.tensorParallelism = try settings.tensorParallelism()
-        loop.node.expertMemoryPercent = try settings.percentage("expert-memory", in: 1...100) ?? 100
+        loop.node.expertMemoryPercent = try settings.percentage(.expertMemory, in: 1...100) ?? 100
         loop.jobs = try settings.jobPermission()
-        let cache = try settings.byteCount("cache")
+        let cache = try settings.byteCount(.cache)
         if let memory {
             loop.node.memoryByteCount = memory
         } else {
-            loop.useAvailableMemory(isCurated: CuratedSwarm(name: try settings.swarmName()) != nil)
+            loop.useAvailableMemory(isCurated: settings.curatedSwarm != nil)
         }
         loop.isCacheFixed = cache != nil
         let share = max(Limits.cacheByteCountDefault, Int(clamping: loop.node.memoryByteCount / 2))
         loop.cacheByteLimit = cache ?? min(share, Int(clamping: whole / 4))
         loop.node.bufferByteLimit = Limits.bufferByteCount(
             beside: cache ?? min(loop.cacheByteLimit, Limits.cacheByteCountDefault))
-        if let seconds = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum) {
+        if let seconds = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum) {
             loop.cacheKeepTime = .seconds(seconds)
         }
         let disk = DiskCache(in: directory)
-        if settings.isSet("keep") { disk.erase() } else { loop.diskCache = disk }
+        if settings.isSet(.keep) { disk.erase() } else { loop.diskCache = disk }
         var presence = try settings.presence()
         presence.watts = try settings.watts()
         presence.threadCount = loop.threadCount
@@ -139,10 +139,10 @@ extension OptionSpecification {
     /// Options for monitoring a node: access by other users, metrics and energy cost.
     static let watching: [OptionSpecification] = [
         .init(
-            "group", .value("NAME"),
+            .group, .value("NAME"),
             "let members of this group pause the node and read its counters"),
         .init(
-            "metrics", .value("ADDR:PORT"),
+            .metrics, .value("ADDR:PORT"),
             "serve Prometheus metrics at /metrics on this address; a bare port binds to 127.0.0.1"),
         .watts, .price,
     ]
@@ -150,7 +150,7 @@ extension OptionSpecification {
 
 extension Settings {
     func group() throws -> UserGroup? {
-        guard let name = string("group") else { return nil }
+        guard let name = string(.group) else { return nil }
         guard let group = UserGroup(named: name) else {
             throw UsageError(
                 "--group takes a group on this machine, but '\(name)' does not exist.")
@@ -160,7 +160,7 @@ extension Settings {
 
     /// The address from `--metrics`. A bare port binds to loopback, as metrics are rarely public.
     func metricsAddress() throws -> PeerAddress? {
-        guard let text = string("metrics") else { return nil }
+        guard let text = string(.metrics) else { return nil }
         guard let address = PeerAddress(UInt16(text) == nil ? text : "127.0.0.1:" + text) else {
             throw UsageError("--metrics takes an address such as 127.0.0.1:9777, not '\(text)'.")
         }

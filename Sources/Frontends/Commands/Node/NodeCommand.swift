@@ -5,6 +5,7 @@ import Glibc
 import Identity
 import Ledger
 import Mailboxes
+import Membership
 import MeshNode
 import MeshSession
 import Networking
@@ -27,58 +28,57 @@ enum NodeCommand: Command {
         let lock = try directory.lock()
         let metrics = try metricsServer(settings, directory)
         defer { metrics?.finish() }
+        try settings.mesh.enlist(directory)
         let keys = try directory.keys()
         if directory.path == Installation.path { try serveUsers(settings, directory, keys) }
         let store = ModelStore(visibleIn: directory)
         try? store.removeUnused(olderThan: Limits.depositLifetime)
-        let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
+        let log = NodeLog(isJSON: settings.wantsJSON, swarm: settings.swarm)
         let startedAt = SystemClock.now()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
+        func sequence() -> UInt64 { first + SystemClock.now().since(startedAt).milliseconds }
         // Also after a failed start, which a service manager may repeat for hours.
-        defer {
-            let last = first + SystemClock.now().since(startedAt).milliseconds
-            try? directory.noteSequence(last, isLast: true)
-        }
+        defer { try? directory.noteSequence(sequence(), isLast: true) }
         var given = try loopSettings(settings, directory, firstSequence: first, log: log)
         try settings.addMembership(to: &given, for: keys.id)
         try settings.addCircle(to: &given, ofNodeIn: directory)
-        remember(settings.invitation(), in: directory, log)
+        remember(settings.mesh.givenCode, in: directory, log)
         given.openLedger = LedgerWriter.open
-        let swarmSwitch = SwarmSwitch(settings, in: directory)
+        let swarmSwitch = SwarmSwitch(
+            in: directory, fixingOption: fixingOption(settings, directory),
+            isLentByOption: settings.mesh.lentTo != nil)
         given.presence?.changeSwarm = { try swarmSwitch.request($0) }
         try directory.noteSequence(first)
         var loop = try start(keys: keys, given, store: store)
         swarmSwitch.wake(with: loop.doorbell)
         try loop.watchSignals()
-        let swarm = try settings.swarmName()
-        var running = RunningNode(
-            address: loop.address, processID: Int(getpid()), swarm: swarm, id: keys.id)
-        running.hasChosenMesh = settings.hasChosenMesh
+        let swarm = settings.swarm
+        var running = describe(loop, settings, directory)
         try directory.announce(running, holding: lock)
         try announce(loop, settings, in: log)
         if let metrics { announce(metrics, in: log) }
         running.warnings = try settings.unmetLimits(store: store) + settings.jobWarnings()
         for warning in running.warnings { announce(warning, in: log) }
-        running.models = try addModels(
-            settings, keys: keys, store: store, log: log, loop: &loop)
+        running.models = try addModels(settings, keys: keys, store: store, log: log, loop: &loop)
         loop.restoreCircle(directory.sharedModels(inSwarm: swarm, key: given.node.circle.key))
         var notice = NodeNotice(running, settings, in: directory)
         notice.update(loop.node, holding: lock)
-        loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) }
+
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
-        let curated = try CuratedNodeSupervisor(settings, in: directory, log: log)
+        let curated = try CuratedNodeSupervisor(settings, of: running, in: directory, log: log)
         defer { curated.finish() }
+        curated.advance(beside: &loop)
+        loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) }
         try serve(
             &contacts, &mainline, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop
-        ) { events, node in
-            curated.advance(beside: node)
+        ) { events, loop in
+            curated.advance(beside: &loop)
             notice.note(curated: curated.report, holding: lock)
             notice.note(local?.problem, in: log, holding: lock)
-            notice.note(isMainlineReachable: node.isMainlineReachable, in: log, holding: lock)
-            for case .inventoriesChanged in events { notice.update(node, holding: lock) }
+            notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
                 try? directory.keep(peers: records)
-                try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
+                try? directory.noteSequence(sequence())
             }
         }
         try leave(&loop, local, log: log)
@@ -87,6 +87,26 @@ enum NodeCommand: Command {
         loop.finish()
         guard isStopped else { throw Restart() }
         return 0
+    }
+
+    private static func describe(
+        _ loop: borrowing NodeLoop, _ settings: Settings, _ directory: DataDirectory
+    ) -> RunningNode {
+        var running = RunningNode(
+            address: loop.address, processID: Int(getpid()), swarm: settings.swarm, id: loop.node.id
+        )
+        running.hasChosenMesh = settings.hasChosenMesh
+        running.fixingOption = fixingOption(settings, directory)
+        return running
+    }
+
+    /// The option that keeps commands from moving the node to another swarm.
+    private static func fixingOption(_ settings: Settings, _ directory: DataDirectory) -> String? {
+        if settings.isSet(.swarm) { return "swarm" }
+        if settings.isSet(.fleet) { return "fleet" }
+        if settings.mesh.givenCode != nil { return "join" }
+        // Only the installed service's group are the computer's owners.
+        return settings.isSet(.group) && directory.path != Installation.path ? "group" : nil
     }
 
     private static func metricsServer(_ settings: Settings, _ directory: DataDirectory) throws
@@ -114,15 +134,15 @@ enum NodeCommand: Command {
     ) throws {
         if let group = try settings.group() { Installation.share(with: group) }
         try? PublicKeys(keys).save(in: directory)
-        try? ServiceSwarm.announce(settings.joined()?.enrolling { keys.id }, keys: keys)
+        try? ServiceSwarm.announce(settings.mesh.code?.enrolling { keys.id }, keys: keys)
     }
 
     private static func announce(_ loop: borrowing NodeLoop, _ settings: Settings, in log: NodeLog)
         throws
     {
-        let swarm = try settings.swarmName()
+        let swarm = settings.swarm
         log.write("listening", "node \(loop.node.id.short) on \(loop.address), swarm \(swarm)")
-        if loop.address.isIPv4, try settings.address("listen")?.isIPv4 == false {
+        if loop.address.isIPv4, try settings.address(.listen)?.isIPv4 == false {
             log.write("listening", "on IPv4 only: this machine has no IPv6")
         }
     }
@@ -169,7 +189,7 @@ enum NodeCommand: Command {
         // Only root can edit the service's list, which may therefore name models that were deleted.
         let listed = store.path == Installation.store.path ? ServedModels().digests : []
         let deleted = listed.filter { !store.contains($0) }.map(\.description)
-        var names = settings.list("model").filter { !deleted.contains($0) }
+        var names = settings.list(.model).filter { !deleted.contains($0) }
         if names.isEmpty { names = [EmbeddedModel.name] }
         if let problem = store.writeProblem {
             log.write("warning", problem)
@@ -224,12 +244,12 @@ enum NodeCommand: Command {
     /// Starts mDNS discovery on the local network. Returns nil if it is disabled or the node
     /// listens only on loopback.
     private static func localNetwork(
-        _ settings: Settings, swarm: String, log: NodeLog, _ loop: borrowing NodeLoop
+        _ settings: Settings, swarm: Swarm, log: NodeLog, _ loop: borrowing NodeLoop
     ) -> LocalNetwork? {
         guard settings.looksAround, !loop.address.isLoopback else { return nil }
         do throws(SystemError) {
             return try LocalNetwork(
-                loop.node.id, swarm: SwarmKey(name: swarm), bound: loop.address,
+                loop.node.id, swarm: swarm.key, bound: loop.address,
                 doorbell: loop.doorbell)
         } catch {
             log.write("local", "network discovery is unavailable: \(error)")
@@ -240,7 +260,7 @@ enum NodeCommand: Command {
     private static func serve(
         _ contacts: inout ContactSearch, _ mainline: inout MainlineAccess, _ local: LocalNetwork?,
         log: NodeLog, metrics: MetricsServer?, until swarmSwitch: SwarmSwitch, loop: inout NodeLoop,
-        afterTurn: ([NodeEvent], borrowing Node) -> Void
+        afterTurn: ([NodeEvent], inout NodeLoop) -> Void
     ) throws {
         var surroundings = NetworkChangeLog(loop.node)
         var membership = MembershipLog()
@@ -258,7 +278,7 @@ enum NodeCommand: Command {
                 membership.write(loop.node, to: log))
             let events = try loop.turn(until: nextLook)
             for case .note(let note) in events { log.write(note, names: loop.node.names) }
-            afterTurn(events, loop.node)
+            afterTurn(events, &loop)
         }
     }
 }

@@ -12,9 +12,9 @@ import Wire
 /// A node's log, written to standard error.
 struct NodeLog {
     let isJSON: Bool
-    let swarm: String
+    let swarm: Swarm
 
-    private var isCurated: Bool { CuratedSwarm(name: swarm) != nil }
+    private var isCurated: Bool { swarm.curated != nil }
 
     /// Writes a line to a node's log, as `12:34:56 event  text` or as one JSON object. The text
     /// form omits the time under journald.

@@ -1,4 +1,6 @@
 import Circle
+import Identity
+import Membership
 import MeshNode
 import Networking
 import Primitives
@@ -6,6 +8,8 @@ import Store
 
 /// Keeps `node.json` current, from which this computer's commands learn about the running node.
 struct NodeNotice {
+    static let cloneSubject = "cloned disk"
+
     private var running: RunningNode
     private var written: RunningNode?
     private var problem: LocalNetwork.Problem?
@@ -15,26 +19,42 @@ struct NodeNotice {
     /// hand, or with `--model`, keeps to its own.
     private let followsNewestModel: Bool
     private let isHome: Bool
+    private var isDelisted = false
 
     init(_ running: RunningNode, _ settings: Settings, in directory: DataDirectory) {
         (self.running, self.directory) = (running, directory)
         let isService = directory.path == Installation.path
         // The models that were added with `--service` are nobody's choice of a default.
         let added = isService ? ServedModels().digests.map(\.description) : []
-        followsNewestModel = (isService || settings.isHome) && settings.list("model") == added
-        isHome = settings.isHome
+        followsNewestModel = (isService || settings.mesh.isHome) && settings.list(.model) == added
+        isHome = settings.mesh.isHome
     }
 
     mutating func update(_ node: borrowing Node, holding lock: borrowing DataLock) {
         if followsNewestModel {
             // In other fleets, the members are not one household.
             let id = node.id
-            let copies = node.inventories.filter { isHome || $0.node == id }.flatMap(\.copies)
+            let copies = node.inventories.filter { isHome && !isDelisted || $0.node == id }.flatMap(
+                \.copies)
             running.defaultModel =
                 copies.filter { $0.kind == .chat && $0.isImported && !$0.isBuiltIn }
                 .max { $0.stamp < $1.stamp }?.name
         }
         write(holding: lock)
+    }
+
+    /// Records what has changed in one turn of the node's loop.
+    mutating func follow(
+        _ node: borrowing Node, after events: [NodeEvent], in log: NodeLog,
+        holding lock: borrowing DataLock
+    ) {
+        noteClones(of: node, holding: lock)
+        note(isMainlineReachable: node.isMainlineReachable, in: log, holding: lock)
+        if isHome, isDelisted == node.admission?.isMember(node.id) {
+            isDelisted.toggle()
+            update(node, holding: lock)
+        }
+        for case .inventoriesChanged in events { update(node, holding: lock) }
     }
 
     /// Records and logs a change in what hinders discovery on the local network.
@@ -53,7 +73,7 @@ struct NodeNotice {
     }
 
     /// Records and logs a change in whether rendezvous works.
-    mutating func note(
+    private mutating func note(
         isMainlineReachable latest: Bool?, in log: NodeLog, holding lock: borrowing DataLock
     ) {
         guard exchange(&isMainlineReachable, with: latest) != latest else { return }
@@ -79,10 +99,27 @@ struct NodeNotice {
     }
 
     mutating func note(curated latest: RunningNode.Warning?, holding lock: borrowing DataLock) {
-        guard running.warnings.first(where: { $0.subject == CuratedNode.subject }) != latest else {
-            return
+        replace(CuratedNode.subject, with: latest, holding: lock)
+    }
+
+    /// Records that two of a household's computers have the same key, until that is revoked.
+    private mutating func noteClones(of node: borrowing Node, holding lock: borrowing DataLock) {
+        guard isHome else { return }
+        let ids = node.findings.clonedPeers + (node.findings.isKeyUsedElsewhere ? [node.id] : [])
+        let warning = ids.first { node.memberList?.hasDeparted($0) == false }.map {
+            RunningNode.Warning(
+                Self.cloneSubject,
+                "Two computers have had the ID \($0.short), and only one can work.",
+                "Run bored invite --replace \($0.short) on a third, and bored join on both.")
         }
-        running.warnings.removeAll { $0.subject == CuratedNode.subject }
+        replace(Self.cloneSubject, with: warning, holding: lock)
+    }
+
+    private mutating func replace(
+        _ subject: String, with latest: RunningNode.Warning?, holding lock: borrowing DataLock
+    ) {
+        guard running.warnings.first(where: { $0.subject == subject }) != latest else { return }
+        running.warnings.removeAll { $0.subject == subject }
         if let latest { running.warnings.append(latest) }
         write(holding: lock)
     }

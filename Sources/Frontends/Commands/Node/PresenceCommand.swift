@@ -1,5 +1,6 @@
 import Glibc
 import JSON
+import Membership
 import Platform
 import Presence
 import Primitives
@@ -13,7 +14,7 @@ enum PresenceCommand: Command {
     static let specification = CommandSpecification(
         "presence", "show whether this computer is idle, and why",
         options: [
-            .init("explain", .flag, "show every condition and what would have to change"), .data,
+            .init(.explain, .flag, "show every condition and what would have to change"), .data,
         ] + OptionSpecification.policy + [.config, .json],
         notes: [
             "Queries the data directory's node, or reads the sensors directly if none is running.",
@@ -29,7 +30,7 @@ enum PresenceCommand: Command {
             Console.line(report.json)
         } else {
             Console.out(
-                text(report, isRunning: running != nil, explains: settings.flag("explain")))
+                text(report, isRunning: running != nil, explains: settings.flag(.explain)))
         }
         return report.presence == Presence.idle.word ? 0 : 1
     }
@@ -89,14 +90,14 @@ enum PauseCommand: Command {
         "pause", "stop this computer from serving others",
         options: [
             .init(
-                "for", .value("TIME"),
+                .for, .value("TIME"),
                 "duration, such as 90s, 30m, 8h or 2d (default: until bored resume)"),
             .data, .config, .json,
         ],
         notes: ["The pause survives restarts and also applies to a node started later."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let time = try settings.time("for")
+        let time = try settings.time(.for)
         let end = time.map { SystemClock.wallSeconds() + $0.milliseconds / 1_000 }
         let isTold: Bool
         switch try settings.meantNode(toChange: true) {
@@ -166,7 +167,7 @@ extension Settings {
     /// - Parameter toChange: Whether to throw if the service denies this user access, rather than
     ///   change the wrong node.
     func meantNode(toChange: Bool = false) throws -> TargetNode {
-        if let path = string("data") {
+        if let path = mesh.data {
             // The C string outlives the call.
             let isForeign = unsafe access(path, W_OK) != 0 && errno == EACCES
             let node = ControlClient(path: path)
@@ -199,37 +200,37 @@ extension OptionSpecification {
     /// Options that control when a node serves others.
     static let policy: [OptionSpecification] = [
         .init(
-            "run", .value("MODE"),
+            .run, .value("MODE"),
             "when to serve others: auto (while idle), always, never, or fleet (always for your own "
                 + "computers) (default: fleet after bored invite or bored join, otherwise auto)"),
         .init(
-            "foreign-load", .value("PERCENT"),
+            .foreignLoad, .value("PERCENT"),
             "maximum CPU load from other programs, across all cores; off for no limit",
             standard: "25"),
         .init(
-            "user-idle", .value("MINUTES"),
+            .userIdle, .value("MINUTES"),
             "time without terminal input before serving; off to ignore input", standard: "off"
         ),
-        .init("battery", .value("PERCENT"), "minimum battery charge", standard: "90"),
-        .init("on-battery", .flag, "also serve on battery power"),
+        .init(.battery, .value("PERCENT"), "minimum battery charge", standard: "90"),
+        .init(.onBattery, .flag, "also serve on battery power"),
         .init(
-            "battery-celsius", .value("C"), "maximum battery temperature",
+            .batteryCelsius, .value("C"), "maximum battery temperature",
             standard: "40"),
         .init(
-            "zone-celsius", .value("C"), "maximum temperature of any thermal zone",
+            .zoneCelsius, .value("C"), "maximum temperature of any thermal zone",
             standard: "85"),
         .init(
-            "metered", .list("INTERFACE"),
+            .metered, .list("INTERFACE"),
             "treat this interface as metered, in addition to cellular modems",
             variable: "metered"),
-        .init("on-metered", .flag, "also serve over a metered connection"),
-        .init("daily-data", .value("SIZE"), "maximum traffic per day (default: unlimited)"),
+        .init(.onMetered, .flag, "also serve over a metered connection"),
+        .init(.dailyData, .value("SIZE"), "maximum traffic per day (default: unlimited)"),
         .init(
-            "hours", .list("FROM-TO"), "serve only during these hours, such as 22:00-07:00",
+            .hours, .list("FROM-TO"), "serve only during these hours, such as 22:00-07:00",
             variable: "hours"),
-        .init("while-moving", .flag, "also serve while the vehicle is moving"),
+        .init(.whileMoving, .flag, "also serve while the vehicle is moving"),
         .init(
-            "signals", .value("FILE"), "file of vehicle signals, reloaded when it changes"
+            .signals, .value("FILE"), "file of vehicle signals, reloaded when it changes"
         ),
     ]
 }
@@ -238,33 +239,33 @@ extension OptionSpecification {
 extension Settings {
     /// The options that limit when a node serves others, each with the reason to suspend work that
     /// it controls.
-    private static let limitOptions: [String: Presence] = [
-        "foreign-load": .foreignLoad, "user-idle": .userActive, "battery": .batteryLow,
-        "battery-celsius": .tooWarm, "zone-celsius": .tooWarm, "metered": .meteredLine,
-        "daily-data": .dataBudgetSpent, "hours": .outsideHours,
+    private static let limitOptions: [OptionName: Presence] = [
+        .foreignLoad: .foreignLoad, .userIdle: .userActive, .battery: .batteryLow,
+        .batteryCelsius: .tooWarm, .zoneCelsius: .tooWarm, .metered: .meteredLine,
+        .dailyData: .dataBudgetSpent, .hours: .outsideHours,
     ]
 
     func presence() throws -> PresenceSettings {
         var policy = PresencePolicy()
-        let mode = string("run") ?? (isHome ? "fleet" : "auto")
+        let mode = string(.run) ?? (mesh.isHome ? "fleet" : "auto")
         guard let known = PresencePolicy.Mode(rawValue: mode == "fleet" ? "circle" : mode) else {
             throw UsageError("--run takes auto, always, fleet or never, not '\(mode)'.")
         }
         policy.mode = known
-        policy.foreignLoadPercentMaximum = try orOff("foreign-load") {
-            try integer("foreign-load", in: 0...100)
+        policy.foreignLoadPercentMaximum = try orOff(.foreignLoad) {
+            try integer(.foreignLoad, in: 0...100)
         }
-        policy.userIdleMinimum = try orOff("user-idle") {
-            try number("user-idle", in: 0...10_000).map { .milliseconds(Int($0 * 60_000)) }
+        policy.userIdleMinimum = try orOff(.userIdle) {
+            try number(.userIdle, in: 0...10_000).map { .milliseconds(Int($0 * 60_000)) }
         }
-        policy.batteryPercentMinimum = try integer("battery", in: 0...100) ?? 90
-        policy.batteryCelsiusMaximum = try integer("battery-celsius", in: 0...100) ?? 40
-        policy.zoneCelsiusMaximum = try integer("zone-celsius", in: 0...150) ?? 85
-        policy.runsOnBattery = flag("on-battery")
-        policy.runsOnMeteredLine = flag("on-metered")
-        policy.runsWhileMoving = flag("while-moving")
-        policy.dailyByteLimit = try byteCount("daily-data").map { UInt64($0) }
-        policy.hours = try list("hours").map { text in
+        policy.batteryPercentMinimum = try integer(.battery, in: 0...100) ?? 90
+        policy.batteryCelsiusMaximum = try integer(.batteryCelsius, in: 0...100) ?? 40
+        policy.zoneCelsiusMaximum = try integer(.zoneCelsius, in: 0...150) ?? 85
+        policy.runsOnBattery = flag(.onBattery)
+        policy.runsOnMeteredLine = flag(.onMetered)
+        policy.runsWhileMoving = flag(.whileMoving)
+        policy.dailyByteLimit = try byteCount(.dailyData).map { UInt64($0) }
+        policy.hours = try list(.hours).map { text in
             guard let hours = Hours(text) else {
                 throw UsageError(
                     "--hours takes a time range such as 22:00-07:00, not '\(text)'.")
@@ -273,17 +274,17 @@ extension Settings {
         }
         policy.explicitLimits = Set(Self.limitOptions.filter { isSet($0.key) }.values)
         // Joining a fleet is no consent to spend a data allowance.
-        if isHome, !isSet("run") { policy.explicitLimits.insert(.meteredLine) }
+        if mesh.isHome, !isSet(.run) { policy.explicitLimits.insert(.meteredLine) }
         return PresenceSettings(
-            policy: policy, meteredInterfaces: list("metered"), signalFile: string("signals"))
+            policy: policy, meteredInterfaces: list(.metered), signalFile: string(.signals))
     }
 
-    private func orOff<Value>(_ name: String, _ read: () throws -> Value?) throws -> Value? {
+    private func orOff<Value>(_ name: OptionName, _ read: () throws -> Value?) throws -> Value? {
         string(name) == "off" ? nil : try read()
     }
 
     /// Parses a duration such as `90s`, `30m`, `8h` or `2d`. A bare number means minutes.
-    func time(_ name: String) throws -> Interval? {
+    func time(_ name: OptionName) throws -> Interval? {
         guard let text = string(name) else { return nil }
         let seconds = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
         let unit = text.last.flatMap { seconds[String($0)] }

@@ -6,10 +6,10 @@ extension Settings {
     /// The options of `bored node` that offer more than this computer has.
     func unmetLimits(store: ModelStore) throws -> [RunningNode.Warning] {
         let resources = [
-            ("memory", "memory", MachineMemory.byteCount),
-            ("cache", "memory", MachineMemory.byteCount),
-            ("curated-memory", "memory", MachineMemory.byteCount),
-            ("disk", "disk space", store.diskRoom?.whole ?? .max),
+            (OptionName.memory, "memory", MachineMemory.byteCount),
+            (.cache, "memory", MachineMemory.byteCount),
+            (.curatedMemory, "memory", MachineMemory.byteCount),
+            (.disk, "disk space", store.diskRoom?.whole ?? .max),
         ]
         var excesses = try resources.compactMap {
             option, resource, available -> (String, String, String)? in

@@ -25,8 +25,8 @@ final class AnswerPrinter {
     init(_ settings: Settings, own: NodeID? = nil) {
         self.own = own
         isJSON = settings.wantsJSON
-        wantsStats = settings.flag("stats")
-        isRaw = settings.flag("raw")
+        wantsStats = settings.flag(.stats)
+        isRaw = settings.flag(.raw)
     }
 
     /// Prepares to show a model's reasoning apart from its response, on a terminal only. Piped

@@ -5,7 +5,7 @@ import Primitives
 
 extension OptionSpecification {
     static let imageTokens = OptionSpecification(
-        "image-tokens", .value("N"),
+        .imageTokens, .value("N"),
         "scale each image down to at most N tokens, which is faster but shows less detail")
 }
 

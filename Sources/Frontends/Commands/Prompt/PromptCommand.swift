@@ -14,23 +14,23 @@ enum PromptCommand: Command {
         "prompt", "run a prompt on the mesh", operands: "[TEXT]", operandCount: 0...1,
         options: OptionSpecification.joined(
             // A single prompt needs no limit on its KV caches.
-            ServiceOptions.all.filter { $0.name != "cache" },
-            [.init("max-tokens", .value("N"), "maximum tokens to generate", standard: "256")],
+            ServiceOptions.all.filter { $0.name != .cache },
+            [.init(.maxTokens, .value("N"), "maximum tokens to generate", standard: "256")],
             SamplingOptions.standard,
             [
                 .init(
-                    "seed", .value("S"),
+                    .seed, .value("S"),
                     "seed for reproducible output (default: random)"),
-                .init("stop", .list("TEXT"), "stop generating before this text"),
-                .init("system", .value("TEXT"), "system message"),
+                .init(.stop, .list("TEXT"), "stop generating before this text"),
+                .init(.system, .value("TEXT"), "system message"),
                 .init(
-                    "messages", .value("FILE"),
+                    .messages, .value("FILE"),
                     "continue the chat in this JSON file; TEXT, if given, is the next message"),
-                .init("image", .list("FILE"), "ask about this image; - is standard input"),
+                .init(.image, .list("FILE"), "ask about this image; - is standard input"),
                 .imageTokens,
-                .init("raw", .flag, "continue TEXT verbatim, without the chat template"),
+                .init(.raw, .flag, "continue TEXT verbatim, without the chat template"),
                 .likelihood,
-                .init("stats", .flag, "show the chain and the speed"),
+                .init(.stats, .flag, "show the chain and the speed"),
                 .json,
             ]),
         notes: [
@@ -78,11 +78,11 @@ enum PromptCommand: Command {
         _ settings: Settings, needsVision: Bool
     ) throws -> (peers: BootstrapPeers?, model: String?) {
         let (directory, store) = (try settings.dataDirectory(), try settings.askedStore())
-        let name = try settings.string("model").map {
+        let name = try settings.string(.model).map {
             try settings.nameOfModel(pulledElsewhere: $0)
                 ?? store.nameOfModel($0, keys: try directory.keys(), needsVision: needsVision)
         }
-        if settings.flag("alone") { return (nil, name) }
+        if settings.flag(.alone) { return (nil, name) }
         if let peers = try settings.bootstrapPeersIfAny(directory) { return (peers, name) }
         guard let name else { return (nil, DefaultModel(here: store, node: nil).name) }
         return (try settings.bootstrapPeers(directory, for: name), name)
@@ -90,17 +90,17 @@ enum PromptCommand: Command {
 
     private static func samplingSettings(_ settings: Settings) throws -> SamplingSettings {
         let drawn = SystemEntropy.bytes(6).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        return try settings.sampling(seed: try settings.seed("seed") ?? drawn)
+        return try settings.sampling(seed: try settings.seed(.seed) ?? drawn)
     }
 
     private static func generationSettings(
         _ settings: Settings, _ model: TextModel, _ sampling: SamplingSettings
     ) throws -> GenerationSettings {
-        let maximum = try settings.integer("max-tokens", in: 1...Limits.positionCount) ?? 256
+        let maximum = try settings.integer(.maxTokens, in: 1...Limits.positionCount) ?? 256
         var generation = GenerationSettings(
             sampling: try settings.sampling(seed: sampling.seed, advised: model.advisedSampling),
             maximumTokenCount: maximum, stopIDs: model.stopIDs,
-            stopStrings: settings.list("stop"),
+            stopStrings: settings.list(.stop),
             likelihoodCount: try settings.likelihoodCount())
         generation.precision = try settings.precision()
         return generation
@@ -114,7 +114,7 @@ enum PromptCommand: Command {
                 "(\(EmbeddedModel.name) is a tiny demo model: expect simple language and wrong "
                     + "facts)")
         }
-        if model.template == nil, !settings.flag("raw") {
+        if model.template == nil, !settings.flag(.raw) {
             Console.note(
                 "(\(model.manifest.name) has no known chat template, so the text is continued "
                     + "verbatim)")

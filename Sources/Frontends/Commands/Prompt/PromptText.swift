@@ -17,12 +17,12 @@ enum PromptText {
     init(_ settings: Settings) throws {
         try Self.checkImageOptions(settings)
         let text = try settings.operands.first.map(Self.read)
-        let (path, system) = (settings.string("messages"), settings.string("system"))
-        if settings.flag("raw") {
+        let (path, system) = (settings.string(.messages), settings.string(.system))
+        if settings.flag(.raw) {
             guard path == nil, system == nil else {
                 throw UsageError("--raw cannot be combined with --messages or --system.")
             }
-            guard settings.list("image").isEmpty else {
+            guard settings.list(.image).isEmpty else {
                 throw UsageError("--raw cannot be combined with --image, which needs the template.")
             }
             guard let text else { throw UsageError("bored prompt needs TEXT.") }
@@ -37,7 +37,7 @@ enum PromptText {
         if let system {
             chat.messages.insert(ChatMessage(role: "system", content: system).json, at: 0)
         }
-        let images = try settings.list("image").map(ChatImage.init(option:))
+        let images = try settings.list(.image).map(ChatImage.init(option:))
         if text != nil || !images.isEmpty { chat.ask(text ?? "", about: images) }
         guard !chat.messages.isEmpty else {
             throw CommandError("There are no messages in \(path ?? "the chat").")
@@ -47,9 +47,9 @@ enum PromptText {
 
     /// Rejects uses of `--image` that would ask something else than the user meant.
     private static func checkImageOptions(_ settings: Settings) throws(UsageError) {
-        let (images, operand) = (settings.list("image"), settings.operands.first)
+        let (images, operand) = (settings.list(.image), settings.operands.first)
         guard !images.isEmpty else { return }
-        guard (images + [operand, settings.string("messages")]).count(where: { $0 == "-" }) < 2
+        guard (images + [operand, settings.string(.messages)]).count(where: { $0 == "-" }) < 2
         else { throw UsageError("Only one input can come from standard input.") }
         // The shell expands `--image *.png` to one option and an operand.
         if let operand, (try? ChatImage(path: operand)) != nil {

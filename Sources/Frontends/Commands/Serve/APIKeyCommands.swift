@@ -87,7 +87,7 @@ enum APIKeyRotateCommand: Command {
         operandCount: 1...1,
         options: [
             .init(
-                "until", .value("DAY"), "last day on which the old key works (default: in a week)",
+                .until, .value("DAY"), "last day on which the old key works (default: in a week)",
                 variable: "old-key-until")
         ] + KeyDatabase.options,
         notes: [
@@ -119,7 +119,7 @@ enum APIKeyRotateCommand: Command {
 enum APIKeyListCommand: Command {
     static let specification = CommandSpecification(
         "api-key list", "show the customers of bored serve, their limits and their usage",
-        options: [.init("month", .value("MONTH"), "show the usage of this month, such as 2027-01")]
+        options: [.init(.month, .value("MONTH"), "show the usage of this month, such as 2027-01")]
             + KeyDatabase.options)
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -185,7 +185,7 @@ enum APIKeyRevokeCommand: Command {
 /// service's with `--service` or `sudo`.
 private struct KeyDatabase {
     static let options: [OptionSpecification] = [
-        .init("service", .flag, "use the installed API server's keys (the default with sudo)"),
+        .init(.service, .flag, "use the installed API server's keys (the default with sudo)"),
         .data, .config, .json,
     ]
 
@@ -194,7 +194,7 @@ private struct KeyDatabase {
     let target: TargetDirectory
 
     init(_ settings: Settings) throws {
-        let isLeftOut = ServiceMembership.isLeftOut(by: settings)
+        let isLeftOut = settings.isBesideService
         target = try TargetDirectory(
             settings, isForChanges: true, isOfService: isLeftOut && UserAccount.current.id == 0)
         guard isLeftOut, !target.isOfService else { return }

@@ -4,14 +4,14 @@ import Templates
 
 extension OptionSpecification {
     static let chatTemplate = OptionSpecification(
-        "chat-template", .list("MODEL=FILE"), "replace a model's chat template with a Jinja file")
+        .chatTemplate, .list("MODEL=FILE"), "replace a model's chat template with a Jinja file")
 }
 
 extension Settings {
     /// Reads the files of `--chat-template`. One without a model is for that of `--model`.
     func chatTemplates(for model: String?, in store: ModelStore) throws -> ChatTemplates {
         var templates = ChatTemplates()
-        for value in list("chat-template") {
+        for value in list(.chatTemplate) {
             let parts = value.split(separator: "=", maxSplits: 1).map(String.init)
             guard let name = parts.count == 2 ? parts[0] : model, let path = parts.last else {
                 throw UsageError("--chat-template takes MODEL=FILE, or FILE along with --model.")

@@ -2,6 +2,7 @@ import APIServer
 import Glibc
 import HTTP
 import JSON
+import Membership
 import Platform
 import Primitives
 import Runtime
@@ -14,9 +15,9 @@ enum PageCommand: Command {
         options: [
             .serverAddress,
             .init(
-                "share", .flag, "let devices on your network in with a key, and print its QR code"),
-            .init("unshare", .flag, "withdraw that key, and close the web UI to the network"),
-            .init("no-browser", .flag, "only print the URL"), .data, .config,
+                .share, .flag, "let devices on your network in with a key, and print its QR code"),
+            .init(.unshare, .flag, "withdraw that key, and close the web UI to the network"),
+            .init(.noBrowser, .flag, "only print the URL"), .data, .config,
         ],
         notes: [
             "Set BROWSER to override the default browser. Without a display, the URL is printed.",
@@ -43,7 +44,7 @@ enum PageCommand: Command {
         let token = token(for: address, settings)
         let owners =
             Installation.isPresent ? "members of the group bored" : "the user who runs the server"
-        if settings.flag("share") || settings.flag("unshare") {
+        if settings.flag(.share) || settings.flag(.unshare) {
             guard let token else { throw CommandError("Only \(owners) can share the web UI.") }
             server.ownerToken = token
             return try share(server, settings)
@@ -54,7 +55,7 @@ enum PageCommand: Command {
         let page = "http://\(address)/" + (token.map { "#owner=" + $0 } ?? "")
         // A browser must not run as root for a user who only needs sudo to read the token.
         let isSudo = UserAccount.caller(environment: environmentValue) != .current
-        if !settings.flag("no-browser"), !isSudo, let browser, open(page, with: browser) {
+        if !settings.flag(.noBrowser), !isSudo, let browser, open(page, with: browser) {
             Console.line("Opened in your browser: \(page)")
         } else {
             Console.line("Open this address in a browser: \(page)")
@@ -63,8 +64,8 @@ enum PageCommand: Command {
     }
 
     private static func share(_ server: LocalServer, _ settings: Settings) throws -> Int32 {
-        guard !settings.flag("unshare") else {
-            guard !settings.flag("share") else {
+        guard !settings.flag(.unshare) else {
+            guard !settings.flag(.share) else {
                 throw UsageError("--share and --unshare cannot be combined.")
             }
             _ = try server.call("/mesh/unshare", body: "{}")
@@ -92,7 +93,7 @@ enum PageCommand: Command {
         let usual = [
             DataDirectory.defaultPath(environment: environmentValue), Installation.path,
         ]
-        return OwnerToken.find(for: address, in: settings.string("data").map { [$0] } ?? usual)
+        return OwnerToken.find(for: address, in: settings.mesh.data.map { [$0] } ?? usual)
     }
 
     /// The command that opens a URL, or nil if there is no display.

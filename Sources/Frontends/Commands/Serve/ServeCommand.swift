@@ -5,6 +5,7 @@ import Gateway
 import Glibc
 import HTTP
 import JSON
+import Membership
 import MeshSession
 import Platform
 import Primitives
@@ -18,21 +19,21 @@ enum ServeCommand: Command {
         options: OptionSpecification.joined(
             [
                 .init(
-                    "listen", .list("ADDR:PORT"),
+                    .listen, .list("ADDR:PORT"),
                     "address to listen on (default: 127.0.0.1:7777 and [::1]:7777)",
                     variable: "listen"),
                 .init(
-                    "key", .value("TEXT"), "require an API key, and give this one full access"),
+                    .key, .value("TEXT"), "require an API key, and give this one full access"),
                 .init(
-                    "key-file", .value("FILE"),
+                    .keyFile, .value("FILE"),
                     "read the API key from FILE, keeping it out of process lists"),
                 .init(
-                    "no-key", .flag,
+                    .noKey, .flag,
                     "allow other machines without a key: anyone who can reach the port"),
                 .init(
-                    "host", .list("NAME"), "host name to accept, such as that of a reverse proxy"),
+                    .host, .list("NAME"), "host name to accept, such as that of a reverse proxy"),
                 .init(
-                    "origin", .list("URL"),
+                    .origin, .list("URL"),
                     "allow browser requests from this origin, such as https://chat.example"),
             ], ServiceOptions.all, [.chatTemplate, .imageTokens, .watts, .price, .json]),
         notes: [
@@ -48,13 +49,14 @@ enum ServeCommand: Command {
         let customers = try CustomerAccounts(directory: data.path) { Console.note("(\($0))") }
         defer { customers.finish() }
         let listen = try addresses(settings, hasKey: key != nil || customers.requiresKey)
+        try settings.mesh.enlist(data)
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
         var gateway = GatewaySettings(
             listen: listen, service: try ServiceOptions.answering(settings, as: identity),
             customers: customers, data: data)
         gateway.access = AccessRules(
-            hosts: settings.list("host"), origins: settings.list("origin"), key: key)
+            hosts: settings.list(.host), origins: settings.list(.origin), key: key)
         gateway.isInstalled = data.path == Installation.path
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
@@ -64,7 +66,7 @@ enum ServeCommand: Command {
         gateway.copyModel = { try settings.copyFromFleet($0) { $0.kind != .chat } }
         let token = OwnerToken(continuing: environmentValue(tokenVariable))
         gateway.access.ownerToken = token.text
-        let server = try open(gateway, isChosen: !settings.list("listen").isEmpty)
+        let server = try open(gateway, isChosen: !settings.list(.listen).isEmpty)
         let bound = server.addresses
         do {
             try token.publish(in: data.path, for: bound, isForGroup: gateway.isInstalled)
@@ -95,25 +97,27 @@ enum ServeCommand: Command {
         let node =
             data.runningNode()
             ?? (data.isDefault ? RunningNode.ofInstalledService() : nil)
-        guard let node, !settings.flag("alone"), node.swarm != settings.string("swarm") else {
+        // A computer that comes back to its household may have a new key.
+        guard let node, !settings.flag(.alone),
+            node.swarm != settings.swarm || settings.mesh.isHome
+        else {
             return false
         }
         let fresh = try? Settings(
             specification, arguments: Array(CommandLine.arguments.dropFirst(2)),
             environment: environmentValue,
-            readFile: ServiceFollowing.localFile)
-        return fresh?.string("swarm") == node.swarm
+            readFile: SwarmChoice.localFile)
+        return fresh?.swarm == node.swarm
+            && (node.swarm != settings.swarm || fresh?.mesh.code != settings.mesh.code)
     }
 
     /// The server's data directory and swarm options, as environment variables for the `bored
     /// model` commands that it runs. Unlike arguments, these keep an invite code out of process
     /// lists, and a command ignores those that it has no use for.
     private static func commandOptions(_ settings: Settings, data: String) -> [String] {
-        // A command finds the invite code's peers in the code itself.
-        let invited = settings.invitation()?.addresses.map(\.description) ?? []
         let options = OptionSpecification.ways + [.swarm, .data]
         return options.filter { settings.isSet($0.name) }.map { option in
-            let values = settings.list(option.name).filter { !invited.contains($0) }
+            let values = settings.list(option.name)
             return option.environmentName + "="
                 + (option == .data ? data : values.joined(separator: ","))
         }
@@ -137,9 +141,9 @@ enum ServeCommand: Command {
     }
 
     private static func key(_ settings: Settings) throws -> String? {
-        var key = settings.string("key")
+        var key = settings.string(.key)
         var name = "--key"
-        if let path = settings.string("key-file") {
+        if let path = settings.string(.keyFile) {
             guard key == nil else {
                 throw UsageError("--key and --key-file cannot be combined.")
             }
@@ -161,14 +165,14 @@ enum ServeCommand: Command {
     }
 
     private static func addresses(_ settings: Settings, hasKey: Bool) throws -> [PeerAddress] {
-        let named = try settings.list("listen").map { text in
+        let named = try settings.list(.listen).map { text in
             guard let address = PeerAddress(text) else {
                 throw UsageError(
                     "--listen takes an address and a port, such as 127.0.0.1:7777, not '\(text)'.")
             }
             return address
         }
-        if let open = named.first(where: { !$0.isLoopback }), !hasKey, !settings.flag("no-key") {
+        if let open = named.first(where: { !$0.isLoopback }), !hasKey, !settings.flag(.noKey) {
             throw UsageError(
                 "Other machines could reach \(open). Require a key with --key-file FILE, or allow "
                     + "everyone with --no-key.")

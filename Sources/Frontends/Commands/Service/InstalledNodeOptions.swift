@@ -23,15 +23,17 @@ enum InstalledNodeOptions {
 
     /// Finds an option that can be saved for the installed node by its name, without dashes.
     static func option(named name: String) throws -> OptionSpecification {
-        if let option = settable.first(where: { $0.name == name }) { return option }
-        guard !reserved.contains(where: { $0.name == name }) else {
+        if let option = settable.first(where: { $0.name.rawValue == name }) { return option }
+        guard !reserved.contains(where: { $0.name.rawValue == name }) else {
             throw UsageError(
                 "--\(name) cannot be changed for the node alone. "
                     + (name == "data"
                         ? "To move the models to another disk, run: sudo bored model move DIR"
                         : "To move this computer to another fleet, run: bored join CODE"))
         }
-        let hint = nearest(to: name, among: settable.map(\.name)).map { "Did you mean \($0)?" }
+        let hint = nearest(to: name, among: settable.map(\.name.rawValue)).map {
+            "Did you mean \($0)?"
+        }
         throw UsageError(
             "The installed node has no setting '\(name)'. "
                 + (hint ?? "See bored service set --help."))
@@ -65,10 +67,10 @@ enum InstalledNodeOptions {
         for option in settable where option.form == "SIZE" {
             _ = try settings.byteCount(option.name)
         }
-        _ = try settings.address("listen")
+        _ = try settings.address(.listen)
         _ = try settings.contactNames(of: MainlineAccess.option.name)
-        _ = try settings.integer("layers", in: 0...Limits.layerCount)
-        _ = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum)
+        _ = try settings.integer(.layers, in: 0...Limits.layerCount)
+        _ = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum)
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())
         _ = try (settings.threadCount(), settings.kernelLevel(), settings.presence())
         _ = try (settings.group(), settings.watts(), settings.price(), settings.nodeName())

@@ -26,10 +26,10 @@ enum ServiceSetCommand: Command {
                     + "--help.")
         }
         let changes = try settings.typedNames.sorted().map { name in
-            let option = try InstalledNodeOptions.option(named: name)
+            let option = try InstalledNodeOptions.option(named: name.rawValue)
             return (option, try InstalledNodeOptions.text(of: option, in: settings))
         }
-        if settings.typedNames.contains("listen") {
+        if settings.typedNames.contains(.listen) {
             Console.note(
                 "(--listen is the node's UDP port. For the web UI, see bored page --share.)")
         }
@@ -77,7 +77,7 @@ enum ServiceShowCommand: Command {
         } else if values.isEmpty {
             Console.line("Every option has its default. To change one, run: sudo bored service set")
         } else {
-            let rows = values.map { [$0.name, TerminalText.shown($1)] }
+            let rows = values.map { [$0.name.rawValue, TerminalText.shown($1)] }
             Console.line(columns([["option", "value"]] + rows).joined(separator: "\n"))
         }
         return 0
@@ -88,10 +88,12 @@ enum ServiceShowCommand: Command {
         var line = JSONLine()
         for (option, text) in values {
             switch option.kind {
-            case .flag: line.add(option.name, ["1", "true"].contains(text))
-            case .value: line.add(option.name, text)
+            case .flag: line.add(option.name.rawValue, ["1", "true"].contains(text))
+            case .value: line.add(option.name.rawValue, text)
             case .list:
-                line.add(option.name, text.split(separator: ",").map { String($0.trimmingSpaces) })
+                line.add(
+                    option.name.rawValue,
+                    text.split(separator: ",").map { String($0.trimmingSpaces) })
             }
         }
         return line

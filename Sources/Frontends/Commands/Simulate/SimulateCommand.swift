@@ -8,27 +8,27 @@ enum SimulateCommand: Command {
     static let specification = CommandSpecification(
         "simulate", "simulate a mesh in virtual time, with fault injection",
         options: [
-            .init("nodes", .value("N"), "number of nodes (default: 100, or 4 with --like)"),
-            .init("seed", .value("S"), "seed for a reproducible run", standard: "1"),
-            .init("seeds", .value("N"), "number of runs, starting at --seed", standard: "1"),
-            .init("minutes", .value("M"), "virtual minutes of fault injection", standard: "1"),
-            .init("loss", .value("PERCENT"), "maximum packet loss", standard: "5"),
-            .init("layers", .value("N"), "layers in the simulated model", standard: "8"),
-            .init("view", .value("N"), "neighbors in a node's active view"),
-            .init("calm", .flag, "inject no faults"),
+            .init(.nodes, .value("N"), "number of nodes (default: 100, or 4 with --like)"),
+            .init(.seed, .value("S"), "seed for a reproducible run", standard: "1"),
+            .init(.seeds, .value("N"), "number of runs, starting at --seed", standard: "1"),
+            .init(.minutes, .value("M"), "virtual minutes of fault injection", standard: "1"),
+            .init(.loss, .value("PERCENT"), "maximum packet loss", standard: "5"),
+            .init(.layers, .value("N"), "layers in the simulated model", standard: "8"),
+            .init(.view, .value("N"), "neighbors in a node's active view"),
+            .init(.calm, .flag, "inject no faults"),
             .init(
-                "lose", .value("SECONDS"), "interval at which a serving node is killed or paused"),
+                .lose, .value("SECONDS"), "interval at which a serving node is killed or paused"),
             .init(
-                "commute", .flag,
+                .commute, .flag,
                 "compress a day into --minutes; twice, half the nodes leave within an hour"),
             .init(
-                "rest", .flag,
+                .rest, .flag,
                 "measure node traffic during one hour without requests"),
             .init(
-                "metered", .value("PERCENT"), "with --rest, share of nodes on metered links",
+                .metered, .value("PERCENT"), "with --rest, share of nodes on metered links",
                 standard: "25"),
             SimulateRushCommand.option,
-            .init("curves", .flag, "use real signatures and key exchange instead of a keyed hash"),
+            .init(.curves, .flag, "use real signatures and key exchange instead of a keyed hash"),
         ] + SimulateInternetCommand.options + SimulateLiarsCommand.options
             + SimulateHomeCommand.options + [.config, .json],
         notes: [
@@ -36,20 +36,20 @@ enum SimulateCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        if settings.string("like") != nil { return try SimulateHomeCommand.run(settings) }
-        if let count = try settings.integer("rush", in: 2...100_000) {
+        if settings.string(.like) != nil { return try SimulateHomeCommand.run(settings) }
+        if let count = try settings.integer(.rush, in: 2...100_000) {
             return try SimulateRushCommand.run(settings, completeCount: count)
         }
-        if settings.flag("rest") { return try SimulateRestCommand.run(settings) }
-        if settings.flag("internet") || settings.flag("coarse") {
+        if settings.flag(.rest) { return try SimulateRestCommand.run(settings) }
+        if settings.flag(.internet) || settings.flag(.coarse) {
             return try SimulateInternetCommand.run(settings)
         }
-        if let percent = try settings.integer("liars", in: 0...100) {
+        if let percent = try settings.integer(.liars, in: 0...100) {
             return try SimulateLiarsCommand.run(settings, percent: percent)
         }
-        if settings.flag("commute") { return try SimulateCommuteCommand.run(settings) }
-        let first = try settings.seed("seed") ?? 1
-        let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
+        if settings.flag(.commute) { return try SimulateCommuteCommand.run(settings) }
+        let first = try settings.seed(.seed) ?? 1
+        let count = try settings.integer(.seeds, in: 1...1_000_000) ?? 1
         var exitCode: Int32 = 0
         for offset in 0..<count {
             let world = try worldSettings(settings, seed: first &+ UInt64(offset))
@@ -63,17 +63,17 @@ enum SimulateCommand: Command {
     }
 
     static func worldSettings(_ settings: Settings, seed: UInt64) throws -> WorldSettings {
-        let nodeCount = try settings.integer("nodes", in: 2...100_000) ?? 100
+        let nodeCount = try settings.integer(.nodes, in: 2...100_000) ?? 100
         var world = WorldSettings(nodeCount: nodeCount, seed: seed)
-        world.roughFor = .seconds(Int(60 * (try settings.number("minutes", in: 0...10_000) ?? 1)))
-        world.lossPerMillion = Int(10_000 * (try settings.number("loss", in: 0...50) ?? 5))
-        world.layerCount = try settings.integer("layers", in: 1...256) ?? 8
-        world.isCalm = settings.flag("calm")
-        world.usesRealCurves = settings.flag("curves")
-        if let seconds = try settings.number("lose", in: 0.01...10_000) {
+        world.roughFor = .seconds(Int(60 * (try settings.number(.minutes, in: 0...10_000) ?? 1)))
+        world.lossPerMillion = Int(10_000 * (try settings.number(.loss, in: 0...50) ?? 5))
+        world.layerCount = try settings.integer(.layers, in: 1...256) ?? 8
+        world.isCalm = settings.flag(.calm)
+        world.usesRealCurves = settings.flag(.curves)
+        if let seconds = try settings.number(.lose, in: 0.01...10_000) {
             world.stageLossInterval = .milliseconds(Int(1_000 * seconds))
         }
-        if let view = try settings.integer("view", in: 2...64) {
+        if let view = try settings.integer(.view, in: 2...64) {
             world.activeViewCount = view
             world.neighbourhoodCount = 4 * view
         }
@@ -84,11 +84,11 @@ enum SimulateCommand: Command {
     /// the relevant options.
     static func repeatCommand(_ settings: Settings, seed: UInt64) -> String {
         let home = SimulateHomeCommand.options.map(\.name)
-        let isHome = settings.string("like") != nil
+        let isHome = settings.string(.like) != nil
         var words = ["bored simulate"]
         for option in settings.command.options
-        where !["seed", "seeds", "json"].contains(option.name)
-            && (option.name == "nodes" || home.contains(option.name) == isHome)
+        where ![.seed, .seeds, .json].contains(option.name)
+            && (option.name == .nodes || home.contains(option.name) == isHome)
         {
             guard let value = settings.string(option.name) else { continue }
             words.append(option.kind == .flag ? "--\(option.name)" : "--\(option.name) \(value)")
@@ -139,8 +139,8 @@ enum SimulateCommand: Command {
 /// leave.
 enum SimulateCommuteCommand {
     static func run(_ settings: Settings) throws -> Int32 {
-        let first = try settings.seed("seed") ?? 1
-        let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
+        let first = try settings.seed(.seed) ?? 1
+        let count = try settings.integer(.seeds, in: 1...1_000_000) ?? 1
         var exitCode: Int32 = 0
         for offset in 0..<count {
             let commute = try commuteSettings(settings, seed: first &+ UInt64(offset))
@@ -166,8 +166,8 @@ enum SimulateCommuteCommand {
         commute.world.usesRealCurves = world.usesRealCurves
         commute.world.activeViewCount = world.activeViewCount
         commute.world.neighbourhoodCount = world.neighbourhoodCount
-        commute.lossPerMillion = settings.flag("calm") ? 0 : world.lossPerMillion
-        let minutes = try settings.number("minutes", in: 0.1...10_000) ?? 1
+        commute.lossPerMillion = settings.flag(.calm) ? 0 : world.lossPerMillion
+        let minutes = try settings.number(.minutes, in: 0.1...10_000) ?? 1
         commute.hour = .milliseconds(Int(minutes * 60_000 / 24))
         // Keep the load per node constant, whatever the number of nodes.
         commute.promptInterval = .milliseconds(max(1, 60_000 / world.nodeCount))

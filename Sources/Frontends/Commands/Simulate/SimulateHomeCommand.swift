@@ -10,15 +10,15 @@ import TextInput
 enum SimulateHomeCommand {
     static let options: [OptionSpecification] = [
         .init(
-            "like", .value("MODEL"),
+            .like, .value("MODEL"),
             "simulate home computers sharing a large model until the first response: "
                 + names),
         .init(
-            "memory", .value("GIB"),
+            .memory, .value("GIB"),
             "with --like, GiB per node; a list such as 8,14,22 is assigned in rotation",
             standard: "15"),
         .init(
-            "line", .value("MBIT"), "with --like, each node's link speed in Mbit/s",
+            .line, .value("MBIT"), "with --like, each node's link speed in Mbit/s",
             standard: "1000"),
     ]
 
@@ -27,8 +27,8 @@ enum SimulateHomeCommand {
     }
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let first = try settings.seed("seed") ?? 1
-        let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
+        let first = try settings.seed(.seed) ?? 1
+        let count = try settings.integer(.seeds, in: 1...1_000_000) ?? 1
         var exitCode: Int32 = 0
         for offset in 0..<count {
             let world = try worldSettings(settings, seed: first &+ UInt64(offset))
@@ -43,18 +43,18 @@ enum SimulateHomeCommand {
     }
 
     private static func worldSettings(_ settings: Settings, seed: UInt64) throws -> WorldSettings {
-        let name = (settings.string("like") ?? "").lowercased()
+        let name = (settings.string(.like) ?? "").lowercased()
         guard let size = ModelSize.known.first(where: { $0.name == name }) else {
             throw UsageError("--like takes one of \(names), not '\(name)'.")
         }
-        let nodeCount = try settings.integer("nodes", in: 2...1_000) ?? 4
+        let nodeCount = try settings.integer(.nodes, in: 2...1_000) ?? 4
         var world = WorldSettings(nodeCount: nodeCount, seed: seed)
         world.size = size
         world.isHousehold = nodeCount <= Limits.inventoryNodeCount
         world.promptInterval = .seconds(5)
-        world.memoryByteCounts = try (settings.string("memory") ?? "")
+        world.memoryByteCounts = try (settings.string(.memory) ?? "")
             .split(separator: ",", omittingEmptySubsequences: false).map(byteCount)
-        let line = try settings.number("line", in: 1...1_000_000) ?? 1_000
+        let line = try settings.number(.line, in: 1...1_000_000) ?? 1_000
         world.lineBytesPerSecond = Int(line * 125_000)
         return world
     }

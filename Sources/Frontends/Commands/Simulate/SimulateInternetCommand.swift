@@ -6,33 +6,33 @@ import Simulation
 enum SimulateInternetCommand {
     static let options: [OptionSpecification] = [
         .init(
-            "internet", .flag,
+            .internet, .flag,
             "simulate nodes in ten cities, with NAT and churn; also works with --rest"),
         .init(
-            "ideal-links", .flag,
+            .idealLinks, .flag,
             "with --internet: no rate limits, queues, packet loss or outages on access links"),
         .init(
-            "public", .value("PERCENT"),
+            .public, .value("PERCENT"),
             "with --internet: share of nodes that anyone can reach (default: 20)"),
-        .init("coarse", .flag, "simulate only lookups, with up to two million nodes"),
+        .init(.coarse, .flag, "simulate only lookups, with up to two million nodes"),
     ]
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let first = try settings.seed("seed") ?? 1
-        let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
+        let first = try settings.seed(.seed) ?? 1
+        let count = try settings.integer(.seeds, in: 1...1_000_000) ?? 1
         var exitCode: Int32 = 0
         for seed in (0..<count).lazy.map({ first &+ UInt64($0) }) {
             var line = JSONLine()
             line.add("seed", raw: String(seed))
             var sentences: [String]
-            if settings.flag("coarse") {
-                let nodeCount = try settings.integer("nodes", in: 2...2_000_000) ?? 100_000
+            if settings.flag(.coarse) {
+                let nodeCount = try settings.integer(.nodes, in: 2...2_000_000) ?? 100_000
                 let lookups = CoarseWorld(.init(nodeCount: nodeCount, seed: seed)).run()
                 sentences = [describe(lookups, in: &line)]
             } else {
                 var world = try SimulateCommand.worldSettings(settings, seed: seed)
-                world.hasAccessLinks = !settings.flag("ideal-links")
-                world.publicPerMillion = try settings.number("public", in: 0...100).map {
+                world.hasAccessLinks = !settings.flag(.idealLinks)
+                world.publicPerMillion = try settings.number(.public, in: 0...100).map {
                     Int($0 * 10_000)
                 }
                 let report = Internet(world).run()

@@ -7,9 +7,9 @@ import Trust
 /// dishonest nodes.
 enum SimulateLiarsCommand {
     static let options: [OptionSpecification] = [
-        .init("liars", .value("PERCENT"), "share of nodes that falsify 10% of their steps"),
+        .init(.liars, .value("PERCENT"), "share of nodes that falsify 10% of their steps"),
         .init(
-            "patient", .flag, "with --liars, these nodes are honest for the first half of the run"),
+            .patient, .flag, "with --liars, these nodes are honest for the first half of the run"),
     ]
 
     private static let ways: [(name: String, check: TrustSettings.Check, perMillion: Int)] = [
@@ -18,8 +18,8 @@ enum SimulateLiarsCommand {
     ]
 
     static func run(_ settings: Settings, percent: Int) throws -> Int32 {
-        let first = try settings.seed("seed") ?? 1
-        let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
+        let first = try settings.seed(.seed) ?? 1
+        let count = try settings.integer(.seeds, in: 1...1_000_000) ?? 1
         var exitCode: Int32 = 0
         for way in ways {
             let reports = try (0..<count).map { offset in
@@ -27,7 +27,7 @@ enum SimulateLiarsCommand {
                     settings, seed: first &+ UInt64(offset))
                 world.trust.check = way.check
                 world.trust.leastChecksPerMillion = way.perMillion
-                return World.liars(world, percent: percent, isPatient: settings.flag("patient"))
+                return World.liars(world, percent: percent, isPatient: settings.flag(.patient))
             }
             func sum(_ part: (LiarReport) -> Int) -> Int { reports.reduce(0) { $0 + part($1) } }
             let work = reports.reduce(0) { $0 + $1.workPerRow } / Double(count)

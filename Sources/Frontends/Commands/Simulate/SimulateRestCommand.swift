@@ -5,8 +5,8 @@ import Simulation
 /// `bored simulate --rest`: measures the background traffic of a swarm with no requests.
 enum SimulateRestCommand {
     static func run(_ settings: Settings) throws -> Int32 {
-        let first = try settings.seed("seed") ?? 1
-        let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
+        let first = try settings.seed(.seed) ?? 1
+        let count = try settings.integer(.seeds, in: 1...1_000_000) ?? 1
         for offset in 0..<count {
             let world = try SimulateCommand.worldSettings(settings, seed: first &+ UInt64(offset))
             var rest = IdleSettings(nodeCount: world.nodeCount, seed: world.seed)
@@ -14,9 +14,9 @@ enum SimulateRestCommand {
             rest.world.usesRealCurves = world.usesRealCurves
             rest.world.activeViewCount = world.activeViewCount
             rest.world.neighbourhoodCount = world.neighbourhoodCount
-            rest.world.isInternet = settings.flag("internet")
-            rest.world.hasAccessLinks = !settings.flag("ideal-links")
-            rest.meteredPercent = try settings.integer("metered", in: 0...100) ?? 25
+            rest.world.isInternet = settings.flag(.internet)
+            rest.world.hasAccessLinks = !settings.flag(.idealLinks)
+            rest.meteredPercent = try settings.integer(.metered, in: 0...100) ?? 25
             if !settings.wantsJSON {
                 Console.line(SimulateCommand.repeatCommand(settings, seed: world.seed))
             }

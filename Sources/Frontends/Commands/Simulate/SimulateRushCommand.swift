@@ -5,15 +5,15 @@ import Simulation
 /// `bored simulate --rush`: simulates a large swarm under load and commuter churn.
 enum SimulateRushCommand {
     static let option = OptionSpecification(
-        "rush", .value("N"),
+        .rush, .value("N"),
         "simulate a rush hour at half load; N of the nodes are complete, and the rest run only "
             + "the DHT"
     )
 
     static func run(_ settings: Settings, completeCount: Int) throws -> Int32 {
-        let first = try settings.seed("seed") ?? 1
+        let first = try settings.seed(.seed) ?? 1
         var exitCode: Int32 = 0
-        for offset in 0..<(try settings.integer("seeds", in: 1...1_000_000) ?? 1) {
+        for offset in 0..<(try settings.integer(.seeds, in: 1...1_000_000) ?? 1) {
             var world = try SimulateCommand.worldSettings(settings, seed: first &+ UInt64(offset))
             let lightCount = world.nodeCount - completeCount
             guard lightCount >= 0 else { throw UsageError("--rush can't be more than --nodes.") }

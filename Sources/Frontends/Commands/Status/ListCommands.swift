@@ -8,7 +8,7 @@ extension OptionSpecification {
     /// The options of a command that reports on the user's computers.
     static let reporting: [OptionSpecification] = [
         .peers, .swarm, .data,
-        .init("wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
+        .init(.wait, .value("SECONDS"), "how long to wait for a first response", standard: "5"),
         .config, .json,
     ]
 }

@@ -32,11 +32,14 @@ enum StatusCommand: Command {
             + (listing.computers.count > 1 ? ["other nodes"] : [])
         let warnings = [
             "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
-            CuratedNode.subject, PresenceReport.cacheSignal,
+            NodeNotice.cloneSubject, CuratedNode.subject, PresenceReport.cacheSignal,
         ]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)
             return (finding.outcome == .fault || isWarning) && !replaced.contains(finding.subject)
+        }
+        if !checkup.isDelisted, let access = Finding.access(settings, listing) {
+            findings.append(access)
         }
         findings += self.findings(
             in: listing, isExplained: findings.contains { $0.outcome == .fault })
@@ -52,7 +55,8 @@ enum StatusCommand: Command {
                 faultCount == 0
                 ? Terminal.styled("Working.", .good)
                 : Terminal.styled(counted(faultCount, "problem") + ".", .fault)
-            Console.line(text(verdict, listing, findings).joined(separator: "\n"))
+            Console.line(
+                text(verdict, listing, findings, isOut: checkup.isDelisted).joined(separator: "\n"))
         }
         return faultCount == 0 ? 0 : 1
     }
@@ -96,7 +100,8 @@ enum StatusCommand: Command {
                 Finding(
                     "fleet", .hint, "No other computer responds.",
                     "If one is on, check that firewalls allow UDP ports 7777 and 5353. One on "
-                        + "another network needs bored fleet rendezvous on, or --peer."))
+                        + "another network needs bored fleet rendezvous on, or --peer. A computer "
+                        + "that was revoked while it was off needs a new code."))
         }
         guard !isExplained else { return findings }
         if models.isEmpty {
@@ -111,7 +116,9 @@ enum StatusCommand: Command {
         return findings
     }
 
-    private static func text(_ verdict: String, _ listing: FleetListing, _ findings: [Finding])
+    private static func text(
+        _ verdict: String, _ listing: FleetListing, _ findings: [Finding], isOut: Bool
+    )
         -> [String]
     {
         let (computers, width) = (listing.computers, Terminal.columnCount() ?? .max)
@@ -120,7 +127,7 @@ enum StatusCommand: Command {
         let summary =
             computers.isEmpty
             ? "None of your nodes responds, so prompts run on this computer."
-            : listing.isPrivate
+            : listing.isPrivate && !isOut
                 ? "Your fleet has \(online) online." : "This computer is in no fleet."
         var parts = [TextLines.wrap("\(verdict) \(summary)", width: width)]
         if !computers.isEmpty { parts.append(listing.computerTable) }

@@ -18,18 +18,18 @@ struct ExampleReader {
     init(_ settings: Settings, for text: TextModel) throws(UsageError) {
         (self.settings, model) = (settings, DatasetModel(text))
         let most = min(Limits.exampleTokenCount, text.ends.shape.contextLength)
-        let length = try settings.integer("max-length", in: 2...max(2, most)) ?? min(2_048, most)
+        let length = try settings.integer(.maxLength, in: 2...max(2, most)) ?? min(2_048, most)
         options = Dataset.Options(maximumLength: length)
         // The rest is for the program, the tokenizer and the adapter.
         options.byteLimit = Int(clamping: MachineMemory.allocatableByteCount) / 8 * 5
-        if let name = settings.string("format") {
+        if let name = settings.string(.format) {
             guard let format = DatasetFormat(rawValue: name) else {
                 let names = DatasetFormat.allCases.map(\.rawValue).joined(separator: ", ")
                 throw UsageError("--format takes one of \(names), not '\(name)'.")
             }
             options.format = format
         }
-        for word in settings.list("column") {
+        for word in settings.list(.column) {
             let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
             guard parts.count == 2, Dataset.Options.fields.contains(parts[0]),
                 !options.columns.contains(where: { $0.field == parts[0] })
@@ -45,7 +45,7 @@ struct ExampleReader {
     func plan(_ wanted: TrainingSettings, examples path: String) throws -> TrainingPlan {
         let dataset = try read(path)
         preview(dataset)
-        guard let other = settings.string("validation") else {
+        guard let other = settings.string(.validation) else {
             return TrainingPlan(wanted, examples: dataset.examples, groups: dataset.groups)
         }
         let validation = try read(other)
@@ -79,7 +79,7 @@ struct ExampleReader {
         }
         for line in dataset.badLines { Console.note(TerminalText.shown(line.description)) }
         let bad = counted(dataset.badLineCount, "line")
-        guard dataset.badLineCount == 0 || settings.flag("skip-bad-lines") else {
+        guard dataset.badLineCount == 0 || settings.flag(.skipBadLines) else {
             throw CommandError(
                 "\(bad) of \(path) can't be used. Correct the file, or add --skip-bad-lines.")
         }
@@ -94,7 +94,7 @@ struct ExampleReader {
         let text = model.text(of: dataset.examples[0])
         let heading =
             "The example on line \(dataset.lines[0]), with what is learned between « and »:"
-        guard settings.flag("dry-run") else {
+        guard settings.flag(.dryRun) else {
             let shown =
                 text.count > 2_000 ? text.prefix(1_000) + " […] " + text.suffix(1_000) : text
             let lines = TerminalText.shown(shown).split(

@@ -17,54 +17,54 @@ enum TrainCommand: Command {
 
     private static let dataOptions: [OptionSpecification] = [
         .init(
-            "examples", .value("FILE"),
+            .examples, .value("FILE"),
             "chats, instructions or texts to learn, as JSON lines, JSON, CSV, TSV, Parquet or "
                 + "plain text"),
         .init(
-            "validation", .value("FILE"),
+            .validation, .value("FILE"),
             "examples that only measure progress, instead of --held-out"),
         .init(
-            "column", .list("FIELD=NAME"),
+            .column, .list("FIELD=NAME"),
             "read the column NAME as " + Dataset.Options.fields.joined(separator: ", ")
                 + ", and no others"),
-        .init("dry-run", .flag, "check the examples, show what would be learned, and stop"),
-        .init("output", .value("DIR"), "write the adapter, its loss curve and checkpoints to DIR"),
+        .init(.dryRun, .flag, "check the examples, show what would be learned, and stop"),
+        .init(.output, .value("DIR"), "write the adapter, its loss curve and checkpoints to DIR"),
         .init(
-            "format", .value("NAME"),
+            .format, .value("NAME"),
             "format of the examples: "
                 + DatasetFormat.allCases.map(\.rawValue).joined(separator: ", ")
                 + " (default: detected)"),
         .init(
-            "max-length", .value("N"),
+            .maxLength, .value("N"),
             "tokens in one example (default: 2048, or the model's context length if less)"),
-        .init("skip-bad-lines", .flag, "train without the lines that can't be used"),
+        .init(.skipBadLines, .flag, "train without the lines that can't be used"),
         .init(
-            "held-out", .value("N"),
+            .heldOut, .value("N"),
             "examples that only measure progress (default: 5 %, but at most 32)"),
     ]
 
     private static let runOptions: [OptionSpecification] = [
-        .init("steps", .value("N"), "optimizer steps to take, instead of --epochs"),
-        .init("epochs", .value("N"), "passes over the examples (default: 2)"),
-        .init("batch-size", .value("N"), "examples in each step", standard: "\(usual.batchSize)"),
+        .init(.steps, .value("N"), "optimizer steps to take, instead of --epochs"),
+        .init(.epochs, .value("N"), "passes over the examples (default: 2)"),
+        .init(.batchSize, .value("N"), "examples in each step", standard: "\(usual.batchSize)"),
         .init(
-            "learning-rate", .value("RATE"), "peak learning rate", standard: "\(usual.learningRate)"
+            .learningRate, .value("RATE"), "peak learning rate", standard: "\(usual.learningRate)"
         ),
-        .init("adapter", .value("PATH"), "continue from this adapter, with its rank and targets"),
-        .init("rank", .value("N"), "rank of the adapter's matrices", standard: "\(usual.rank)"),
-        .init("alpha", .value("N"), "LoRA's alpha (default: twice the rank)"),
+        .init(.adapter, .value("PATH"), "continue from this adapter, with its rank and targets"),
+        .init(.rank, .value("N"), "rank of the adapter's matrices", standard: "\(usual.rank)"),
+        .init(.alpha, .value("N"), "LoRA's alpha (default: twice the rank)"),
         .init(
-            "targets", .value("LIST"),
+            .targets, .value("LIST"),
             "projections to adapt, such as q_proj,v_proj (default: all seven)"),
-        .init("seed", .value("N"), "seed for the initial adapter and the order", standard: "0"),
+        .init(.seed, .value("N"), "seed for the initial adapter and the order", standard: "0"),
         .init(
-            "tasks", .value("N"),
+            .tasks, .value("N"),
             "tasks in each step, and so the most cores that can help (default: 4, or the batch "
                 + "size if less)"),
         .init(
-            "local-steps", .value("N"),
+            .localSteps, .value("N"),
             "steps that a task takes by itself; more save traffic, but learn less", standard: "1"),
-        .init("peers-only", .flag, "leave the computing to other nodes"),
+        .init(.peersOnly, .flag, "leave the computing to other nodes"),
     ]
 
     static let specification = CommandSpecification(
@@ -86,8 +86,8 @@ enum TrainCommand: Command {
     }
 
     private static func train(_ settings: Settings) throws -> Int32 {
-        let (output, isDryRun) = (settings.string("output") ?? "", settings.flag("dry-run"))
-        guard let examples = settings.string("examples"), !examples.isEmpty,
+        let (output, isDryRun) = (settings.string(.output) ?? "", settings.flag(.dryRun))
+        guard let examples = settings.string(.examples), !examples.isEmpty,
             !output.isEmpty || isDryRun
         else { throw UsageError("bored train needs --examples FILE and --output DIR.") }
         let wanted = try settings.training()
@@ -131,9 +131,9 @@ enum TrainCommand: Command {
             session.loop.node.neighbourhoodLimit = Limits.jobWorkerCount
             return session
         }
-        if !isOnMesh, !settings.flag("alone") { Console.note("(training on this computer only)") }
-        let workers = try pools.open(for: job, isPeersOnly: settings.flag("peers-only"))
-        workers.waitsForNodes = !settings.isSet("wait")
+        if !isOnMesh, !settings.flag(.alone) { Console.note("(training on this computer only)") }
+        let workers = try pools.open(for: job, isPeersOnly: settings.flag(.peersOnly))
+        workers.waitsForNodes = !settings.isSet(.wait)
         return workers
     }
 
@@ -164,36 +164,36 @@ extension Settings {
     /// The options that determine the adapter of `bored train`.
     fileprivate func training() throws(UsageError) -> TrainingSettings {
         var own = TrainingSettings()
-        let steps = try integer("steps", in: 1...Limits.trainingStepCount)
-        let epochs = try integer("epochs", in: 1...Limits.trainingStepCount)
+        let steps = try integer(.steps, in: 1...Limits.trainingStepCount)
+        let epochs = try integer(.epochs, in: 1...Limits.trainingStepCount)
         guard steps == nil || epochs == nil else {
             throw UsageError("bored train takes --steps or --epochs, not both.")
         }
         own.length = steps.map { .steps($0) } ?? epochs.map { .epochs($0) } ?? own.length
-        own.batchSize = try integer("batch-size", in: 1...Limits.trainingBatchSize) ?? own.batchSize
+        own.batchSize = try integer(.batchSize, in: 1...Limits.trainingBatchSize) ?? own.batchSize
         own.taskCount =
-            try integer("tasks", in: 1...Limits.roundTaskCount) ?? min(own.taskCount, own.batchSize)
+            try integer(.tasks, in: 1...Limits.roundTaskCount) ?? min(own.taskCount, own.batchSize)
         guard own.taskCount <= own.batchSize else {
             throw UsageError(
                 "\(own.taskCount) tasks need a --batch-size of at least \(own.taskCount), because "
                     + "each takes whole examples.")
         }
-        own.localStepCount = try integer("local-steps", in: 1...Limits.localStepCount) ?? 1
+        own.localStepCount = try integer(.localSteps, in: 1...Limits.localStepCount) ?? 1
         own.learningRate =
-            try number("learning-rate", in: 1e-9...1).map { Float($0) } ?? own.learningRate
-        own.rank = try integer("rank", in: 1...Limits.loraRank) ?? own.rank
-        own.alpha = try number("alpha", in: 0.01...4_096).map { Float($0) } ?? Float(2 * own.rank)
-        own.heldOutCount = try integer("held-out", in: 0...Limits.heldOutExampleCount)
-        guard own.heldOutCount == nil || string("validation") == nil else {
+            try number(.learningRate, in: 1e-9...1).map { Float($0) } ?? own.learningRate
+        own.rank = try integer(.rank, in: 1...Limits.loraRank) ?? own.rank
+        own.alpha = try number(.alpha, in: 0.01...4_096).map { Float($0) } ?? Float(2 * own.rank)
+        own.heldOutCount = try integer(.heldOut, in: 0...Limits.heldOutExampleCount)
+        guard own.heldOutCount == nil || string(.validation) == nil else {
             throw UsageError("bored train takes --validation or --held-out, not both.")
         }
-        own.seed = try seed("seed") ?? own.seed
+        own.seed = try seed(.seed) ?? own.seed
         own.targets = try targets() ?? own.targets
         return own
     }
 
     private func targets() throws(UsageError) -> Set<AdapterTarget>? {
-        guard let text = string("targets"), text != "all-linear" else { return nil }
+        guard let text = string(.targets), text != "all-linear" else { return nil }
         let words = text.split { $0 == "," || $0 == " " }
         let targets = words.compactMap { word in
             AdapterTarget.allCases.first { [word, word + "_proj"].contains($0.moduleName[...]) }

@@ -71,7 +71,7 @@ extension TrainingJob {
     private static func start(
         _ settings: Settings, for model: TextModel, adapting wanted: inout TrainingSettings
     ) throws -> Adapter? {
-        guard settings.typedNames.contains("adapter"), let path = settings.string("adapter") else {
+        guard settings.typedNames.contains(.adapter), let path = settings.string(.adapter) else {
             return nil
         }
         let file = try AdapterFiles.open(path)
@@ -88,9 +88,9 @@ extension TrainingJob {
                     + "alpha is out of range. Merge it with bored model import --adapter, and "
                     + "train the merged model.")
         }
-        let agreements = [
-            ("rank", wanted.rank == layout.rank), ("alpha", wanted.alpha == adapter.alpha),
-            ("targets", wanted.targets == Set(layout.targets)),
+        let agreements: [(OptionName, Bool)] = [
+            (.rank, wanted.rank == layout.rank), (.alpha, wanted.alpha == adapter.alpha),
+            (.targets, wanted.targets == Set(layout.targets)),
         ]
         for (name, agrees) in agreements where !agrees && settings.isSet(name) {
             throw UsageError("--\(name) differs from that of \(path). Leave it out.")

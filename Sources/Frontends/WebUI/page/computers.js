@@ -1,7 +1,7 @@
 // The Computers page: a row for each of the fleet's computers.
 
 import { fleet, layerRange, mesh, refresh } from "./mesh.js";
-import { $, gauge, isolated, keyed, make, many, patch, pill, remark, size, stateLabel, toast } from "./nodes.js";
+import { $, askToConfirm, gauge, iconButton, isolated, keyed, make, many, patch, pill, remark, size, stateLabel, toast } from "./nodes.js";
 import * as owner from "./owner.js";
 
 const patienceMilliseconds = 10000;
@@ -25,6 +25,30 @@ function pauseButton({ id, name, state, canPause }) {
   // A button that is really disabled would lose the focus.
   if (asked.has(id)) return Object.assign(pill(isPaused ? "Resuming" : "Pausing", name, null), { ariaDisabled: true });
   return pill(isPaused ? "Resume" : "Pause", name, () => toggle(id, isPaused));
+}
+
+function revokeButton(id, verb, name, consequence) {
+  const revoke = () => owner.post("revoke", { id }).then(refresh, error => toast(error.message));
+  return owner.token ? iconButton("delete", `${verb} ${name}`, () => askToConfirm(`${verb} ${isolated(name)}?`, consequence, verb, revoke)) : null;
+}
+
+const removeButton = ({ id, name, canRevoke }) => canRevoke ? revokeButton(id, "Remove", name,
+  "It can no longer use your fleet, and the codes that it made or joined with stop working. It needs a new code to come back.") : null;
+
+const dateOf = (unixSeconds, options) => new Date(unixSeconds * 1000).toLocaleString("en", { dateStyle: "medium", ...options });
+
+/// A row for a member that runs no node, or for an open invite code.
+function plainRow({ id, name }, text, control) {
+  return keyed(id, make("tr", "", make("th", "", isolated(name)), Object.assign(make("td", "wide hush", text), { colSpan: 5 }),
+    make("td", "pause", make("div", "", control))));
+}
+
+const clientRow = client => plainRow(client, `Runs no node${client.lastSeen ? `, seen ${ago(client.lastSeen)}` : ""}`, removeButton(client));
+
+function codeRow(code) {
+  const isLasting = code.expires - Date.now() / 1000 > 50 * 365 * 86400;
+  return plainRow(code, `Invite code, ${isLasting ? "does not expire" : `open until ${dateOf(code.expires, { timeStyle: "short" })}`}`,
+    revokeButton(code.id, "Withdraw", code.name, "Nobody else can join with it. The computers that have joined stay."));
 }
 
 function ago(unixSeconds) {
@@ -54,16 +78,17 @@ function cell(label, ...content) {
 
 /// A computer's row, and below it any problem that it has.
 function rows(computer) {
-  const { id, name, isLocal, state, reason, lastSeen, version, problem } = computer;
+  const { id, name, isLocal, state, reason, lastSeen, joined, version, problem } = computer;
   const { memoryBytes, memoryUsedBytes, diskFreeBytes, storeBytes, tokensPerSecond: speed } = computer;
   const row = make("tr", "",
-    make("th", "", isolated(name), remark(isLocal && "hosts this page"), remark(version && `version ${version}`)),
+    make("th", "", isolated(name), remark(isLocal && "hosts this page"), remark(version && `version ${version}`),
+      remark(joined && `joined ${dateOf(joined)}`)),
     make("td", "", stateLabel(state), remark(lastSeen ? `seen ${ago(lastSeen)}` : reason)),
     cell("Memory", state !== "offline" && memoryBytes && gauge("Memory in use", memoryUsedBytes, memoryBytes)),
     cell("Disk", diskFreeBytes != null && `${diskFreeBytes && size(diskFreeBytes)} free`, remark(storeBytes && `${size(storeBytes)} used`)),
     cell("Models", ...computer.models.map(loaded), ...transfers(computer)),
     cell("Speed", speed && `${+speed.toPrecision(speed < 100 ? 2 : 3)} tokens/s`),
-    make("td", "pause", pauseButton(computer)));
+    make("td", "pause", make("div", "", pauseButton(computer), removeButton(computer))));
   const notice = Object.assign(make("td", "wide", make("p", "notice", problem)), { colSpan: row.cells.length });
   return [keyed(id, row), problem ? make("tr", "problem", notice) : null];
 }
@@ -83,7 +108,7 @@ export function draw() {
   const sorted = fleet.computers.toSorted((one, other) =>
     other.isLocal - one.isLocal || one.name.localeCompare(other.name) || one.id.localeCompare(other.id));
   patch($("overview"), overview());
-  patch($("members"), ...sorted.flatMap(rows));
+  patch($("members"), ...sorted.flatMap(rows), ...(fleet.clients || []).map(clientRow), ...(fleet.codes || []).map(codeRow));
   $("members").parentNode.hidden = !sorted.length;
   $("add-computer").hidden = !!mesh.isAlone;
 }

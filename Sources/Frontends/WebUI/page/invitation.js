@@ -1,5 +1,5 @@
-// "Add a computer": shows the commands to run, and waits for the new member. The server can't
-// invite anyone itself, because it doesn't hold the fleet's key.
+// "Add a computer": shows the commands to run, and waits for the new member. A code never
+// passes through the page, whose traffic may be unencrypted.
 
 import { fleet } from "./mesh.js";
 import { $, command, isolated, listOf, make, patch } from "./nodes.js";
@@ -20,7 +20,7 @@ function open() {
   const step = (text, line) => make("li", "", text, command(line));
   $("steps").replaceChildren(
     step("Copy the BoredMesh package to the new computer, and install it.", "sudo apt install ./bored_*.deb"),
-    step(`On ${fleet.isPrivate ? "the computer that created the fleet" : isolated(local)}, get a code.`, "bored invite"),
+    step(`On ${fleet.isPrivate && !fleet.codes ? "the computer that created the fleet" : isolated(local)}, get a code.`, "bored invite"),
     step("On the new computer, join with that code.", "bored join CODE"));
   for (const { id } of members()) known.add(id);
   $("invitation").hidden = false;

@@ -1,7 +1,7 @@
 // The Models page: the fleet's models with the actions that apply to each, and models to download.
 
 import { fleet, idOf, labelOf, mesh } from "./mesh.js";
-import { $, command, iconButton, keyed, listOf, make, patch, pill, remark, size, stateLabel } from "./nodes.js";
+import { $, askToConfirm, command, iconButton, keyed, listOf, make, patch, pill, remark, size, stateLabel } from "./nodes.js";
 import * as owner from "./owner.js";
 
 let choose = () => {};
@@ -23,10 +23,8 @@ function start(step, fields) {
 }
 
 function confirmDeletion(model) {
-  $("delete-title").textContent = `Delete ${labelOf(model)} everywhere?`;
-  $("delete-text").textContent = `This removes it from ${listOf(model.computers) || "this computer"}, and can't be undone.`;
-  $("delete-confirm").onclick = () => { $("delete").close(); start("delete", { model: model.digest }); };
-  $("delete").showModal();
+  askToConfirm(`Delete ${labelOf(model)} everywhere?`, `This removes it from ${listOf(model.computers) || "this computer"}, and can't be undone.`,
+    "Delete", () => start("delete", { model: model.digest }));
 }
 
 const isBusy = () => owner.action?.state === "running";

@@ -161,3 +161,12 @@ export function save(name, type, text) {
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 60000);
 }
+
+/// Asks before an `action` that can't be undone.
+export function askToConfirm(title, text, verb, action) {
+  $("delete-title").textContent = title;
+  $("delete-text").textContent = text;
+  $("delete-confirm").textContent = verb;
+  $("delete-confirm").onclick = () => { $("delete").close(); action(); };
+  $("delete").showModal();
+}

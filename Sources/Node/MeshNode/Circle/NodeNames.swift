@@ -21,13 +21,15 @@ public struct NodeNames: Hashable, Sendable {
 
     /// Collects the names of a circle's nodes.
     ///
-    /// - Parameter presences: The presence of each running node, or nil if some may be unknown.
-    init(_ all: [CircleMember], presences: OrderedTable<NodeID, Presence>?) {
+    /// - Parameters:
+    ///   - presences: The presence of each running node, or nil if some may be unknown.
+    ///   - keepsNamesakes: Whether a computer's earlier key is a member until it is revoked.
+    init(_ all: [CircleMember], presences: OrderedTable<NodeID, Presence>?, keepsNamesakes: Bool) {
         members = all.filter { !$0.name.isEmpty }
         guard let presences else { return }
         // A computer that has returned with a new key is not missing.
         members.removeAll { member in
-            presences[member.id] == nil
+            !keepsNamesakes && presences[member.id] == nil
                 && all.contains { $0.name == member.name && presences[$0.id] != nil }
         }
         absences = members.map {

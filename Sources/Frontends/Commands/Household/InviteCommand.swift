@@ -1,6 +1,8 @@
 import Discovery
+import Glibc
 import Identity
 import JSON
+import Membership
 import MeshNode
 import MeshSession
 import Platform
@@ -14,19 +16,22 @@ enum InviteCommand: Command {
     static let specification = CommandSpecification(
         "invite", "print a code that adds other computers to your fleet",
         options: [
+            .init(
+                .replace, .value("NAME"), "first revoke this computer, which the new one replaces"),
             .swarm, .data,
             .init(
-                "guest", .flag,
+                .guest, .flag,
                 "create no fleet; print a code for the open swarm, which anyone may see"),
             .init(
-                "wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
+                .wait, .value("SECONDS"), "how long to wait for the node", standard: "5"),
             .config, .json,
         ],
         notes: [
             "A fleet is a private mesh of computers that share their models and serve each other "
                 + "at any time. The first invitation creates it. Treat the code as a password: it "
-                + "works for any number of computers. A node that already shares an open swarm "
-                + "with others stays there, and prints a code for that.",
+                + "admits any number of computers, for 24 hours if it is shown in a terminal, and "
+                + "otherwise until you revoke it. A node that already shares an open swarm with "
+                + "others stays there, and prints a code for that.",
             "example: bored join CODE",
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
@@ -34,18 +39,49 @@ enum InviteCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let node = try runningNode(settings, directory)
-        if Fleet(swarm: node.swarm) != nil {
-            guard !settings.flag("guest") else {
-                throw CommandError("A fleet has no guests. Omit --guest.")
-            }
-            show(try HomeFleet.invitation(to: node.swarm, settings), settings)
-        } else if let founder = try HomeFleet.founder(settings), !settings.flag("guest") {
-            let swarm = try HomeFleet.create(for: founder, settings)
-            show(try HomeFleet.invitation(to: swarm, settings), settings)
-        } else {
-            show(try swarmInvitation(to: node, settings, directory), settings)
+        if settings.flag(.guest), node.swarm.isFleet {
+            throw CommandError("A fleet has no guests. Omit --guest.")
         }
-        return 0
+        guard
+            try !settings.typedNames.contains(.replace)
+                || settings.followingLocalNode().mesh.isHome
+        else { throw CommandError("--replace needs a fleet from bored invite.") }
+        if let founder = try HomeFleet.founder(settings), !settings.flag(.guest) {
+            try HomeFleet.create(for: founder, settings)
+        } else if !node.swarm.isFleet {
+            show(try swarmInvitation(to: node, settings, directory), settings)
+            return 0
+        }
+        return try inviteToFleet(settings)
+    }
+
+    private static func inviteToFleet(_ given: Settings) throws -> Int32 {
+        // The computer may have just moved.
+        let settings = try Settings(
+            client: SwarmChoice(data: given.mesh.data), wait: given.string(.wait))
+        let client = try settings.followingLocalNode()
+        guard client.mesh.isHome else {
+            if client.isGuest { _ = try client.membership() }
+            show(try HomeFleet.token(for: client.swarm, given), given)
+            return 0
+        }
+        var visit = try HouseholdVisit.begin(settings)
+        var exitCode: Int32 = 0
+        if given.typedNames.contains(.replace) {
+            exitCode = try RevokeCommand.revoke(given.list(.replace), in: &visit) {
+                Console.note($0)
+            }
+        }
+        let expires = isatty(STDOUT_FILENO) == 1
+        let (code, name) = try HomeFleet.invitation(expires: expires, in: &visit)
+        try visit.finish()
+        show(code, named: name, given)
+        Console.note(
+            expires
+                ? "(It expires in 24 hours. To withdraw it sooner, run bored revoke \(name).)"
+                : "(A code for a script does not expire. To withdraw it, run bored revoke \(name).)"
+        )
+        return exitCode
     }
 
     /// A code for the open swarm of the local node and, unless it is a guest's, for its circle.
@@ -55,8 +91,8 @@ enum InviteCommand: Command {
         throws -> Invitation
     {
         let known = try addresses(
-            of: node, as: try Settings.visiting(node.swarm, from: settings.string("data")),
-            timeout: try settings.seconds("wait"))
+            of: node, as: try Settings.visiting(node.swarm, from: settings.mesh.data),
+            timeout: try settings.seconds(.wait))
         let addresses = known.filter { !$0.isLoopback && !$0.isUnspecified }
         guard !addresses.isEmpty else {
             throw CommandError(
@@ -64,8 +100,8 @@ enum InviteCommand: Command {
                     + "loopback. Use \(Installation.command(setting: "--listen [::]:7777")).")
         }
         var invitation = Invitation(swarm: node.swarm, addresses: addresses)
-        if !settings.flag("guest") {
-            invitation.circleSecret = try settings.circleSecret()
+        if !settings.flag(.guest) {
+            invitation.circleSecret = settings.mesh.circleSecret(in: directory)
             if invitation.circleSecret == nil {
                 Console.note(
                     "(This code is for a guest, who shares no names or models, because you can't "
@@ -76,13 +112,16 @@ enum InviteCommand: Command {
         return invitation
     }
 
-    private static func show(_ invitation: Invitation, _ settings: Settings) {
+    private static func show(
+        _ invitation: Invitation, named name: String? = nil, _ settings: Settings
+    ) {
         let addresses = invitation.addresses
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("invitation", invitation.text)
-            line.add("swarm", invitation.swarm)
+            line.add("swarm", invitation.swarm.name)
             line.add("addresses", addresses.map(\.description))
+            if let name { line.add("name", name) }
             return Console.line(line.text)
         }
         // A script reads the bare code.
@@ -90,10 +129,10 @@ enum InviteCommand: Command {
         Console.line(invitation.text + (Console.isScreen ? "\n" : ""))
         if invitation.admitsToFleet {
             Console.note("(Keep the code secret: anyone who has it can join, and read prompts.)")
-        } else if !settings.flag("guest") {
+        } else if !settings.flag(.guest) {
             Console.note(
-                "(This node is in the open \(meshName(invitation.swarm)). For a private fleet, run "
-                    + "bored leave, and invite again.)")
+                "(This node is in the open \(invitation.swarm.title). For a private fleet, start "
+                    + "it without --swarm, --join and --peer, run bored leave, and invite again.)")
         }
         // Capital letters make a smaller QR code.
         if Console.isScreen, !invitation.admitsToFleet,
@@ -114,7 +153,7 @@ enum InviteCommand: Command {
     private static func noteInvitation(_ settings: Settings, _ directory: DataDirectory) throws {
         try DataDirectory.noteInvited(in: directory.path)
         let service = ControlClient.service
-        guard directory.runningNode() == nil, settings.string("data") == nil,
+        guard directory.runningNode() == nil, settings.mesh.data == nil,
             service.runningNode()?.hasChosenMesh == false,
             !DataDirectory.hasInvited(in: service.path),
             (try? DataDirectory.noteInvited(in: service.path)) == nil
@@ -128,20 +167,20 @@ enum InviteCommand: Command {
     ///
     /// - Parameter client: The options of a client that may join that swarm.
     static func addresses(ofOwnNode client: Settings) throws -> [PeerAddress] {
-        let (directory, swarm) = (try client.dataDirectory(), try client.swarmName())
+        let (directory, swarm) = (try client.dataDirectory(), client.swarm)
         guard let address = PeerSearch(swarm: swarm, directory: directory).localNode else {
             return []
         }
         let node = directory.runningNode() ?? RunningNode.ofInstalledService()
         return try addresses(
             of: Place(address: address, swarm: swarm, id: node?.id), as: client,
-            timeout: try client.seconds("wait"))
+            timeout: try client.seconds(.wait))
     }
 
     /// The address, swarm and ID of the local node.
     private struct Place {
         var address: PeerAddress
-        var swarm: String
+        var swarm: Swarm
         /// The local node's ID. Nil if only its port is known, because the installed service's
         /// control socket answers only members of its Unix group.
         var id: NodeID?
@@ -153,7 +192,7 @@ enum InviteCommand: Command {
         if let node = settings.askedNode(directory) {
             return Place(address: node.reachableAddress, swarm: node.swarm, id: node.id)
         }
-        let swarm = try settings.swarmName()
+        let swarm = settings.swarm
         if let address = PeerSearch(swarm: swarm, directory: nil).localNode {
             return Place(address: address, swarm: swarm)
         }

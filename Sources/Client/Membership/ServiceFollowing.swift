@@ -1,6 +1,5 @@
 import Discovery
 import Identity
-import MeshSession
 import Platform
 import Primitives
 import Runtime
@@ -8,36 +7,34 @@ import Store
 
 /// Finds the installed service's swarm and fleet membership, which commands use by default.
 enum ServiceFollowing {
-    /// A function that returns a file's contents, or nil if this user cannot read the file.
-    typealias FileReader = (String) -> [UInt8]?
-
-    static func localFile(_ path: String) -> [UInt8]? { try? FileBytes.read(path) }
+    typealias FileReader = SwarmChoice.FileReader
 
     /// The swarm that the installed service's `node.env` chooses, if any, with its invite code.
-    static func configured(_ readFile: FileReader) throws(UsageError) -> Invitation? {
+    static func configured(_ readFile: FileReader) throws(MembershipError) -> Invitation? {
         let values = ServiceSwarm.overrides(in: readFile(ServiceSwarm.nodeSettingsPath) ?? [])
         guard let code = values["BORED_JOIN"] else {
             let fleet = values["BORED_FLEET"].map { "fleet:" + $0.lowercased() }
-            return (fleet ?? values["BORED_SWARM"]).map { Invitation(swarm: $0, addresses: []) }
+            return (fleet ?? values["BORED_SWARM"]).map {
+                Invitation(swarm: Swarm(name: $0), addresses: [])
+            }
         }
         guard let invitation = try? Invitation(in: code) else {
-            throw UsageError(
+            throw .usage(
                 "BORED_JOIN in \(ServiceSwarm.nodeSettingsPath) is not a valid invite code. "
                     + "Replace it with: sudo bored join CODE")
         }
         return invitation.curatedSwarm == nil ? invitation : nil
     }
 
-    /// The name of the installed service's swarm, or nil if nothing on this machine names one.
-    static func swarm(_ readFile: FileReader) throws(UsageError) -> String? {
+    /// The installed service's swarm, or nil if nothing on this machine names one.
+    static func swarm(_ readFile: FileReader) throws(MembershipError) -> Swarm? {
         try configured(readFile)?.swarm ?? ServiceSwarm.namePaths.flatMap { lines(readFile($0)) }
-            .first
-            ?? RunningNode.ofInstalledService(readFile)?.swarm
+            .first.map(Swarm.init(name:)) ?? RunningNode.ofInstalledService(readFile)?.swarm
     }
 
     /// The installed service's invite code for a swarm and the proof-of-work nonce of the key in
     /// it, or nil if this user has no access to one.
-    static func credentials(for swarm: String, _ readFile: FileReader) -> (
+    static func credentials(for swarm: Swarm, _ readFile: FileReader) -> (
         invitation: Invitation, nonce: UInt64
     )? {
         for shared in ServiceSwarm.memberPaths.map({ lines(readFile($0)) }) where shared.count == 2

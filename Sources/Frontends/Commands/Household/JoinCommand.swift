@@ -1,0 +1,158 @@
+import Discovery
+import Glibc
+import Identity
+import JSON
+import Membership
+import Platform
+import Primitives
+import Store
+
+/// `bored join`: moves this computer into the fleet or swarm of any kind of code.
+enum JoinCommand: Command {
+    static let specification = CommandSpecification(
+        "join", "add this computer to a fleet, with a code from bored invite", operands: "CODE",
+        // A code that a messenger has broken into lines arrives as several words.
+        operandCount: 1...100,
+        options: [
+            .init(
+                .wait, .value("SECONDS"),
+                "how long to wait for another computer; 90 with rendezvous", standard: "15"),
+            CuratedMembership.consentOption, .data, .config, .json,
+        ],
+        notes: [
+            "It also takes the codes of bored fleet invite, admit, token and delegate. If CODE is "
+                + "-, it is read from standard input, which hides it from other users.",
+            "A code from bored curate lends this computer to strangers, and keeps it in its fleet.",
+            "exit codes: 0 joined, 1 refused, 2 joined, but no other computer of the fleet "
+                + "responded.",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let code = try code(settings.operands.joined(separator: " "))
+        switch code.kind {
+        case .administrator: return try FleetAcceptCommand.accept(code, settings)
+        case .curated: return try CuratedMembership.join(code, settings)
+        case .guest, .circle, .member, .enrollment: break
+        }
+        let computer = try settings.computer()
+        if let client = try? settings.followingLocalNode(), client.swarm.isFleet,
+            client.swarm != code.swarm, !isAlone(client)
+        {
+            throw CommandError("This computer is in another fleet. Run bored leave first.")
+        }
+        try computer.change(.join(code))
+        if code.hints?.expiresAt != nil, !computer.isRunning { try introduce(settings) }
+        let isChecked = code.admitsToFleet && computer.isRunning
+        let others = isChecked ? try awaitOthers(of: code, settings) : []
+        var line = JSONLine()
+        line.add("swarm", code.swarm.name)
+        line.add("computers", others)
+        let company = others.isEmpty ? "" : ", with " + others.joined(separator: ", ")
+        Console.line(
+            settings.wantsJSON
+                ? line.text : "This computer is now in \(code.swarm.title)\(company).")
+        if !computer.isRunning {
+            let aim = code.rendezvousSecret == nil ? "lend it to" : "find"
+            Console.note("(To \(aim) the others, run: \(Installation.startCommand))")
+        }
+        guard isChecked, others.isEmpty else { return 0 }
+        throw CommandError(
+            "No other computer of the fleet has responded yet. Check that one is on and in reach, "
+                + "and that the code has not expired or been revoked. "
+                + (code.rendezvousSecret == nil
+                    ? ""
+                    : "From behind a symmetric NAT, one of them needs an open "
+                        + "port. ")
+                + "See bored status.", exitCode: 2)
+    }
+
+    /// Decodes the invite code in an operand, or on standard input if the operand is `-`.
+    static func code(_ operand: String) throws -> Invitation {
+        var text = operand
+        while operand == "-", text.utf8.count < Limits.invitationCharacterCount,
+            let line = readLine()
+        {
+            text += line
+        }
+        return try Invitation(typed: text)
+    }
+
+    /// Warns that the installed services do not follow a user into a fleet.
+    ///
+    /// - Parameter command: The command that would move them.
+    static func noteServicesStay(_ command: String) {
+        Console.note(
+            "(This applies only to your own commands. The installed node, API server and web UI "
+                + "stay where they are. To move them, run: \(command))")
+    }
+
+    /// Whether this computer would leave nobody behind in its household.
+    private static func isAlone(_ client: Settings) -> Bool {
+        guard let own = try? client.membership(), let list = own.list else { return false }
+        return list.standing(of: own.member.id) != .member || list.current.count == 1
+    }
+
+    /// Gets a computer without a node onto the member list before its code expires.
+    private static func introduce(_ settings: Settings) throws {
+        var visit = try HouseholdVisit.begin(settings)
+        if visit.isNewcomer {
+            Console.note(
+                "(No computer of the fleet has responded. Reach one before the code expires.)")
+        }
+        try visit.finish()
+    }
+
+    /// The names of the fleet's other running computers, as soon as there is one.
+    private static func awaitOthers(of code: Invitation, _ settings: Settings) throws -> [String] {
+        let isDistant = code.rendezvousSecret != nil && !settings.isSet(.wait)
+        let end = SystemClock.now() + (isDistant ? .seconds(90) : try settings.seconds(.wait))
+        while true {
+            let others =
+                (try? settings.fleetListing())?.computers.filter { !$0.isLocal && !$0.isOffline }
+                ?? []
+            guard others.isEmpty, SystemClock.now() < end else { return others.map(\.name) }
+            usleep(300_000)
+        }
+    }
+}
+
+/// `bored fleet join`: the same for scripts. It waits for no other computer.
+enum FleetJoinCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet join", "join a fleet without starting a node", operands: "CODE", operandCount: 1...1,
+        options: [.wholeComputer, .data, .config, .json],
+        notes: [
+            "If CODE is -, it is read from standard input, which hides it from other users. With "
+                + "--service, a code for an open swarm works too."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let isForService = settings.flag(.service)
+        let computer = try settings.computer(isForService ? .services : .dataDirectory)
+        let code = try JoinCommand.code(settings.operands[0])
+        switch code.kind {
+        case .administrator: throw MembershipError.administratorCode
+        case .curated:
+            throw CommandError("This code is for a curated swarm. Pass it to bored join.")
+        case .guest where !isForService, .circle where !isForService:
+            throw CommandError("This invite code is not for a fleet. Pass it to bored join.")
+        case .guest, .circle, .member, .enrollment: break
+        }
+        if !isForService, settings.isBesideService {
+            JoinCommand.noteServicesStay("bored join CODE")
+        }
+        try computer.change(.join(code))
+        var line = JSONLine()
+        var sentence = "Joined \(code.swarm.title)."
+        if let fleet = code.swarm.fleet,
+            let until = code.certificate?.until ?? code.delegation?.until
+        {
+            line.add("fleet", fleet.key.description)
+            line.add("until", dateText(until))
+            sentence = "Member of fleet \(fleet.key.short) until \(dateText(until))."
+        }
+        line.add("swarm", code.swarm.name)
+        Console.line(settings.wantsJSON ? line.text : sentence)
+        return 0
+    }
+}
