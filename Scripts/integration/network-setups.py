@@ -632,7 +632,7 @@ def rendezvous_after_restart(lab: Lab) -> None:
     if "publicly reachable" in bert.log:
         raise Failure("bert takes itself for a public node")
     wait_for("bert's announcement", lambda: "announced" in bert.log)
-    command(lab, "anna", "fleet", "revoke", "invite-1")
+    command(lab, "anna", "revoke", bert.id)
     wait_for("bert to stop", lambda: "no longer uses" in bert.log)
 
 

@@ -22,14 +22,11 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from lab import PACKAGE, ROOT, hub_mirror
 from lab.core import Lab, command
 from lab.errors import Failure, expect
+from lab.hub import start_hub
 from lab.isolation import isolated
 from lab.mainline import add_addresses, start_mainline
 from lab.waiting import wait_for
 
-HUB = """import hub_mirror, signal, sys
-with hub_mirror.serving(sys.argv[1]) as server:
-    print(server.url, flush=True)
-    signal.pause()"""
 QUESTION = ("prompt", "Name a color.", "--seed", "7", "--max-tokens", "12", "--json")
 START = time.monotonic()
 
@@ -48,10 +45,7 @@ class Swarm:
         kinds = ["cone", "symmetric", "open", "cone"]
         others = [f"{name}={kinds[n % 4]}" for n, name in enumerate(self.machines[2:])]
         self.options = start_mainline(lab, "hub=open", "curator=open", "home=cone:2", *others)
-        lab.environment["PYTHONPATH"] = str(PACKAGE)
-        lab.spawn("hub", "hub", [sys.executable, "-B", "-c", HUB, lab.public_ipv4("hub")])
-        wait_for("the hub", lambda: "http" in lab.log("hub"))
-        lab.environment |= {"HF_ENDPOINT": lab.log("hub").strip(), "no_proxy": "*"}
+        start_hub(lab, "hub")
         self.options += ["--layers", "16", "--no-port-mapping"]
 
     def start(self, machine: str, *options: str) -> None:
@@ -134,6 +128,8 @@ def check_household(swarm: Swarm, name: str) -> None:
     check("strangers see the volunteers, and none of the household's nodes or models",
           {node["id"] for node in seen["nodes"]} == {swarm.node(each)["id"] for each in swarm.machines}
           and [model["name"] for model in seen["models"]] == [name])
+    own = lab.run("hub", "health", "--peer", lab.endpoint("curator"), "--wait", "2", "--data", lab.data("hub"))
+    check("the curator's own node ignores strangers", own.returncode == 2)
     check("the household doesn't list the swarm's model", name not in command(lab, "home", "list"))
     stranger = ("--join", "curated", "--data", lab.data("curator"), "--wait", "3")
     done = lab.run("curator", "run", hub_mirror.EMBEDDER, "Hello", *stranger)

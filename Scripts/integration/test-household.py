@@ -5,8 +5,9 @@
 
 The computers run systemd in namespaces, and none lends enough memory for SmolLM2-360M. An ordinary
 account pools them, gets three models, chats, embeds and trains, switches models in the web UI,
-reboots a computer, and deletes a model everywhere. No step uses --service, edits a file, restarts a
-service or logs in again. Needs root, 8 GB of memory, and on the first run 1.1 GB from Hugging Face.
+reboots a computer, and deletes a model everywhere. Then come the home guide's repairs. No step uses
+--service, edits a file, restarts a service or logs in again. Needs root, 8 GB of memory, and on the
+first run 1.1 GB from Hugging Face.
 """
 
 import json
@@ -52,6 +53,20 @@ def states(computer: Host) -> dict[str, str]:
     return {model["name"]: model["state"] for model in models if not model["isBuiltIn"]}
 
 
+def invite_in_a_terminal(computer: Host, options: str = "") -> str:
+    shown = computer.run(f"script --quiet --return --command 'bored invite {options}' /dev/null")
+    expect("expires in 24 hours" in shown, f"the code does not expire: {shown}")
+    return str(re.findall(r"bored\w{60,}", shown)[0])
+
+
+def await_members(computers: list[Host], names: list[str]) -> None:
+    def members(computer: Host) -> list[str]:
+        rows = last_json(computer.run("bored fleet list --json"))["members"]
+        return [row["name"] for row in rows if row["kind"] == "computer" and not row["revoked"]]
+
+    until(f"all list {names}", lambda: all(members(computer) == names for computer in computers))
+
+
 class Household:
     """The steps of the test. `desktop` creates the fleet and downloads the large model."""
 
@@ -79,7 +94,8 @@ class Household:
             self.chat, self.ask_the_api, self.switch_in_the_browser, self.switch_back,
             self.visit, self.embed, self.train, self.pause_one, self.share_with_a_phone,
             self.move_the_store, self.reboot_one, self.change_settings, self.delete_everywhere,
-            self.check_the_stranger,
+            self.check_the_stranger, self.withdraw_a_code, self.replace_the_laptop,
+            self.lose_the_first,
         ]  # fmt: skip
 
     def install(self) -> None:
@@ -255,6 +271,36 @@ class Household:
             used = computer.run("du -smc /var/lib/bored/models/ .bored").split()[-2]
             expect(int(used) < 10, f"{computer.name} still stores {used} MiB")
         until("the status is good", lambda: self.server.attempt("bored status").returncode == 0)
+
+    def withdraw_a_code(self) -> None:
+        code = invite_in_a_terminal(self.server)
+        visit = f"bored health --data visit --wait 2 --join {code}"
+        until("the code admits", lambda: "laptop" in self.stranger.attempt(visit).stdout)
+        self.laptop.run(f"bored revoke {code} invite-1")
+        expect(self.stranger.attempt(visit).returncode == 2, "the code still admits")
+        await_members(self.home, ["desktop", "laptop", "server"])
+
+    def replace_the_laptop(self) -> None:
+        self.laptop.run(f"""set -e; sudo apt purge --yes bored; sudo rm -rf /var/lib/bored ~/.bored
+            sudo apt install --yes {self.share}/bored_*.deb""")
+        self.laptop.run(f"bored join {invite_in_a_terminal(self.server, '--replace laptop')}")
+        await_members(self.home, ["desktop", "laptop", "server"])
+
+    def lose_the_first(self) -> None:
+        """It is removed with the web UI's button, and comes back in a thief's hands."""
+        lost = last_json(self.desktop.run("bored key --json"))["id"]
+        self.desktop.shut_down()
+        token = self.server.run("bored page --no-browser").split("=")[-1].strip()
+        self.server.run(curl("/mesh/revoke", {"id": lost}) + f" -H 'X-Owner-Token: {token}'")
+        await_members([self.laptop, self.server], ["laptop", "server"])
+        self.desktop.boot_again()
+        code = until("the thief invites", lambda: self.desktop.attempt("bored invite").stdout.strip())
+        seen = self.stranger.attempt(
+            f"bored health --data thief --json --peer {self.server.address}:7777 --join {code}")
+        expect(len(last_json(seen.stdout)["nodes"]) == 1, f"the thief reaches the fleet: {seen}")
+        self.desktop.run("bored revoke server")
+        self.desktop.run(f"bored join {invite_in_a_terminal(self.laptop)}")
+        await_members(self.home, ["desktop", "laptop", "server"])
 
     def pause_one(self) -> None:
         def paused() -> list[str]:
