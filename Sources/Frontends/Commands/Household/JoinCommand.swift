@@ -48,9 +48,10 @@ enum JoinCommand: Command {
         line.add("swarm", code.swarm.name)
         line.add("computers", others)
         let company = others.isEmpty ? "" : ", with " + others.joined(separator: ", ")
+        let state = isChecked && others.isEmpty ? "waiting for" : "now in"
         Console.line(
             settings.wantsJSON
-                ? line.text : "This computer is now in \(code.swarm.title)\(company).")
+                ? line.text : "This computer is \(state) \(code.swarm.title)\(company).")
         if !computer.isRunning {
             let aim = code.rendezvousSecret == nil ? "lend it to" : "find"
             Console.note("(To \(aim) the others, run: \(Installation.startCommand))")
