@@ -105,6 +105,24 @@ struct HomeFleetTests {
             ])
     }
 
+    @Test func `what a computer deletes while it is out stays on the others`() throws {
+        try run(
+            #"""
+            desk model import "$file" --name wide
+            await wide grep -ao wide /run/laptop/inventories
+            kill $pid && wait $pid
+            cp -a /run/laptop /run/backup
+            laptop leave
+            desk revoke invite-1
+            await '1 of 1 computer' desk status
+            rm -r /run/laptop && mv /run/backup /run/laptop
+            start laptop 7002
+            laptop rm wide
+            laptop join "$(desk invite)"
+            laptop prompt Hi --raw --model wide --max-tokens 1 --wait 60
+            """#, prints: ["desk is offline, and will delete"])
+    }
+
     @Test func `a fresh start makes a new fleet, and the old one goes on without its founder`()
         throws
     {

@@ -60,7 +60,7 @@ enum NodeCommand: Command {
         running.warnings = try settings.unmetLimits(store: store) + settings.jobWarnings()
         for warning in running.warnings { announce(warning, in: log) }
         running.models = try addModels(settings, keys: keys, store: store, log: log, loop: &loop)
-        loop.restoreCircle(directory.sharedModels(inSwarm: swarm, key: given.node.circle.key))
+        restoreCircle(of: swarm, key: given.node.circle.key, from: directory, &loop)
         var notice = NodeNotice(running, settings, in: directory)
         notice.update(loop.node, holding: lock)
 
@@ -87,6 +87,17 @@ enum NodeCommand: Command {
         loop.finish()
         guard isStopped else { throw Restart() }
         return 0
+    }
+
+    private static func restoreCircle(
+        of swarm: Swarm, key: CircleKey?, from directory: DataDirectory, _ loop: inout NodeLoop
+    ) {
+        let models = directory.sharedModels(inSwarm: swarm, key: key)
+        // Deletions that were ordered while this computer was out must not reach the fleet.
+        if loop.node.admission?.isNewcomer == true {
+            try? directory.keep(InventoryTable(circle: models.circle))
+        }
+        loop.restoreCircle(models)
     }
 
     private static func describe(
