@@ -31,6 +31,21 @@ import Wire
         #expect(mesh.planner.firstChain() == .stages([stage(2, 0..<4)]))
     }
 
+    @Test mutating func `a holder with slow prompts runs only the layers that no other has`() {
+        mesh.add(1, holding: 0..<4, milliseconds: 9)
+        mesh.states[1]?.activeRequestCount = 3
+        mesh.add(2, holding: 0..<4)
+        let slow = NodeRecord(
+            keys: MeshSketch.keys(2), sequence: 1, addresses: [MeshSketch.publicAddress(2)],
+            reach: Reach(), capabilities: .slowPrompts)
+        mesh.profiles[2] = PeerProfile(id(2), record: slow)
+        mesh.profiles[2]?.measuredRoundTrip = .milliseconds(1)
+        #expect(mesh.planner.firstChain() == .stages([stage(1, 0..<4)]))
+        mesh.add(1, holding: 0..<3)
+        let last = StageAssignment(record: slow, layers: LayerRange(3, 4))
+        #expect(mesh.planner.firstChain() == .stages([stage(1, 0..<3), last]))
+    }
+
     @Test mutating func `a suspected holder is chosen only if there is no other`() {
         mesh.add(1, holding: 0..<4)
         mesh.profiles[1]?.isSuspected = true

@@ -49,6 +49,25 @@ import Wire
         #expect(counts(computers([(7, 10), (8, 30), (8, 30)])) == nil)
     }
 
+    @Test func `gives a computer with slow prompts only what the others can't hold`() {
+        var all = computers([(24, 40), (6, 30), (9, 30)])
+        all[0].hasSlowPrompts = true
+        #expect(counts(all) == [9, 6, 9])
+    }
+
+    @Test func `stays as it is when a computer with slow prompts is added`() throws {
+        var random = SeededRandom(seed: 91)
+        for _ in 0..<40 {
+            var all = computers((0..<4).map { _ in (8 + random.below(17), 10 + random.below(50)) })
+            for index in 0..<3 { all[index].capacity.cacheByteCount = UInt64(random.below(200)) }
+            all[3].hasSlowPrompts = true
+            let before = Array(all.prefix(3))
+            #expect(counts(all) == counts(before).map { $0 + [0] })
+            let running = try settled(before)
+            #expect(counts(running + [all[3]]) == counts(running).map { $0 + [0] })
+        }
+    }
+
     @Test func `copies no more for speeds that may be noise`() {
         #expect(counts(computers([(13, 320), (13, 400), (13, 410)])) == [13, 0, 11])
         #expect(counts(computers([(13, 200), (13, 400), (13, 410)])) == [0, 11, 13])

@@ -53,6 +53,10 @@ public enum ChainChoice: Hashable, Sendable {
 
 /// The stage limit and cost assumptions of the search for a request's fastest chain.
 public struct ChainSettings: Sendable {
+    /// How many times its measured time counts for a node with slow prompts, beside nodes without.
+    /// The measurement is of one token, but attention over a long context is this much worse still.
+    public static let slowPromptFactor = 16
+
     public var stageLimit = Limits.chainStageCount
     /// The fixed time that each stage adds to a step, in microseconds: serialization, encryption
     /// and a wake-up.

@@ -24,6 +24,8 @@ public struct LayoutComputer: Hashable, Sendable {
     public var roundTrip = Interval.zero
     /// Whether the client runs on it.
     public var isLocal = false
+    /// Whether it reads prompts far slower than its speed suggests.
+    public var hasSlowPrompts = false
 
     public init(_ id: NodeID, _ capacity: Capacity) {
         (self.id, self.capacity, held) = (id, capacity, capacity.share)

@@ -19,6 +19,7 @@ struct LayoutSearch {
         var fitsCache = false
         var fitsDisk = true
         var isHeld = false
+        var usesSlowComputers = true
         /// How many times its own time a copy counts.
         var copyWeight = 1.0
     }
@@ -29,6 +30,14 @@ struct LayoutSearch {
     private let stageTime: Double
 
     init(_ layers: [LayerNeeds], _ computers: [LayoutComputer]) {
+        let isMixed = computers.contains { !$0.hasSlowPrompts }
+        let computers = computers.map { computer in
+            var computer = computer
+            if isMixed, computer.hasSlowPrompts {
+                computer.capacity.weightsPerSecond /= .init(ChainSettings.slowPromptFactor)
+            }
+            return computer
+        }
         (self.layers, self.computers) = (layers, computers)
         let weightCount = layers.reduce(0) { $0 + Double($1.weightCount) }
         stageTime = 0.02 * weightCount / (computers.map(\.speed).max() ?? 1)
@@ -56,9 +65,16 @@ struct LayoutSearch {
     var frugal: Layout? { best(copyWeight: 1e6) }
 
     private func best(copyWeight: Double) -> Layout? {
-        let (orders, fitsOne) = (orders, computers.contains { cheapest([$0], Rules()) != nil })
+        let orders = orders
+        // A computer with slow prompts is used only for a model that does not fit without it.
+        let attempts = (computers.contains(where: \.hasSlowPrompts) ? [false, true] : [true])
+            .flatMap {
+                let plain = Rules(usesSlowComputers: $0)
+                let fitsOne = computers.contains { cheapest([$0], plain) != nil }
+                return [Rules(fitsCache: !fitsOne, usesSlowComputers: $0), plain]
+            }
         // A computer that is given more than its disk holds tells its owner.
-        for var rules in [Rules(fitsCache: !fitsOne), Rules(), Rules(fitsDisk: false)] {
+        for var rules in attempts + [Rules(fitsDisk: false)] {
             rules.copyWeight = copyWeight
             let found = orders.compactMap { cheapest($0, rules) }.min {
                 $0.cost < $1.cost - Self.tolerance
@@ -103,7 +119,7 @@ struct LayoutSearch {
     private func cheapest(_ order: [LayoutComputer], _ rules: Rules) -> Layout? {
         // For each number of leading layers, their cheapest layout on the computers so far.
         var best = [Layout()] + [Layout?](repeating: nil, count: layers.count)
-        for computer in order {
+        for computer in order where rules.usesSlowComputers || !computer.hasSlowPrompts {
             for lower in layers.indices.reversed() {
                 guard let before = best[lower] else { continue }
                 forEachShare(of: computer, from: lower, rules) { share, cost, copied in

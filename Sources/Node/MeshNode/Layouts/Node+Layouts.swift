@@ -36,6 +36,7 @@ extension Node {
         guard let answers = capacities[model]?.capacities else { return [] }
         return zip(answers.keys, answers.values).map { node, capacity in
             var computer = LayoutComputer(node, capacity)
+            computer.hasSlowPrompts = hasSlowPrompts(node)
             computer.isLocal = localNode.map { $0 == node } ?? isOnThisComputer(node)
             if !computer.isLocal {
                 computer.roundTrip = sessions.minimumRoundTrip(to: node) ?? .zero

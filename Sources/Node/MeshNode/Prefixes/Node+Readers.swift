@@ -163,7 +163,7 @@ extension Node {
         return (holders, spares, wider)
     }
 
-    private func hasSlowPrompts(_ node: NodeID) -> Bool {
+    func hasSlowPrompts(_ node: NodeID) -> Bool {
         (node == id ? record : knownRecord(of: node))?.capabilities.contains(.slowPrompts) == true
     }
 

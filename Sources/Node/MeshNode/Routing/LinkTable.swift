@@ -132,8 +132,16 @@ package struct LinkTable: Sendable {
         ends: ChainEnds, excluded: [NodeID], settings: ChainSettings
     ) -> ChainChoice {
         let load = request.load
+        let isMixed = candidates.contains { !hasSlowPrompts($0.id) }
         let candidates = candidates.map { candidate in
             var candidate = candidate
+            if isMixed, hasSlowPrompts(candidate.id) {
+                let slowest = candidates.map(\.layerMicroseconds).max() ?? 0
+                let unknown = max(slowest, settings.unknownLayerMicroseconds)
+                let time = candidate.layerMicroseconds > 0 ? candidate.layerMicroseconds : unknown
+                candidate.layerMicroseconds =
+                    min(time, Int(Int32.max)) * ChainSettings.slowPromptFactor
+            }
             let setup = setupTime(of: candidate.id)
             candidate.extraMicroseconds = Int(setup.microseconds) / NodeSettings.setupStepCount
             return candidate
@@ -149,6 +157,10 @@ package struct LinkTable: Sendable {
             },
             positionCount: 1 + (load.withPromptShare(1) - 1) / NodeSettings.promptSpeedup,
             excluded: excluded, settings: settings)
+    }
+
+    private func hasSlowPrompts(_ id: NodeID) -> Bool {
+        (id == own ? origin.record : peers[id]?.record)?.capabilities.contains(.slowPrompts) == true
     }
 
     // MARK: prompts on slow links
