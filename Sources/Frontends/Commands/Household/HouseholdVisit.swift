@@ -14,6 +14,8 @@ import Wire
 struct HouseholdVisit: ~Copyable {
     /// How long the running computers get to confirm a list.
     private static let confirmationTime = Interval.seconds(3)
+    /// The first of them gets longer. It saves the list before it confirms, and a disk may be busy.
+    private static let firstConfirmationTime = Interval.seconds(15)
 
     /// The list as the running computers have it. `publish` sends them any changes.
     var list = MemberList()
@@ -101,6 +103,9 @@ struct HouseholdVisit: ~Copyable {
     /// Saves the list, and sends it to the running computers.
     mutating func publish() throws {
         session.loop.with { [list] in $0.publish(list, at: $1, into: &$2) }
+        try session.wait(atMost: Self.firstConfirmationTime) {
+            $0.isMemberListSettled || !$0.memberListHolders.isEmpty
+        }
         try settle()
         try client.dataDirectory().keep(list, of: own.fleet, as: own.member.id)
     }
