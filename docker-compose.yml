@@ -10,13 +10,11 @@
 #   docker compose exec node bored model get Qwen/Qwen3-4B-GGUF --name qwen
 #   echo BORED_MODELS=qwen >> .env && docker compose up --detach
 #
-# To make one node reachable from other machines, publish its port and advertise this machine's
-# address in docker-compose.override.yml:
+# To pool this machine with others instead, give its address on the LAN, and start one node:
 #
-#   services:
-#     node:
-#       ports: ["7777:7777/udp"]
-#       environment: {BORED_ADVERTISE: "192.0.2.7:7777"}
+#   echo BORED_ADVERTISE=192.168.1.20:7777 >> .env && docker compose up --detach home home-serve
+#   docker compose exec home bored invite       on the first machine
+#   docker compose exec home bored join CODE    on the others
 x-bored: &bored
   build: .
   image: boredmesh
@@ -45,7 +43,7 @@ services:
 
   # The API server for local clients. It must listen on all addresses inside the container, but
   # its port is published only on loopback, so it needs no API key.
-  serve:
+  serve: &serve
     <<: *bored
     command: ["serve", "--listen", "0.0.0.0:7777", "--no-key", "--peer", "node:7777"]
     # A separate data directory, because the nodes reclaim the numbered ones when they restart.
@@ -67,6 +65,28 @@ services:
       interval: 10s
       timeout: 5s
       start_period: 30s
+
+  # This machine as one computer of a fleet. Its API server shares its data directory.
+  home:
+    <<: *bored
+    command: ["node"]
+    environment:
+      BORED_ADVERTISE: ${BORED_ADVERTISE:-}
+      BORED_NODE_NAME: ${BORED_NODE_NAME:-}
+      BORED_MEMORY: ${BORED_MEMORY:-}
+      BORED_LAYERS: ${BORED_LAYERS:-}
+      BORED_DATA: /data/home
+    ports: ["7777:7777/udp"]
+    volumes: ["data:/data"]
+    restart: unless-stopped
+    profiles: [home]
+
+  home-serve:
+    <<: *serve
+    command: ["serve", "--listen", "0.0.0.0:7777", "--no-key"]
+    environment: {BORED_DATA: /data/home}
+    depends_on: [home]
+    profiles: [home]
 
   prompt:
     <<: *bored

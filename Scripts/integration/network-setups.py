@@ -9,31 +9,25 @@ python3-libtorrent. No packet leaves the namespaces. The exit code is 0 if all p
 and 77 if one cannot be built here.
 """
 
-import argparse
 import itertools
 import json
 import os
 import signal
 import sys
 import time
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from lab import PACKAGE
 from lab.commands import Process
 from lab.core import Lab, command
-from lab.errors import Failure, Unavailable, require
-from lab.isolation import isolated
+from lab.errors import Failure, require
+from lab.guests import Guest, add_guest
 from lab.mainline import start_mainline
 from lab.nodes import PORT, Node
+from lab.setups import check_prompts, main, setup
 from lab.waiting import wait_for
 
-# Returns a measurement to print, if it has one.
-Setup = Callable[[Lab], str | None]
-SETUPS: dict[str, Setup] = {}
-OWN_NODE = f"127.0.0.1:{PORT}"
 HOST_FIREWALL = """table inet host {
   chain input {
     type filter hook input priority 0; policy drop
@@ -41,11 +35,6 @@ HOST_FIREWALL = """table inet host {
     meta l4proto { icmp, ipv6-icmp, igmp } accept; udp dport 5353 accept
   }
 }"""
-
-
-def setup(function: Setup) -> Setup:
-    SETUPS[function.__name__.replace("_", "-")] = function
-    return function
 
 
 # MARK: steps that setups share
@@ -61,15 +50,6 @@ def build(lab: Lab, *places: str) -> None:
 
 def start_half(lab: Lab, machine: str, *options: str, ipv6: bool = False) -> Node:
     return lab.start_node(machine, "--layers", "3", "--peer", lab.endpoint("meet", ipv6), *options)
-
-
-def check_prompts(lab: Lab, *machines: str) -> None:
-    """A client beside each node gets a response that both nodes computed."""
-    machines = machines or ("anna", "bert")
-    holders = {lab.nodes[machine].id for machine in machines}
-    for machine in machines:
-        if (chain := lab.prompt(machine, OWN_NODE)) != holders:
-            raise Failure(f"{machine}'s prompt ran on {sorted(chain)}, not on {sorted(holders)}")
 
 
 def check_pair(lab: Lab, *machines: str) -> None:
@@ -126,20 +106,6 @@ def start_device(lab: Lab, machine: str, *arguments: str) -> Process:
     device = lab.spawn(machine, "device", [sys.executable, "-u", script, *arguments])
     wait_for(f"the {arguments[0]} device", lambda: "ready" in lab.log("device"))
     return device
-
-
-def add_container(lab: Lab, host: str, rules: str = "") -> None:
-    """Adds `box`, as `docker run --publish 7777:7777/udp` would."""
-    lab.add_machine("box")
-    lab.connect((host, "docker0", "172.17.0.1/16"), ("box", "eth0", "172.17.0.2/16"))
-    lab.shell("box", "ip route add default via 172.17.0.1")
-    lab.shell(host, "echo 1 > /proc/sys/net/ipv4/ip_forward")
-    lab.nft(host, f"""table ip docker {{
-  chain inbound {{
-    type nat hook prerouting priority -100; iifname "eth0" udp dport {PORT} dnat to 172.17.0.2
-  }}
-  chain outbound {{ type nat hook postrouting priority 100; oifname "eth0" masquerade; {rules} }}
-}}""")
 
 
 # MARK: NAT
@@ -510,7 +476,7 @@ def same_bridge_subnets(lab: Lab) -> None:
 def published_container_port(lab: Lab) -> None:
     """A node in a container with a published port joins a node on the LAN."""
     lab.build("anna=cone:2")
-    add_container(lab, "anna2")
+    add_guest(lab, "box", "anna2", Guest("forwarded"))
     lab.start_node("anna", "--layers", "3")
     lab.start_node("box", "--layers", "3", "--peer", f"192.168.1.2:{PORT}")
     check_prompts(lab, "anna", "box")
@@ -520,7 +486,7 @@ def published_container_port(lab: Lab) -> None:
 def container_behind_proxy(lab: Lab) -> None:
     """A public host's port proxy hides the source address of what it passes to a container."""
     build(lab, "host=open", "bert=cone")
-    add_container(lab, "host", 'oifname "docker0" masquerade random;')
+    add_guest(lab, "box", "host", Guest("forwarded"), 'oifname "docker0" masquerade random;')
     check_pair(lab, "box", "bert")
 
 
@@ -680,47 +646,5 @@ def dynamic_dns(lab: Lab) -> str:
     return check_recovery(lab, 120)
 
 
-# MARK: the command
-
-
-def run_setup(name: str, bored: Path, logs: Path | None) -> str:
-    try:
-        with Lab(bored, logs / name if logs else None) as lab:
-            lab.environment = {"BORED_SWARM": "lab", "BORED_THREADS": "1"}
-            try:
-                verdict, detail = "ok", SETUPS[name](lab) or ""
-            except Failure:
-                for machine in lab.nodes:
-                    print(f"{name}, {machine}:", *lab.log(machine).splitlines()[-30:], sep="\n  ")
-                raise
-    except Failure as failure:
-        verdict, detail = "FAILED", str(failure)
-    except Unavailable as reason:
-        verdict, detail = "skipped", f"needs {reason}"
-    print(f"{verdict:8}{name:31}{detail}".rstrip(), flush=True)
-    return verdict
-
-
-def main() -> int:
-    listing = "\n".join(f"  {name:31}{function.__doc__}" for name, function in SETUPS.items())
-    parser = argparse.ArgumentParser(
-        description=__doc__, epilog=f"setups:\n{listing}",
-        formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("bored", type=Path, help="the program to check")
-    parser.add_argument("setups", nargs="*", metavar="SETUP", help="by default all")
-    parser.add_argument("--jobs", type=int, default=1, help="setups to run at once")
-    parser.add_argument("--logs", type=Path, help="a directory to keep the nodes' logs in")
-    options = parser.parse_intermixed_args()
-    if unknown := [name for name in options.setups if name not in SETUPS]:
-        parser.error(f"unknown setup: {', '.join(unknown)}")
-    if options.jobs < 1 or not os.access(options.bored, os.X_OK):
-        parser.error("name an executable, and at least one job")
-    with isolated(skip_code=77), ThreadPoolExecutor(options.jobs) as pool:
-        verdicts = list(pool.map(
-            lambda name: run_setup(name, options.bored.resolve(), options.logs),
-            options.setups or SETUPS))
-    return 1 if "FAILED" in verdicts else 77 if "skipped" in verdicts else 0
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(__doc__))

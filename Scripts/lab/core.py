@@ -38,6 +38,8 @@ class Lab:
         self.nodes: dict[str, Node] = {}
         # Files that stand in for /etc/hosts, by machine.
         self.hosts_files: dict[str, Path] = {}
+        # Directories that stand in for /run, by machine.
+        self.run_directories: dict[str, Path] = {}
         self.environment: dict[str, str] = {}
         self._logs, self._is_lan = logs, is_lan
         self._addresses: dict[str, tuple[str, str]] = {}
@@ -177,6 +179,8 @@ class Lab:
         limits, mounts = (computer.limits, dict(computer.mounts)) if computer else ([], {})
         if hosts := self.hosts_files.get(machine):
             mounts["/etc/hosts"] = hosts
+        if run := self.run_directories.get(machine):
+            mounts["/run"] = run
         for target, source in mounts.items():
             command = ["sh", "-c", f'mount --rbind "$0" {target} && exec "$@"', source, *command]
         return [*limits, *namespaces.inside(self.namespace(machine)), *map(str, command)]

@@ -5,8 +5,9 @@ usage:
   network_devices.py nat64 PREFIX          translates UDP sent to PREFIX/96 into IPv4 (RFC 6146)
   network_devices.py slow-natpmp ADDRESS   a NAT-PMP server that is slower than a client's retry
   network_devices.py pcp ADDRESS           a PCP server that checks nonces (RFC 6887 section 11.3)
+  network_devices.py udp-proxy NAMESPACE   a port forwarder that hides peers' addresses, as Lima's does
 
-The servers report ADDRESS as the public one, and forward nothing.
+The two servers report ADDRESS as the public one, and forward nothing.
 """
 
 import os
@@ -18,7 +19,7 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab.namespaces import ip, open_tunnel
+from lab.namespaces import entered, ip, open_tunnel
 
 FLOW_LIMIT = 512
 GATEWAY = ("192.168.1.1", 5351)
@@ -96,8 +97,27 @@ def pcp(public_address: str) -> None:
         server.sendto(header + request[24:44] + mapped_address, client)
 
 
+def udp_proxy(namespace: str) -> None:
+    """Passes port 7777 to the loopback of a namespace, with one socket for each peer."""
+    server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    server.bind(("0.0.0.0", 7777))
+    inner: dict[tuple[str, int], socket.socket] = {}
+    print("ready")
+    while True:
+        ready = select.select([server, *inner.values()], [], [])[0]
+        for peer, end in inner.items():
+            if end in ready:
+                server.sendto(end.recv(65536), peer)
+        if server in ready:
+            datagram, peer = server.recvfrom(65536)
+            if peer not in inner:
+                with entered(namespace):
+                    inner[peer] = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+            inner[peer].sendto(datagram, ("127.0.0.1", 7777))
+
+
 if __name__ == "__main__":
-    DEVICES = {"nat64": nat64, "slow-natpmp": slow_natpmp, "pcp": pcp}
+    DEVICES = {"nat64": nat64, "slow-natpmp": slow_natpmp, "pcp": pcp, "udp-proxy": udp_proxy}
     if len(sys.argv) != 3 or sys.argv[1] not in DEVICES:
         sys.exit(__doc__)
     DEVICES[sys.argv[1]](sys.argv[2])

@@ -6,6 +6,7 @@ import Testing
 /// Which home relays a record lists, and at which addresses.
 struct AnchorTests {
     private let now = Instant.origin + .hours(1)
+    private let neighbor = PeerAddress(192, 168, 1, 2, port: 7)
     private let client = NodeKeys.seeded(9, suite: .simulated).id
 
     private func ipv4(_ number: UInt8) -> PeerAddress { PeerAddress(203, 0, number, 1, port: 7) }
@@ -43,6 +44,41 @@ struct AnchorTests {
         let links = (1...4).map { candidate($0, isDualStack: false) }
         let listed = anchors(at: ipv6(100), among: links + [candidate(5, isDualStack: true)])
         #expect(listed.count == 3 && listed.filter(\.isIPv4) == [ipv4(5)])
+    }
+
+    /// The home relays of a node at `own`, which a neighbor on the LAN sees at `seen`.
+    private func anchors(own: PeerAddress, seen: PeerAddress, beside peers: [RelayCandidate] = [])
+        -> [PeerAddress]
+    {
+        var core = ReachabilityCore(local: [own], advertised: [])
+        core.setHostAddress(PeerAddress(192, 168, 1, 3, port: 7))
+        let record = NodeRecord(
+            keys: .seeded(9, suite: .simulated), sequence: 1, addresses: [neighbor])
+        core.observed(seen, by: client, from: neighbor, at: now)
+        core.chooseAnchors(
+            among: peers, neighbors: [RelayCandidate(record, at: neighbor, isLink: true)], count: 3)
+        core.judge(isVolunteer: true, at: now)
+        return core.reach.anchors.map(\.address)
+    }
+
+    @Test func `a guest lists a neighbor beyond its host's NAT, also beside public relays`() {
+        let (own, seen) = (
+            PeerAddress(172, 17, 0, 2, port: 7), PeerAddress(192, 168, 1, 3, port: 99)
+        )
+        #expect(anchors(own: own, seen: seen) == [neighbor])
+        let listed = anchors(
+            own: own, seen: seen, beside: (1...4).map { candidate($0, isDualStack: false) })
+        #expect(listed.count == 3 && listed.contains(neighbor))
+    }
+
+    @Test func `another subnet, a forwarded port and a neighbor's proxy are no NAT`() {
+        let own = PeerAddress(172, 17, 0, 2, port: 7)
+        #expect(anchors(own: own, seen: own).isEmpty)
+        #expect(anchors(own: own, seen: PeerAddress(192, 168, 1, 3, port: 7)).isEmpty)
+        #expect(
+            anchors(
+                own: PeerAddress(192, 168, 1, 4, port: 7), seen: PeerAddress(127, 0, 0, 1, port: 99)
+            ).isEmpty)
     }
 
     @Test func `a node with a public IPv4 address of its own lists no anchors`() {

@@ -1,8 +1,9 @@
-import TestHost
 import Glibc
+import Platform
 import Presence
 import Primitives
 import Sensors
+import TestHost
 import Testing
 
 struct PresenceSensorTests {
@@ -13,6 +14,33 @@ struct PresenceSensorTests {
         expected.minuteOfDay = 800
         expected.trafficByteCount = 0
         #expect(machine.look() == expected)
+    }
+
+    private func signals(fromHost text: String, age: UInt64 = 0) -> Signals {
+        machine.write(text, to: "run/bored-host")
+        var (sensors, wall) = (machine.sensors(), WallTime.now())
+        wall.seconds += age
+        return sensors.read(at: .origin, wall: wall, trafficByteCount: 0)
+    }
+
+    @Test func `a host's report overrides its guest's sensors until it expires`() {
+        machine.supply("AC", ["type": "Mains", "online": "1"])
+        machine.supply("BAT0", ["type": "Battery", "capacity": "100", "status": "Full"])
+        let text = "\u{FEFF}load=37 idle=12 later=1\r\nbattery=80 plugged=no full=no\r\n"
+        let fresh = signals(fromHost: text)
+        #expect(
+            [fresh.foreignLoadPercent, fresh.userIdleSeconds, fresh.batteryPercent] == [37, 12, 80])
+        #expect(fresh.isCharging == false && fresh.isBatteryFull == false)
+        for ignored in [
+            signals(fromHost: text, age: 31),
+            signals(fromHost: "load=101 idle=-1 battery=8,5 plugged="),
+        ] {
+            #expect(
+                [ignored.foreignLoadPercent, ignored.userIdleSeconds, ignored.batteryPercent] == [
+                    nil, nil, 100,
+                ])
+            #expect(ignored.isCharging == true)
+        }
     }
 
     @Test func `files that hold no values say nothing either`() {

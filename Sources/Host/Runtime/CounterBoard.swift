@@ -16,6 +16,7 @@ public final class CounterBoard: Sendable {
         var node: NodeMetrics?
         var reach: Reach?
         var isCutOff = false
+        var wasDialedLocally = false
         var group: String?
         var diskCache: DiskCache?
         var socket = DatagramSocket.Counters()
@@ -39,6 +40,7 @@ public final class CounterBoard: Sendable {
             guard latest.next <= now else { return }
             latest = Latest(
                 node: node.metrics, reach: node.record.reach, isCutOff: node.isCutOffFromInternet,
+                wasDialedLocally: node.wasDialedLocally,
                 group: node.groupSentence, diskCache: engine.disk, socket: socket,
                 engine: engine.counters,
                 next: now + RuntimeSettings.metricsInterval)
@@ -50,6 +52,8 @@ public final class CounterBoard: Sendable {
 
     /// Whether no peer on the internet responds to the node.
     var isCutOff: Bool { latest.withLock { $0.isCutOff } }
+
+    var wasDialedLocally: Bool { latest.withLock { $0.wasDialedLocally } }
 
     /// Whose matmuls the node shares, and why.
     var group: String? { latest.withLock { $0.group } }

@@ -668,6 +668,10 @@ extension NodeLoop {
         case .presence(.line(let isSpared)):
             boxedNode.value.setLine(isSpared: isSpared, at: now, into: &outbox)
         case .presence(.starved(let isStarved)): node.setStarved(isStarved)
+        case .presence(.hostMoved(let host)):
+            // A second node in the same virtual machine has another port.
+            let isOwn = host?.port == address.port && !address.isLoopback
+            boxedNode.value.hostMoved(to: isOwn ? host : nil, at: now, into: &outbox)
         case .routerPort(let address):
             boxedNode.value.portMapped(to: address, at: now, into: &outbox)
         }

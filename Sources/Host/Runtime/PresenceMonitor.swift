@@ -42,6 +42,7 @@ struct PresenceMonitor: ~Copyable {
         traffic.count(trafficByteCount, at: wall)
         energy.read(positions: board.positions, at: now)
         board.energyUse = energy.use
+        let hostAddress = sensors.host.address
         let signals = sensors.read(
             at: now, wall: wall, trafficByteCount: traffic.todayByteCount,
             pause: directory?.pause(at: wall.seconds))
@@ -50,6 +51,7 @@ struct PresenceMonitor: ~Copyable {
         var changes: [PresenceChange] = isVerdictNew ? [.verdict(core.presence)] : []
         if core.isLineSpared != wasSpared { changes.append(.line(isSpared: core.isLineSpared)) }
         if core.isStarved != wasStarved { changes.append(.starved(core.isStarved)) }
+        if sensors.host.address != hostAddress { changes.append(.hostMoved(sensors.host.address)) }
         return changes
     }
 
@@ -68,6 +70,7 @@ struct PresenceMonitor: ~Copyable {
                 report.add(board.reach)
                 report.add(ledgerProblem: board.ledgerProblem)
                 if board.isCutOff { report.signals.append(PresenceReport.cutOffSignal) }
+                if board.wasDialedLocally { report.signals.append(PresenceReport.dialedSignal) }
                 if let usage = board.diskCache?.sentence {
                     report.signals.append(
                         SignalReading(

@@ -50,6 +50,10 @@ public struct PresenceReport: Hashable, Sendable {
     public static let cutOffSignal = SignalReading(
         name: "bootstrap peers", value: "no response", source: "peers")
 
+    /// The row that says that another computer on the local network has dialed the node.
+    public static let dialedSignal = SignalReading(
+        name: "dialed on the LAN", value: "yes", source: "peers")
+
     /// Adds the node's reachability from the internet to the `bored presence` report. It is only
     /// informational, and never suspends the node.
     mutating func add(_ reach: Reach?) {

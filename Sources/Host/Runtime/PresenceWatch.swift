@@ -2,7 +2,7 @@ import Mailboxes
 import Networking
 public import Platform
 import Presence
-import Primitives
+public import Primitives
 public import Sensors
 public import Store
 import Synchronization
@@ -121,4 +121,6 @@ public enum PresenceChange: Hashable, Sendable {
     case verdict(Presence)
     case line(isSpared: Bool)
     case starved(Bool)
+    /// The host of the node's virtual machine reports another address, or none.
+    case hostMoved(PeerAddress?)
 }

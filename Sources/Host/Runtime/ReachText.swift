@@ -2,8 +2,11 @@ public import Identity
 
 /// User-facing descriptions of a node's reachability.
 extension Reach {
-    /// A sentence about whether the node can be reached from the internet. Nil until a peer outside
-    /// the local network has revealed that.
+    /// Whether the node is known to be behind a NAT only from its peers on the local network.
+    public var isHiddenOnlyLocally: Bool { isHidden && ipv4 == .unknown && ipv6 == .unknown }
+
+    /// A sentence about whether the node can be reached from the internet, or is behind a NAT within
+    /// its LAN. Nil until a peer has revealed that.
     public var sentence: String? {
         if isOpen {
             return ipv4 == .open
@@ -19,6 +22,7 @@ extension Reach {
 
     /// Advice on how to make the node publicly reachable, or nil if no change is needed.
     public var remedy: String? {
-        isHidden ? "To accept direct connections, forward the node's UDP port on the router." : nil
+        isHidden && !isHiddenOnlyLocally
+            ? "To accept direct connections, forward the node's UDP port on the router." : nil
     }
 }

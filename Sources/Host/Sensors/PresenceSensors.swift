@@ -55,6 +55,7 @@ public struct PresenceSensors: ~Copyable {
     private var processorPercent: Int?
     private var card: GPUReading?
     public private(set) var signals = Signals()
+    public private(set) var host = HostReport()
     /// The signals, such as speed and battery level, of the vehicle that the node runs in, read
     /// from the signal file or the control socket.
     public package(set) var vehicle = VehicleSignals()
@@ -66,6 +67,18 @@ public struct PresenceSensors: ~Copyable {
         var zone: MachineSensors.Reading<Int>?
         var metered: MachineSensors.Reading<Bool>?
         var userIdle: MachineSensors.Reading<Int>?
+
+        mutating func take(_ host: HostReport, from source: String) {
+            func reading<Value>(_ value: Value?) -> MachineSensors.Reading<Value>? {
+                value.map { MachineSensors.Reading(value: $0, source: source) }
+            }
+            power.percent = reading(host.batteryPercent) ?? power.percent
+            power.isCharging = reading(host.isPluggedIn) ?? power.isCharging
+            power.isFull = reading(host.isBatteryFull) ?? power.isFull
+            if let seconds = host.userIdleSeconds, seconds < userIdle?.value ?? .max {
+                userIdle = reading(seconds)
+            }
+        }
     }
 
     /// Creates the sensors. The two paths are only displayed, as the sources of the pause and the
@@ -93,10 +106,13 @@ public struct PresenceSensors: ~Copyable {
             slow = SlowReadings(
                 power: machine.power(), zone: machine.hottestZone(), metered: machine.metered(),
                 userIdle: machine.userIdle(wallSeconds: wall.seconds))
+            host = HostReport(root: settings.root, at: wall)
+            slow.take(host, from: settings.root + HostReport.path)
         }
         readSignalFile()
         (processorPercent, card) = (load.read(at: now), settings.card?.read(at: now))
-        signals.foreignLoadPercent = greater(processorPercent, card?.usePercent)
+        signals.foreignLoadPercent = greater(
+            greater(processorPercent, card?.usePercent), host.loadPercent)
         signals.userIdleSeconds = slow.userIdle?.value
         signals.batteryPercent = slow.power.percent?.value
         signals.isCharging = slow.power.isCharging?.value
@@ -151,6 +167,8 @@ public struct PresenceSensors: ~Copyable {
             reading("card's load", percent(card?.usePercent), card?.source),
             reading("card's warmth", celsius(card?.celsius), card?.source),
         ]
+        let ofHost = reading(
+            "host's load", percent(host.loadPercent), settings.root + HostReport.path)
         return [
             reading("foreign load", percent(processorPercent), settings.root + "/proc/stat"),
             reading(
@@ -180,6 +198,6 @@ public struct PresenceSensors: ~Copyable {
                 "vehicle lines",
                 "\(vehicle.takenCount) taken, \(vehicle.unknownCount) unknown, "
                     + "\(vehicle.malformedCount) malformed", settings.signalFile ?? "socket"),
-        ] + (settings.card == nil ? [] : ofCard)
+        ] + (settings.card == nil ? [] : ofCard) + (host.loadPercent == nil ? [] : [ofHost])
     }
 }

@@ -137,11 +137,7 @@ extension Node {
             sessions.knock(at: peer, now: now, into: &outbox)
         }
         let peers = directPeers
-        let candidates = peers.filter(\.canBeHomeRelay).map {
-            RelayCandidate($0.record, at: $0.address, isLink: $0.isGossipLink)
-        }
-        let count = isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount
-        reachability.chooseAnchors(among: candidates, count: count)
+        chooseAnchors(among: peers)
         if record.isHidden { reachability.noteFailedPunches(sessions.failedPunchCount) }
         publishAddresses(at: now)
         guard record.isHidden || record.reach?.anchors.isEmpty == false else { return }
@@ -159,6 +155,18 @@ extension Node {
         // A metered node serves nobody, so frequent keep-alives would only cost its owner.
         if !isLineSpared { probeShortTimeout(at: now) }
         measureMappingLife(with: peers, at: now)
+    }
+
+    mutating func chooseAnchors(among peers: [DirectPeer]) {
+        func candidates(_ isAble: (DirectPeer) -> Bool) -> [RelayCandidate] {
+            peers.filter(isAble).map {
+                RelayCandidate($0.record, at: $0.address, isLink: $0.isGossipLink)
+            }
+        }
+        reachability.chooseAnchors(
+            among: candidates(\.canBeHomeRelay),
+            neighbors: isInFleet ? candidates(\.canBeLocalRelay) : [],
+            count: isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount)
     }
 
     private mutating func probeShortTimeout(at now: Instant) {

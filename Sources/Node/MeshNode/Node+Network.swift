@@ -52,6 +52,20 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Reports the address at which the host of the node's virtual machine forwards its port. If it
+    /// is new, peers have to learn where the node's packets now come from.
+    public mutating func hostMoved(
+        to address: PeerAddress?, at now: Instant, into outbox: inout Outbox
+    ) {
+        reachability.setHostAddress(address)
+        publishAddresses(at: now)
+        sessions.showPath(at: now, into: &outbox)
+        settle(at: now, into: &outbox)
+    }
+
+    /// Whether another computer on the local network has dialed the node.
+    public var wasDialedLocally: Bool { reachability.wasDialedLocally }
+
     /// A counter that increases whenever peers' observations suggest that the local router has lost
     /// or moved the node's port mapping. The driver then renews the mapping.
     public var portMappingDoubtCount: Int {
@@ -71,6 +85,10 @@ extension Node {
         guard !isTransient, let origin = sessions.directAddress(of: voter) else { return }
         reachability.observed(address, by: voter, from: origin, at: now)
         adoptAgreedAddress(at: now)
+        // A code that is printed right after joining must name the relay.
+        if isInFleet, origin.isPrivate, !origin.isLoopback, !reachability.isLocal(address) {
+            chooseAnchors(among: directPeers)
+        }
         publishAddresses(at: now)
     }
 

@@ -17,6 +17,8 @@ struct OwnAddresses: Sendable {
     private var outside: [PeerAddress] = []
     /// The external address of the port mapping that the router has granted.
     private(set) var mapped: PeerAddress?
+    /// The address at which the host of this node's virtual machine forwards its port.
+    var host: PeerAddress?
 
     init(local: [PeerAddress], advertised: [PeerAddress]) {
         self.local = local
@@ -29,7 +31,7 @@ struct OwnAddresses: Sendable {
         // List one address per network first, since IPv6 gives an interface several.
         let first = local.filter { networks.insert($0.prefix).inserted }
         var told: [PeerAddress] = []
-        let routers = [mapped].compactMap { $0 } + outside
+        let routers = [host, mapped].compactMap { $0 } + outside
         for address in advertised + routers + met + first + local where !told.contains(address) {
             told.append(address)
         }
@@ -41,6 +43,14 @@ struct OwnAddresses: Sendable {
     }
 
     func isLocal(_ address: PeerAddress) -> Bool { local.contains(address) }
+
+    /// Whether a peer on a private network, which sees this node at `address`, is beyond a NAT. A
+    /// peer in this node's own subnet is not, although its port proxy may make it seem so.
+    func isTranslated(to address: PeerAddress, seenFrom origin: PeerAddress) -> Bool {
+        origin.isPrivate && origin.isIPv4 && !origin.isLoopback && address != host
+            && !advertised.contains(address) && !isLocal(address)
+            && !local.contains { $0.prefix == origin.prefix }
+    }
 
     func isOnThisHost(_ address: PeerAddress) -> Bool {
         address.isLoopback || local.contains { $0.hasSameHost(as: address) }

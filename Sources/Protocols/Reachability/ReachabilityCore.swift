@@ -53,6 +53,11 @@ public struct ReachabilityCore: Sendable {
     /// Whether hole punching has failed with several peers on the current network.
     private var hasPunchingFailed = false
     private var anchors: [RelayCandidate] = []
+    /// The latest peers on private networks that see this node through a NAT, such as that of its
+    /// virtual machine's host.
+    private var peersBeyondNAT: [NodeID] = []
+    /// Whether another computer has dialed this node on the current private network.
+    public private(set) var wasDialedLocally = false
     /// The NAT type and home relays that this node announces in its signed record.
     public private(set) var reach = Reach()
     private var reachChangedAt = Instant.origin
@@ -100,8 +105,11 @@ public struct ReachabilityCore: Sendable {
             AddressVotes(), MappingTimeoutProbe(), ShortTimeoutProbe()
         )
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
-        hasPunchingFailed = false
+        (hasPunchingFailed, wasDialedLocally) = (false, false)
     }
+
+    /// Records the address at which the host of this node's virtual machine forwards its port.
+    public mutating func setHostAddress(_ address: PeerAddress?) { own.host = address }
 
     /// Records the external address of the port mapping that the router granted to this node, or
     /// nil if there is none any more.
@@ -117,6 +125,10 @@ public struct ReachabilityCore: Sendable {
         _ address: PeerAddress, by voter: NodeID, from origin: PeerAddress, at now: Instant
     ) {
         note(address, by: voter, from: origin, at: now)
+        peersBeyondNAT.removeAll { $0 == voter }
+        if own.isTranslated(to: address, seenFrom: origin) {
+            peersBeyondNAT = peersBeyondNAT.suffix(Limits.channelMarkCount - 1) + [voter]
+        }
         if own.isLocal(address) { return own.meet(at: address) }
         guard own.listensToPeers, !origin.isLoopback,
             !address.isLoopback
@@ -141,6 +153,7 @@ public struct ReachabilityCore: Sendable {
     /// Records an unsolicited handshake from a host that this node had not dialed.
     public mutating func called(by peer: NodeID, from origin: PeerAddress, at now: Instant) {
         strangers.insert(peer, until: now + .seconds(10))
+        if origin.isPrivate, !own.isOnThisHost(origin) { wasDialedLocally = true }
         guard !origin.isPrivate else { return }
         if origin.isIPv4 { calledAt.ipv4 = now } else { calledAt.ipv6 = now }
         failedDiallers = []
@@ -215,7 +228,10 @@ public struct ReachabilityCore: Sendable {
         // A port behind NAT can close unnoticed, and an open IPv6 port is no use to IPv4 peers.
         let hasPublicIPv4 =
             next.ipv4 == .open && mappings.allSatisfy { $0.isOwn || !$0.address.isIPv4 }
-        if next.isHidden || (next.isOpen && !hasPublicIPv4) { next.anchors = announcedAnchors }
+        let hasLocalRelay = anchors.contains(where: \.address.isPrivate)
+        if next.isHidden || hasLocalRelay || (next.isOpen && !hasPublicIPv4) {
+            next.anchors = announcedAnchors
+        }
         let isUrgent =
             next.isHidden != reach.isHidden || next.isOpen != reach.isOpen
             || (mappings.count == 1 && next.ipv4 == .hard && reach.ipv4 != .hard)
@@ -231,7 +247,21 @@ public struct ReachabilityCore: Sendable {
     /// Chooses the home relays through which peers can reach this node. Current ones are kept as
     /// long as possible. Publicly reachable candidates are preferred, then those that already have
     /// a gossip link with this node.
-    public mutating func chooseAnchors(among candidates: [RelayCandidate], count: Int) {
+    ///
+    /// - Parameter neighbors: Candidates on private networks. Those beyond a NAT get the remaining
+    ///   places, and at least one, so that traffic between two virtual machines stays in the LAN.
+    public mutating func chooseAnchors(
+        among candidates: [RelayCandidate], neighbors: [RelayCandidate] = [], count: Int
+    ) {
+        let (current, count) = (anchorIDs, min(count, Limits.anchorCount))
+        let local = neighbors.filter { peersBeyondNAT.contains($0.id) }.sorted {
+            (current.contains($0.id) ? 0 : 1, $0.id) < (current.contains($1.id) ? 0 : 1, $1.id)
+        }
+        choosePublicAnchors(among: candidates, count: local.isEmpty ? count : count - 1)
+        anchors += local.prefix(count - anchors.count).sorted { $0.id < $1.id }
+    }
+
+    private mutating func choosePublicAnchors(among candidates: [RelayCandidate], count: Int) {
         let kept = anchors.compactMap { old in candidates.first { $0.id == old.id } }
         let others = candidates.filter { one in !kept.contains { $0.id == one.id } }.sorted {
             ($0.isOpen ? 0 : 1, $0.isLink ? 0 : 1, $0.id)
@@ -239,8 +269,7 @@ public struct ReachabilityCore: Sendable {
         }
         // A peer that does not know its own reachability yet is only a fallback.
         let open = (kept + others).filter(\.isOpen)
-        anchors = Array(
-            (open.isEmpty ? kept + others : open).prefix(min(count, Limits.anchorCount)))
+        anchors = Array((open.isEmpty ? kept + others : open).prefix(count))
         // One dual-stack home relay admits peers of either IP version.
         guard !anchors.isEmpty, !anchors.contains(where: { $0.otherFamilyAddress != nil }),
             let dualStack = open.first(where: { $0.otherFamilyAddress != nil })
@@ -254,7 +283,9 @@ public struct ReachabilityCore: Sendable {
         var listed = anchors.map { Reach.Anchor($0.id, at: $0.address) }
         guard let index = anchors.lastIndex(where: { $0.otherFamilyAddress != nil }),
             let address = anchors[index].otherFamilyAddress,
-            !anchors.contains(where: { $0.address.isIPv4 == address.isIPv4 })
+            !anchors.contains(where: {
+                $0.address.isIPv4 == address.isIPv4 && !$0.address.isPrivate
+            })
         else { return listed }
         if listed.count == Limits.anchorCount { listed.remove(at: index) }
         return listed + [Reach.Anchor(anchors[index].id, at: address)]

@@ -99,7 +99,7 @@ package struct RelayedChannels {
     ///
     /// - Parameters:
     ///   - isYielding: Whether this node needs its uplink for its own activations.
-    ///   - isOwn: Whether an endpoint is on this computer, so that no limit applies.
+    ///   - isOwn: Whether the circuit serves this computer or its LAN, so that no limit applies.
     package mutating func take(
         _ number: UInt32, byteCount: Int, isYielding: Bool = false, isOwn: Bool = false,
         at now: Instant

@@ -179,6 +179,13 @@ extension SessionCore {
         }
     }
 
+    /// A mobile carrier's network has private addresses too.
+    private func isOnLAN(_ address: PeerAddress) -> Bool {
+        let own = context.ownRecord
+        return !own.isMetered
+            && (address.isPrivate || own.addresses.contains { $0.prefix == address.prefix })
+    }
+
     /// Forwards a relayed packet, or unwraps it if it is addressed to this node.
     mutating func receiveRelayed(
         _ bytes: Span<UInt8>, from source: PeerAddress, at now: Instant, into outbox: inout Outbox
@@ -208,9 +215,12 @@ extension SessionCore {
             return
         }
         let isYielding = context.uplink.isBacklogged(at: now)
-        // Without a public node, this is how a computer's own commands reach other homes. Outside
-        // a fleet, strangers could come from loopback too, through a container's proxy.
-        let isOwn = context.admission != nil && source.isLoopback != target.isLoopback
+        // Without a public node, loopback is how a computer's own commands reach other homes.
+        // Outside a fleet, strangers could come from there too, through a container's proxy.
+        let isOwn =
+            context.admission != nil
+            && (source.isLoopback != target.isLoopback
+                || isOnLAN(source) && isOnLAN(target))
         guard
             relayedChannels.take(
                 number, byteCount: bytes.count, isYielding: isYielding, isOwn: isOwn, at: now)
@@ -219,11 +229,19 @@ extension SessionCore {
             return
         }
         keepOpen(channel.sender, at: now)
-        var writer = ByteWriter(packet: .relayed)
-        writer.write(channel.receiverNumber)
-        for index in start..<bytes.count { writer.write(bytes[index]) }
-        if context.send(writer.bytes, to: target, into: &outbox) {
+        let packet = relayedPacket(
+            bytes.extracting(start..<bytes.count), on: channel.receiverNumber)
+        if context.send(packet, to: target, into: &outbox) {
             context.counters.packetsRelayed += 1
         }
     }
+}
+
+/// Wraps a packet for a relay circuit.
+func relayedPacket(_ bytes: Span<UInt8>, on channel: UInt32) -> [UInt8] {
+    var writer = ByteWriter(packet: .relayed)
+    writer.write(channel)
+    var packet = writer.bytes + [UInt8](repeating: 0, count: bytes.count)
+    packet.overwrite(from: writer.count, with: bytes)
+    return packet
 }

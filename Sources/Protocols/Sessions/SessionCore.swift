@@ -590,10 +590,7 @@ struct SessionContext {
             return true
         }
         guard let (path, relayAddress) = paths.path(at: address) else { return false }
-        var writer = ByteWriter(packet: .relayed)
-        writer.write(path.channel)
-        for index in bytes.indices { writer.write(bytes[index]) }
-        outbox.append(writer.bytes, to: relayAddress)
+        outbox.append(relayedPacket(bytes, on: path.channel), to: relayAddress)
         return true
     }
 

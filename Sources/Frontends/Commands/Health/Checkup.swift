@@ -61,6 +61,7 @@ struct Checkup {
         if let running {
             mesh.isHeld = running.presence != Presence.idle.word && !servesFleet
             mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)
+            mesh.wasDialedLocally = running.signals.contains(PresenceReport.dialedSignal)
         }
         findings += activity(running, here)
         if let fleet { findings.append(fleet.finding) }
@@ -288,6 +289,7 @@ struct Checkup {
         let record = states.first { $0.state.id == own }?.record
         mesh.addresses = record?.addresses ?? []
         mesh.reach = record?.reach
+        mesh.guestNetwork = GuestNetwork.confining(mesh.addresses)
         // A state's sequence number starts at its signer's clock and never runs ahead of that
         // clock.
         let times = states.filter { $0.state.id != own }.map(\.state.sequence).sorted()

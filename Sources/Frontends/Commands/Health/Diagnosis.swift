@@ -72,6 +72,9 @@ struct MeshCondition: Hashable, Sendable {
     /// The addresses that the local node advertises.
     var addresses: [PeerAddress] = []
     var reach: Reach?
+    var wasDialedLocally = false
+    /// The network inside this computer, if the local node announces no way into it.
+    var guestNetwork: GuestNetwork?
     /// Whether none of the local node's bootstrap peers on the internet responds.
     var isCutOff = false
     /// The number of known models. `incompleteModelCount` is how many have layers with no idle
@@ -196,11 +199,7 @@ enum Diagnosis {
         }
         guard mesh.answers else { return [silence(mesh)] }
         var findings = [Finding("node", .good, "Responding.")]
-        if let reach = mesh.reach, reach.isHidden {
-            findings.append(behindNAT(reach))
-        } else if !mesh.addresses.isEmpty {
-            findings.append(addresses(mesh.addresses))
-        }
+        if let network = network(mesh) { findings.append(network) }
         findings.append(neighbours(mesh))
         if mesh.unknownModelCount > 0 {
             findings.append(
@@ -343,40 +342,6 @@ enum Diagnosis {
         guard mesh.reachedCount == 0 else { return Finding("other nodes", .good, sentence) }
         return Finding(
             "other nodes", .fault, sentence, "Allow outbound UDP on this computer and its network.")
-    }
-
-    private static func behindNAT(_ reach: Reach) -> Finding {
-        let remedy = "Enable UPnP or NAT-PMP in the router, or forward the node's UDP port."
-        if reach.anchors.isEmpty {
-            return Finding(
-                "network", .hint,
-                "Behind NAT or a firewall, with no public node to act as a relay.", remedy)
-        }
-        if reach.ipv4 == .hard {
-            return Finding(
-                "network", .hint,
-                "Behind a symmetric NAT: traffic with other nodes behind NAT is relayed.",
-                remedy)
-        }
-        return Finding(
-            "network", .good, "Behind NAT or a firewall: peers connect by hole punching.")
-    }
-
-    private static func addresses(_ addresses: [PeerAddress]) -> Finding {
-        if addresses.allSatisfy(\.isLoopback) {
-            return Finding(
-                "network", .hint, "Only programs on this computer can reach the node.",
-                "To accept other computers, connect to a network and --listen on an address "
-                    + "outside 127.0.0.0/8."
-            )
-        }
-        if addresses.allSatisfy(\.isPrivate) {
-            return Finding(
-                "network", .hint, "Reachable from the local network.",
-                "For access from outside, forward the node's UDP port in the router and pass the "
-                    + "public address to --advertise.")
-        }
-        return Finding("network", .good, "Advertising a public address.")
     }
 
     static func store(_ models: [StoredModel]) -> Finding {

@@ -116,6 +116,13 @@ enum InviteCommand: Command {
         _ invitation: Invitation, named name: String? = nil, _ settings: Settings
     ) {
         let addresses = invitation.addresses
+        let guest = invitation.rendezvousSecret == nil ? GuestNetwork.confining(addresses) : nil
+        defer {
+            if let guest {
+                Console.note(
+                    "(This code may work only on this host. \(guest.sentence) \(guest.remedy))")
+            }
+        }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("invitation", invitation.text)
@@ -141,7 +148,7 @@ enum InviteCommand: Command {
         {
             for line in code.lines { Console.line(line) }
         }
-        if addresses.allSatisfy(\.isPrivate), invitation.rendezvousSecret == nil {
+        if addresses.allSatisfy(\.isPrivate), invitation.rendezvousSecret == nil, guest == nil {
             Console.note("(The code works only on this local network.)")
             guard invitation.admitsToFleet else { return }
             Console.note("(For one that works anywhere, first run bored fleet rendezvous on.)")

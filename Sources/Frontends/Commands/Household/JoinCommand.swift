@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import JSON
 import Membership
+import Networking
 import Platform
 import Primitives
 import Store
@@ -60,11 +61,24 @@ enum JoinCommand: Command {
         throw CommandError(
             "No other computer of the fleet has responded yet. Check that one is on and in reach, "
                 + "and that the code has not expired or been revoked. "
-                + (code.rendezvousSecret == nil
-                    ? ""
-                    : "From behind a symmetric NAT, one of them needs an open "
-                        + "port. ")
-                + "See bored status.", exitCode: 2)
+                + natAdvice(for: code) + "See bored status.", exitCode: 2)
+    }
+
+    /// What to do about a NAT that may keep this computer from the inviting one.
+    private static func natAdvice(for code: Invitation) -> String {
+        guard code.rendezvousSecret == nil else {
+            return "From behind a symmetric NAT, one of them needs an open port. "
+        }
+        let own = localNetworkAddresses(port: 1)
+        let isNeighbor = code.addresses.contains { address in
+            own.contains { $0.prefix == address.prefix && !$0.hasSameHost(as: address) }
+        }
+        guard let first = code.addresses.first(where: \.isIPv4) else { return "" }
+        let port = "The code leads to \(first), where firewalls must allow UDP. "
+        guard first.isPrivate, !isNeighbor || GuestNetwork.current != nil else { return port }
+        return port + "If that address is inside a virtual machine or container, forward the port "
+            + "to it, pass its host's address to --advertise there, and invite again. Or swap "
+            + "roles: run bored leave and bored invite here, and bored join there. "
     }
 
     /// Decodes the invite code in an operand, or on standard input if the operand is `-`.

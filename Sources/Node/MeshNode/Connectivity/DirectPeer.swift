@@ -26,6 +26,11 @@ package struct DirectPeer: Sendable {
             && record.reach?.isHidden == false
     }
 
+    /// Whether the peer could be a home relay within a LAN: others can dial it where this node does.
+    var canBeLocalRelay: Bool {
+        address.isPrivate && !record.isTransient && record.addresses.contains(address)
+    }
+
     /// Whether the peer can help measure this node's NAT mapping timeout, which needs a session
     /// that stays silent. Home relays and gossip links can't, because their mappings must stay
     /// open.
