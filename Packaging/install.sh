@@ -98,7 +98,7 @@ $(readlink "$prefix/bin/bored"). Remove that first, or pass --prefix."
 }
 
 choose_archive() {
-    [ "$(uname -s)" = Linux ] || fail "BoredMesh runs on Linux. On $(uname -s), use a container."
+    [ "$(uname -s)" = Linux ] || fail "BoredMesh runs on Linux. On a Mac, run setup-macos.sh."
     [ -e /proc/self ] || fail "BoredMesh needs /proc. Mount it first: mount -t proc proc /proc"
     case $(uname -m) in
     x86_64 | amd64) archive=bored-linux-amd64 ;;

@@ -62,6 +62,7 @@ for architecture in "${architectures[@]}"; do
 done
 for source in "$builds"/amd64/sysroot/sources/*; do cp "$source" "$folder/source-${source##*/}"; done
 write_container_files
+install -m 644 Packaging/hosts/* "$folder"
 VERSION=$VERSION "$scripts/sign.sh" "$folder" "$key"
 rm -rf .build/dist
 mv "$folder" .build/dist
