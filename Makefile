@@ -310,6 +310,7 @@ ci-install:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-access.py $(BIN)/bored
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-host-setup.py $(BIN)/bored
 ci-tools:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored
 	nice python3 -B Tests/Scripts/test_incremental.py
