@@ -5,8 +5,8 @@ extension Reach {
     /// Whether the node is known to be behind a NAT only from its peers on the local network.
     public var isHiddenOnlyLocally: Bool { isHidden && ipv4 == .unknown && ipv6 == .unknown }
 
-    /// A sentence about whether the node can be reached from the internet, or is behind a NAT within
-    /// its LAN. Nil until a peer has revealed that.
+    /// A sentence about whether the node can be reached from the internet, or is behind a NAT
+    /// within its LAN. Nil until a peer has revealed that.
     public var sentence: String? {
         if isOpen {
             return ipv4 == .open

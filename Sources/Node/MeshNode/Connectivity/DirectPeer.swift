@@ -26,7 +26,7 @@ package struct DirectPeer: Sendable {
             && record.reach?.isHidden == false
     }
 
-    /// Whether the peer could be a home relay within a LAN: others can dial it where this node does.
+    /// Whether the peer could be a home relay in a LAN: others can dial it where this node does.
     var canBeLocalRelay: Bool {
         address.isPrivate && !record.isTransient && record.addresses.contains(address)
     }
