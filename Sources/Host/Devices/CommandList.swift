@@ -97,7 +97,7 @@ import Tensors
     }
 
     private mutating func makeRoom(seconds more: Double) throws(DeviceError) {
-        if count == bored_device_command_count || seconds + more > DeviceSettings.commandSeconds {
+        if count == bored_device_command_count || seconds + more > process.commandSeconds {
             try flush()
         }
         seconds += more

@@ -67,7 +67,7 @@ public final class Device: ComputeDevice {
         (self.description, self.takesAll, self.warn) = (description, takesAll, warn)
         (self.level, buildPatience) = (level, patience ?? DeviceSettings.buildPatience)
         guard description.memoryByteCount > 0 else { throw DeviceError("reports no memory") }
-        let process = try DeviceProcess(program: description.program, number: description.number)
+        let process = try DeviceProcess(description)
         process.patience = buildPatience
         process.deadline = SystemClock.now() + DeviceSettings.startTime
         try process.compile(.init(bored_device_prepare))
@@ -111,6 +111,8 @@ public final class Device: ComputeDevice {
     /// The size in bytes of the weights and KV caches in GPU memory.
     public var byteCount: Int { shared.withLock { $0.byteCount } }
     public var processID: Int32? { state.withLock { $0.process?.id } }
+    /// How many requests the GPU's current child process has been sent.
+    public var roundTripCount: Int { state.withLock { $0.process?.roundTripCount ?? 0 } }
     var workedAt: Instant { shared.withLock { $0.workedAt } }
 
     /// Whether the GPU is paused, in which case all work runs on the CPU.
@@ -125,16 +127,10 @@ public final class Device: ComputeDevice {
         state.withLockIfAvailable { state in attempt(&state) { _, _ in } }
     }
 
-    public func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool {
-        wants([matrix], rowCount: rowCount)
-    }
-
-    private func wants(_ matrices: [PanelMatrix], rowCount: Int) -> Bool {
-        guard
-            shared.withLock({ shared in matrices.allSatisfy { shared.refusals[$0.format] == nil } })
-        else { return false }
-        return takesAll
-            || trial.withLock { $0?.isQuicker(at: matrices, rowCount: rowCount) ?? true }
+    private func wants(_ batch: [(matrix: PanelMatrix, rowCount: Int)]) -> Bool {
+        let refusals = shared.withLock { $0.refusals }
+        guard batch.allSatisfy({ refusals[$0.matrix.format] == nil }) else { return false }
+        return takesAll || trial.withLock { $0?.isQuicker(at: batch) ?? true }
     }
 
     /// Whether the GPU may multiply by weights of these formats. Compiles and tests the kernels of
@@ -163,14 +159,34 @@ public final class Device: ComputeDevice {
         return true
     }
 
-    public func multiply(_ product: PreparedProduct, pool: any ParallelFor) -> Bool {
-        work(pool) { state, work throws(DeviceError) in
-            guard try prove([product.matrix.format], work, &state.memory),
-                try work.run(product, &state.memory)
-            else { return 0 }
-            shared.withLock { $0.productCount += 1 }
-            return 1
-        } > 0
+    public func multiply(_ products: [PreparedProduct], pool: any ParallelFor) -> [PreparedProduct]
+    {
+        guard wants(products.map { ($0.matrix, $0.rowCount) }) else { return products }
+        var rest = products
+        _ = work(pool) { state, work throws(DeviceError) in
+            guard try prove(products.map(\.matrix.format), work, &state.memory) else { return 0 }
+            var batch = try ProductBatch(products, work, &state.memory)
+            let taken = batch.products
+            // The few that fit may not be worth a round trip.
+            guard wants(taken.map { ($0.matrix, $0.rowCount) }) else { return 0 }
+            try batch.run(&state.memory)
+            rest = batch.declined
+            shared.withLock { $0.productCount += taken.count }
+            return taken.count
+        }
+        return rest
+    }
+
+    public func preload(experts: [[PanelMatrix]], usedCount: Int, pool: any ParallelFor) {
+        guard wants(experts.prefix(usedCount).joined().map { ($0, 1) }) else { return }
+        _ = work(pool) { state, work throws(DeviceError) in
+            for matrix in experts.joined() {
+                guard try prove([matrix.format], work, &state.memory),
+                    try state.memory.slot(of: matrix, work) != nil
+                else { break }
+            }
+            return 0
+        }
     }
 
     public func run(_ step: DeviceStep, pool: any ParallelFor, next: () -> [DeviceOperation]?)
@@ -178,7 +194,7 @@ public final class Device: ComputeDevice {
     {
         work(pool) { state, work throws(DeviceError) in
             var blocks = DeviceBlocks(step, work, level: level)
-            while let block = next(), wants(block.flatMap(\.matrices), rowCount: step.rowCount),
+            while let block = next(), wants(block.flatMap(\.matrices).map { ($0, step.rowCount) }),
                 try prove(block.flatMap(\.matrices).map(\.format), work, &state.memory),
                 try blocks.add(block, &state.memory)
             {}
@@ -268,8 +284,7 @@ public final class Device: ComputeDevice {
     /// compiling its kernels. Does not wait.
     private func ready(_ state: inout State) throws(DeviceError) -> DeviceProcess? {
         if state.process == nil, state.restartAt <= SystemClock.now() {
-            state.process = try DeviceProcess(
-                program: description.program, number: description.number)
+            state.process = try DeviceProcess(description)
             state.restartAt = SystemClock.now()
             try state.process?.send(.init(bored_device_prepare))
         }

@@ -286,7 +286,7 @@ struct DeviceBlocks {
         let headCount = attention.queries.width / size
         let seenCount = min(part.cache.count + part.rows.count, rule.window ?? .max)
         let seconds = work.trial?.attentionSeconds(work: 2 * size * seenCount) ?? 0
-        let quickCount = Int(min(DeviceSettings.commandSeconds / seconds, 1e9))
+        let quickCount = Int(min(work.process.commandSeconds / seconds, 1e9))
         let roomCount = DeviceSettings.attentionScratchCount / seenCount
         let step = max(1, min(roomCount, quickCount, DeviceSettings.attentionHeadCount))
         var own = numbers(attention.queries, from: part.rows.lowerBound)

@@ -42,6 +42,15 @@ public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
     var provenFormats: Set<WeightFormat> = []
     /// Whether the GPU's child process has replied to the last request and can take another.
     private(set) var isAnswering = true
+    /// How many requests the GPU's child process has been sent.
+    private(set) var roundTripCount = 0
+    /// The approximate upper limit on the duration of a batch of commands.
+    private(set) var commandSeconds = DeviceSettings.commandSeconds
+
+    convenience init(_ description: DeviceDescription) throws(DeviceError) {
+        try self.init(program: description.program, number: description.number)
+        if !description.isGraphicsCard { commandSeconds = DeviceSettings.headlessCommandSeconds }
+    }
 
     init(program: String, number: Int) throws(DeviceError) {
         var started = unsafe bored_device()
@@ -69,6 +78,7 @@ public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
 
     func send(_ order: bored_device_order) throws(DeviceError) {
         isAnswering = false
+        roundTripCount += 1
         guard unsafe bored_device_send(&device, order) == 0 else {
             throw DeviceError("crashed")
         }

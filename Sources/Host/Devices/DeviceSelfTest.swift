@@ -8,10 +8,15 @@ public struct DeviceSpeed: Hashable, Sendable {
     public let rowCount: Int
     public let device: Double
     public let processor: Double
+
+    package init(format: WeightFormat, rowCount: Int, device: Double, processor: Double) {
+        (self.format, self.rowCount) = (format, rowCount)
+        (self.device, self.processor) = (device, processor)
+    }
 }
 
 /// The part of a GPU's startup self-test that measures speeds, to decide which work to offload.
-struct DeviceSelfTest: Sendable {
+package struct DeviceSelfTest: Sendable {
     /// The GPU's and the CPU's measured matmul speeds for Float16 and then 4-bit weights, each for
     /// a single token and then for a prompt.
     private(set) var speeds: [DeviceSpeed] = []
@@ -22,6 +27,11 @@ struct DeviceSelfTest: Sendable {
     /// The weight formats whose matmul speeds on the GPU stand for all: one without quantization
     /// and one with.
     static let formats = [WeightFormat.float16, .q4K]
+
+    /// Takes measurements as given. Meant for tests.
+    package init(speeds: [DeviceSpeed], overheadSeconds: Double) {
+        (self.speeds, self.overheadSeconds) = (speeds, overheadSeconds)
+    }
 
     /// Measures the GPU's and the CPU's matmul speeds. The kernels for `formats` must be compiled.
     init(_ proof: MatmulProof, isGraphicsCard: Bool, _ memory: inout DeviceMemory)
@@ -56,10 +66,13 @@ struct DeviceSelfTest: Sendable {
     /// one multiply-add per Float16 read.
     func attentionSeconds(work: Int) -> Double { Double(work) / speeds[0].device }
 
-    func isQuicker(at matrices: [PanelMatrix], rowCount: Int) -> Bool {
-        let gain = matrices.reduce(0) { sum, matrix in
-            sum + seconds(\.processor, matrix, rowCount: rowCount)
-                - seconds(\.device, matrix, rowCount: rowCount)
+    /// Whether the GPU beats the CPU at a batch of matmuls. The batch pays for one round trip, and
+    /// each matmul for its launch.
+    package func isQuicker(at batch: [(matrix: PanelMatrix, rowCount: Int)]) -> Bool {
+        var gain = 0.0
+        for (matrix, rowCount) in batch {
+            gain += seconds(\.processor, matrix, rowCount: rowCount)
+            gain -= seconds(\.device, matrix, rowCount: rowCount) + DeviceSettings.launchSeconds
         }
         return gain > overheadSeconds
     }

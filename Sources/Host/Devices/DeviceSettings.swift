@@ -5,6 +5,9 @@ enum DeviceSettings {
     /// The approximate upper limit on the duration of a batch of GPU commands, so that the owner's
     /// display never stutters.
     static let commandSeconds = 0.004
+    /// The same for a device that is not a GPU and so draws no display. Its batches only have to
+    /// end long before it counts as hung.
+    static let headlessCommandSeconds = 0.5
     /// Constants for scheduling GPU commands: the assumed time of a small kernel, the assumed bus
     /// bandwidth, and the size of one weight upload.
     static let launchSeconds = 0.000_01

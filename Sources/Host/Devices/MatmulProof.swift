@@ -74,18 +74,18 @@ private final class UnprovenDevice: ComputeDevice {
         state = Mutex((memory, nil))
     }
 
-    func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool { true }
+    func preload(experts: [[PanelMatrix]], usedCount: Int, pool: any ParallelFor) {}
 
-    func multiply(_ product: PreparedProduct, pool: any ParallelFor) -> Bool {
+    func multiply(_ products: [PreparedProduct], pool: any ParallelFor) -> [PreparedProduct] {
         state.withLock { state in
             do throws(DeviceError) {
-                guard try work.run(product, &state.memory) else {
-                    throw DeviceError("could not allocate memory")
-                }
+                var batch = try ProductBatch(products, work, &state.memory)
+                guard batch.declined.isEmpty else { throw DeviceError("could not allocate memory") }
+                try batch.run(&state.memory)
             } catch {
                 state.fault = error
             }
-            return state.fault == nil
+            return state.fault == nil ? [] : products
         }
     }
 

@@ -269,6 +269,8 @@ public final class StageEngine: Sendable {
             state.workspaces[model] = workspace
             state.models[model] = loaded
             kernels.device?.sweep()
+            applyAbandonment()
+            forward.preloadExperts(of: loaded.weights, pool: pool)
             let byteCount = pieces.reduce(0) { $0 + $1.byteCount }
             let time = measure(loaded, workspace) ?? max(1, byteCount / layers.count / 4_000)
             state.models.update(model) { $0.time = LayerTimeEstimate(microseconds: time) }

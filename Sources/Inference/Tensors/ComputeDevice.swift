@@ -1,14 +1,15 @@
 public import Primitives
 
 /// An accelerator, such as a GPU, whose results are bit-identical to the CPU's. It runs whole
-/// blocks of a layer if it supports all their operations, and individual matmuls otherwise. A
+/// blocks of a layer if it supports all their operations, and only their matmuls otherwise. A
 /// failure has no lasting effect, and the CPU redoes the work.
 public protocol ComputeDevice: AnyObject, Sendable {
-    /// Whether the GPU would be faster than the CPU at multiplying `rowCount` tokens by `matrix`.
-    func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool
+    /// Runs independent matmuls on the GPU as one batch. Returns those that the CPU has to compute.
+    func multiply(_ products: [PreparedProduct], pool: any ParallelFor) -> [PreparedProduct]
 
-    /// Runs a matmul on the GPU. Returns false if the CPU has to compute it instead.
-    func multiply(_ product: PreparedProduct, pool: any ParallelFor) -> Bool
+    /// Copies the matrices of a layer's routed experts to the GPU, as far as they fit, so that no
+    /// token waits for them. A token uses `usedCount` experts.
+    func preload(experts: [[PanelMatrix]], usedCount: Int, pool: any ParallelFor)
 
     /// Runs attention and feed-forward blocks on a step's activations on the GPU, until `next`
     /// returns nil or the GPU declines a block. Only the residual stream persists between blocks.

@@ -104,8 +104,7 @@ extension Kernels {
     /// Runs a matmul on a GPU, with other computers or on this one's threads.
     func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
         if let device, !matrix.bytes.isReused,
-            unsafe device.wants(matrix, rowCount: product.row_count),
-            unsafe device.multiply(PreparedProduct(matrix, product), pool: pool)
+            unsafe device.multiply([PreparedProduct(matrix, product)], pool: pool).isEmpty
         {
             return
         }
@@ -286,12 +285,7 @@ extension Kernels {
         _ list: inout ProductList, by x: borrowing FloatBuffer, into y: inout FloatBuffer,
         scratch: inout ProductScratch, pool: some ParallelFor
     ) {
-        let isForDevice = device.map { device in
-            list.entries.allSatisfy {
-                !$0.matrix.bytes.isReused && device.wants($0.matrix, rowCount: $0.rowCount)
-            }
-        }
-        guard !scratch.isTwoTerm, isForDevice != true else {
+        guard !scratch.isTwoTerm else {
             for entry in list.entries {
                 multiply(
                     entry.matrix, by: x, inputLayout: entry.input, rowCount: entry.rowCount,
@@ -301,6 +295,13 @@ extension Kernels {
         }
         cut(&list, x, &y, &scratch)
         roundRows(of: list, pool: pool)
+        if let device, !list.entries.contains(where: { $0.matrix.bytes.isReused }) {
+            let all = zip(list.entries, list.cuts).map {
+                unsafe PreparedProduct($0.matrix, $1.product)
+            }
+            list.prepared = device.multiply(all, pool: pool)
+            return multiplyHere(&list, pool: pool)
+        }
         if let group, group.hasHelpers, !pool.isAbandoned {
             let isDone = group.multiply(count: list.cuts.count, pool: pool) {
                 unsafe PreparedProduct(list.entries[$0].matrix, list.cuts[$0].product)

@@ -1,12 +1,21 @@
-import Primitives
+public import Primitives
 import Tensors
 
 /// The common attention and feed-forward blocks expressed as GPU operations, so that activations
-/// stay on the device between blocks. All other blocks run on the CPU, which offloads their matmuls
-/// one at a time.
+/// stay on the device between blocks. Other blocks run on the CPU, which offloads their matmuls.
 extension Forward {
     private var hiddenRows: DeviceRows { DeviceRows(.hidden, width: shape.hiddenSize) }
     private var normedRows: DeviceRows { DeviceRows(.normed, width: shape.hiddenSize) }
+
+    /// Copies routed experts to the GPU, if there is one, layer by layer.
+    public func preloadExperts(of layers: [LayerWeights], pool: some ParallelFor) {
+        guard let device = kernels.device else { return }
+        for layer in layers where layer.experts != nil && layer.experts?.store == nil {
+            device.preload(
+                experts: layer.feedForwards.map { $0.input + [$0.down] },
+                usedCount: shape.feedForward.experts.usedCount, pool: pool)
+        }
+    }
 
     /// Runs as many attention and feed-forward blocks as possible on the GPU, starting at block
     /// `first`. Returns the index of the first block that has not run.
