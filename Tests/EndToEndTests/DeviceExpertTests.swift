@@ -71,4 +71,25 @@ import Transformers
         #expect(!isQuicker(count: 1, outputCount: 256) && isQuicker(count: 8, outputCount: 256))
         #expect(!isQuicker(count: 128, outputCount: 32))
     }
+
+    @Test(arguments: [false, true])
+    func `attention displaces the experts that came first`(arePreloaded: Bool) throws {
+        let (device, model) = (try start(byteLimit: 400_000), try model())
+        if arePreloaded { preload(model, on: device) }
+        let isSame = respond(model, on: device).bits == respond(model, on: nil).bits
+        #expect(isSame)
+        #expect(device.blockCount == 5 * 3 && (340_000...400_000).contains(device.byteCount))
+    }
+
+    @Test func `experts are the first to make room for other programs`() throws {
+        let device = try start()
+        var expert = PanelMatrix.random(.float16, outputCount: 64, inputCount: 256)
+        expert.isRouted = true
+        let shared = PanelMatrix.random(.float16, outputCount: 32, inputCount: 256)
+        withExtendedLifetime([expert, shared]) { matrices in
+            for matrix in matrices { _ = product(matrix, on: device) }
+            device.limitMemory(to: device.byteCount - 1)
+            #expect(device.byteCount == shared.byteRange.count)
+        }
+    }
 }

@@ -122,7 +122,7 @@ public final class Device: ComputeDevice {
     }
 
     /// Limits how much GPU memory the node uses, immediately or once the GPU's current work ends.
-    func limitMemory(to byteLimit: Int) {
+    package func limitMemory(to byteLimit: Int) {
         shared.withLock { $0.wantedByteLimit = byteLimit }
         state.withLockIfAvailable { state in attempt(&state) { _, _ in } }
     }

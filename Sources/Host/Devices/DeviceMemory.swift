@@ -3,6 +3,8 @@ import Tensors
 
 /// Tracks the weights and KV caches resident in GPU memory. Each is uploaded on first use and stays
 /// as long as its original in host memory lives. Whatever does not fit is left to the CPU.
+///
+/// Routed experts only get the room that everything else leaves, since a token reads few of them.
 struct DeviceMemory {
     /// The key under which the GPU's copy of some weights or of a KV cache is found: the original's
     /// address in host memory.
@@ -11,6 +13,7 @@ struct DeviceMemory {
         /// The size in bytes of the weights that a GPU allocation holds; 0 for a KV cache, whose
         /// size changes.
         let byteCount: Int
+        var isRouted = false
     }
 
     /// A GPU memory allocation, with a weak reference to the weights or KV cache in host memory
@@ -26,6 +29,7 @@ struct DeviceMemory {
     private let bufferByteLimit: Int
     private(set) var byteCount = 0
     private var weightByteCount = 0
+    private var routedByteCount = 0
     /// The size in bytes of the GPU buffer for activations and scratch space (slot 0). Like the
     /// CPU's batch buffers, it does not count toward the memory limit.
     private var workByteCount = 0
@@ -55,7 +59,7 @@ struct DeviceMemory {
     mutating func slot(of matrix: PanelMatrix, _ work: DeviceWork) throws(DeviceError) -> Int? {
         unsafe try slot(
             at: matrix.base, byteCount: matrix.panelCount * matrix.panelByteCount, of: matrix.bytes,
-            work)
+            isRouted: matrix.isRouted, work)
     }
 
     mutating func slot(of vector: FloatVector, _ work: DeviceWork) throws(DeviceError) -> Int? {
@@ -100,20 +104,26 @@ struct DeviceMemory {
         try process.run(.init(bored_device_allocate))
     }
 
-    /// Changes the limit on GPU memory use. Allocations over the limit are evicted newest first, so
-    /// the model's first layers stay whole.
+    /// Changes the limit on GPU memory use. Allocations over the limit are evicted.
     mutating func limit(to byteLimit: Int, in process: DeviceProcess) throws(DeviceError) {
         (self.byteLimit, isCrowded) = (max(0, byteLimit), false)
-        for (place, _) in residents.sorted(by: { $0.value.slot > $1.value.slot })
-        where byteCount > self.byteLimit {
+        for place in evictionOrder where byteCount > self.byteLimit {
             try remove(place, in: process)
         }
     }
 
+    /// Routed experts go first, and the newest first, so that the model's first layers stay whole.
+    private var evictionOrder: [Place] {
+        residents.map { (place: $0.key, slot: $0.value.slot) }.sorted {
+            $0.place.isRouted == $1.place.isRouted ? $0.slot > $1.slot : $0.place.isRouted
+        }.map(\.place)
+    }
+
     private mutating func slot(
-        at base: UnsafeRawPointer, byteCount: Int, of owner: WeightBytes, _ work: DeviceWork
+        at base: UnsafeRawPointer, byteCount: Int, of owner: WeightBytes, isRouted: Bool = false,
+        _ work: DeviceWork
     ) throws(DeviceError) -> Int? {
-        let place = Place(address: Int(bitPattern: base), byteCount: byteCount)
+        let place = Place(address: Int(bitPattern: base), byteCount: byteCount, isRouted: isRouted)
         // Other weights may have had this address before.
         if let known = residents[place], known.owner === owner { return known.slot }
         guard let slot = try add(place, byteCount: byteCount, of: owner, work.process) else {
@@ -148,6 +158,12 @@ struct DeviceMemory {
         // The driver would refuse this buffer, which would be mistaken for a full GPU.
         guard size <= bufferByteLimit else { return nil }
         if !hasRoom(for: place, size), !isCrowded { try sweep(in: process) }
+        // No queued command refers to an expert here, because experts have batches of their own.
+        if !place.isRouted, !hasRoom(for: place, size), fits(place, size - routedByteCount) {
+            for other in evictionOrder where other.isRouted && !hasRoom(for: place, size) {
+                try remove(other, in: process)
+            }
+        }
         guard hasRoom(for: place, size) else {
             isCrowded = true
             return nil
@@ -164,13 +180,18 @@ struct DeviceMemory {
         residents[place] = Resident(slot: slot, byteCount: size, owner: owner)
         byteCount += size
         weightByteCount += place.byteCount
+        if place.isRouted { routedByteCount += size }
         return slot
+    }
+
+    private func hasRoom(for place: Place, _ size: Int) -> Bool {
+        fits(place, size) && residents.count + 1 < bored_device_slot_count
     }
 
     /// Whether an allocation fits within the GPU memory limit. Weights must leave an eighth of the
     /// limit for KV caches.
-    private func hasRoom(for place: Place, _ size: Int) -> Bool {
-        byteCount + size <= byteLimit && residents.count + 1 < bored_device_slot_count
+    private func fits(_ place: Place, _ size: Int) -> Bool {
+        byteCount + size <= byteLimit
             && (place.byteCount == 0 || weightByteCount + size <= byteLimit - byteLimit / 8)
     }
 
@@ -179,6 +200,7 @@ struct DeviceMemory {
         freeSlots.append(resident.slot)
         byteCount -= resident.byteCount
         weightByteCount -= place.byteCount
+        if place.isRouted { routedByteCount -= place.byteCount }
         try process.run(.init(bored_device_allocate, slot: resident.slot))
     }
 }

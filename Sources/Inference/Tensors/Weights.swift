@@ -97,6 +97,8 @@ extension MutableRawSpan {
     public let outputCount: Int
     public let inputCount: Int
     public let format: WeightFormat
+    /// Whether the matrix belongs to a routed expert, so that most tokens don't read it.
+    public var isRouted = false
     public let bytes: WeightBytes
     let byteOffset: Int
 

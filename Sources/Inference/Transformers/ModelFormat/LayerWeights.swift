@@ -51,7 +51,8 @@ public struct LayerWeights: Sendable {
         outputBias = view.optionalVector(.outputBias)
         let expertCount = shape.feedForward.expertCount(ofLayer: layer)
         feedForwards = (0..<shape.feedForward.networkCount(ofLayer: layer)).map {
-            FeedForwardWeights(view, expert: $0, isGated: shape.feedForward.isGated)
+            FeedForwardWeights(
+                view, expert: $0, isGated: shape.feedForward.isGated, isRouted: expertCount > 0)
         }
         experts = expertCount > 0 ? ExpertWeights(view, layer: layer, shape: shape) : nil
         scale = view.optionalVector(.layerScale)?[0] ?? 1
@@ -219,10 +220,15 @@ struct FeedForwardWeights: Sendable {
     /// The feed-forward network's intermediate size.
     var width: Int { down.inputCount }
 
-    init(_ view: PieceView, expert: Int, isGated: Bool) {
-        input = view.products(isGated ? [.gate, .up] : [.up], expert: expert)
+    init(_ view: PieceView, expert: Int, isGated: Bool, isRouted: Bool) {
+        func marked(_ matrix: PanelMatrix) -> PanelMatrix {
+            var matrix = matrix
+            matrix.isRouted = isRouted
+            return matrix
+        }
+        input = view.products(isGated ? [.gate, .up] : [.up], expert: expert).map(marked)
         inputBiases = [.gateBias, .upBias].compactMap { view.optionalVector($0, expert: expert) }
-        down = view.matrix(.down, expert: expert)
+        down = marked(view.matrix(.down, expert: expert))
         downBias = view.optionalVector(.downBias, expert: expert)
     }
 
