@@ -28,16 +28,18 @@ final class ProcessMesh {
 
     // MARK: Nodes
 
-    /// Starts or restarts a node. `swarm` defaults to the mesh's own.
+    /// Starts or restarts a node. `swarm` and `program` default to the mesh's own.
     func start(
-        _ index: Int, peer: PeerAddress? = nil, swarm other: String? = nil, _ extra: [String] = []
+        _ index: Int, peer: PeerAddress? = nil, swarm other: String? = nil, program: String? = nil,
+        _ extra: [String] = []
     ) throws {
         var arguments = [
             "node", "--listen", "127.0.0.1:0", "--swarm", other ?? swarm, "--data", data(index),
         ]
         if let peer { arguments += ["--peer", peer.description] }
         running[index] = try TestProcess(
-            program, arguments + Self.sharingMachine(extra), log: place.path + "/\(index).log")
+            program ?? self.program, arguments + Self.sharingMachine(extra),
+            log: place.path + "/\(index).log")
     }
 
     /// Adds the defaults for a node that shares its machine with others. It would otherwise mistake

@@ -124,7 +124,9 @@ static cl_int describe(cl_uint number, bored_device_reply *reply) {
     cl_device_type type = 0;
     ASK(CL_DEVICE_TYPE, type);
     reply->is_graphics_card = (type & CL_DEVICE_TYPE_GPU) != 0;
-    ASK(CL_DEVICE_HOST_UNIFIED_MEMORY, reply->shares_main_memory);
+    // Unless the driver denies it, because main memory must not be counted twice.
+    reply->shares_main_memory = 1;
+    if (!(type & CL_DEVICE_TYPE_CPU)) ASK(CL_DEVICE_HOST_UNIFIED_MEMORY, reply->shares_main_memory);
     ASK(CL_DEVICE_GLOBAL_MEM_SIZE, reply->memory_size);
     ASK(CL_DEVICE_MAX_MEM_ALLOC_SIZE, reply->buffer_size_limit);
     area[0] = 0;

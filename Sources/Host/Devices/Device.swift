@@ -1,4 +1,5 @@
 import CDevice
+import Glibc
 import Platform
 public import Primitives
 import Synchronization
@@ -37,6 +38,13 @@ public final class Device: ComputeDevice {
         var productCount = 0
         var blockCount = 0
         var wantedByteLimit: Int?
+        var weightByteLimit = 0
+        /// The bytes of weights that have no room in main memory.
+        var reliedByteCount = 0
+        /// Since when the GPU has been offline; nil while it works.
+        var failedAt: Instant?
+        /// The file with the weights that the CPU last read in the GPU's place.
+        weak var borrowedFile: MappedFile?
         /// The weight formats that stay on the CPU because their GPU kernels failed to compile or
         /// failed their self-test, each with the reason.
         var refusals: [WeightFormat: DeviceError] = [:]
@@ -90,8 +98,9 @@ public final class Device: ComputeDevice {
         shared.withLock { ($0.productCount, $0.blockCount) = (0, 0) }
         (process.patience, process.deadline) = (DeviceSettings.workPatience, .never)
         state.withLock { state in
-            state.byteLimit = byteLimit
+            state.byteLimit = min(byteLimit, description.memoryByteCount)
             state.memory = description.emptyMemory(byteLimit: byteLimit)
+            publish(state)
         }
     }
 
@@ -130,7 +139,7 @@ public final class Device: ComputeDevice {
     private func wants(_ batch: [(matrix: PanelMatrix, rowCount: Int)]) -> Bool {
         let refusals = shared.withLock { $0.refusals }
         guard batch.allSatisfy({ refusals[$0.matrix.format] == nil }) else { return false }
-        return takesAll || trial.withLock { $0?.isQuicker(at: batch) ?? true }
+        return takesAll || isReliedOn || trial.withLock { $0?.isQuicker(at: batch) ?? true }
     }
 
     /// Whether the GPU may multiply by weights of these formats. Compiles and tests the kernels of
@@ -163,6 +172,7 @@ public final class Device: ComputeDevice {
     {
         guard wants(products.map { ($0.matrix, $0.rowCount) }) else { return products }
         var rest = products
+        defer { borrow(rest.first?.matrix) }
         _ = work(pool) { state, work throws(DeviceError) in
             guard try prove(products.map(\.matrix.format), work, &state.memory) else { return 0 }
             var batch = try ProductBatch(products, work, &state.memory)
@@ -183,7 +193,11 @@ public final class Device: ComputeDevice {
             for matrix in experts.joined() {
                 guard try prove([matrix.format], work, &state.memory),
                     try state.memory.slot(of: matrix, work) != nil
-                else { break }
+                else {
+                    // If the driver has refused memory, free some for self-tests and batches.
+                    try state.memory.limit(to: state.memory.byteLimit, in: work.process)
+                    break
+                }
             }
             return 0
         }
@@ -208,6 +222,7 @@ public final class Device: ComputeDevice {
         state.withLock { state in
             attempt(&state) { state, process throws(DeviceError) in
                 try state.memory.sweep(in: process)
+                if isReliedOn { state.memory.releaseHostPages() }
             }
         }
     }
@@ -247,9 +262,9 @@ public final class Device: ComputeDevice {
     private func work(
         _ pool: any ParallelFor, _ body: (inout State, DeviceWork) throws(DeviceError) -> Int
     ) -> Int {
+        waitOutMeasurement(pool)
         guard !isPaused else { return 0 }
-        // Never wait for another thread's work.
-        return state.withLockIfAvailable { state in
+        func run(_ state: inout State) -> Int {
             var count = 0
             attempt(&state, mayStart: true) { state, process throws(DeviceError) in
                 let work = DeviceWork(process: process, pool: pool, trial: trial.withLock { $0 })
@@ -258,7 +273,10 @@ public final class Device: ComputeDevice {
                 count = try body(&state, work)
             }
             return count
-        } ?? 0
+        }
+        // Wait for another thread's work only if the CPU would have to read the weights from disk.
+        if isReliedOn { return state.withLock { run(&$0) } }
+        return state.withLockIfAvailable { run(&$0) } ?? 0
     }
 
     /// Calls `body` if the GPU is ready. If that fails, takes the GPU offline for a while, so that
@@ -272,12 +290,22 @@ public final class Device: ComputeDevice {
             if let limit = shared.withLock({ $0.wantedByteLimit.take() }) {
                 try state.memory.limit(to: min(limit, state.byteLimit), in: process)
             }
+            state.memory.reliedByteCount = shared.withLock { $0.reliedByteCount }
             try body(&state, process)
         } catch {
             if error != .abandoned { rest(&state, after: error) }
         }
-        let byteCount = state.memory.byteCount
-        shared.withLock { $0.byteCount = byteCount }
+        publish(state)
+    }
+
+    private func publish(_ state: State) {
+        let (byteCount, limit) = (state.memory.byteCount, state.memory.weightByteLimit)
+        let isOnline = state.isPrepared
+        shared.withLock { shared in
+            shared.byteCount = byteCount
+            if isOnline { shared.weightByteLimit = limit }
+            shared.failedAt = isOnline ? nil : shared.failedAt ?? SystemClock.now()
+        }
     }
 
     /// The child process that drives the GPU, restarted if that is due; nil while it is offline or
@@ -305,6 +333,10 @@ public final class Device: ComputeDevice {
             state.restartAt = .never
             return
         }
+        // Rare failures must not add up to an outage that moves layers.
+        if SystemClock.now().since(state.restartAt) > DeviceSettings.restartPauses.upperBound {
+            state.pause = DeviceSettings.restartPauses.lowerBound
+        }
         warn(
             "\(description.name) \(error): falling back to the CPU for "
                 + "\(Int(state.pause.seconds)) s"
@@ -314,9 +346,60 @@ public final class Device: ComputeDevice {
     }
 }
 
+/// A GPU that holds weights for which main memory has no room. Their originals are mapped files, so
+/// the CPU can still take over, at the speed of the page cache or the disk.
+extension Device {
+    public var capacity: Int? { capacity(at: SystemClock.now()) }
+
+    package func capacity(at now: Instant) -> Int? {
+        guard description.hasOwnMemory else { return nil }
+        return shared.withLock { shared in
+            let isLost = now.since(shared.failedAt ?? now) >= DeviceSettings.outageTime
+            // Placement can't tell which models have a format that stays on the CPU.
+            return isLost || !shared.refusals.isEmpty ? 0 : shared.weightByteLimit
+        }
+    }
+
+    public func rely(forByteCount byteCount: Int) {
+        shared.withLock { $0.reliedByteCount = byteCount }
+        // A node without work must also notice that its driver has died, and restart it.
+        state.withLockIfAvailable { state in
+            do throws(DeviceError) {
+                _ = try ready(&state)?.reply(withinMilliseconds: 0)
+            } catch {
+                rest(&state, after: error)
+            }
+            publish(state)
+        }
+    }
+
+    private var isReliedOn: Bool { shared.withLock { $0.reliedByteCount > 0 } }
+
+    /// Notes that the CPU reads a matrix. If the GPU is unavailable, releases the pages of the
+    /// layer before it, so that the GPU's weights pass through main memory one layer at a time.
+    private func borrow(_ matrix: PanelMatrix?) {
+        let isUnavailable = shared.withLock { $0.isPaused || $0.failedAt != nil }
+        let file = isUnavailable && isReliedOn ? matrix?.bytes.owner as? MappedFile : nil
+        let previous = shared.withLock { exchange(&$0.borrowedFile, with: file) }
+        if previous !== file { previous?.forgetPages() }
+    }
+
+    /// Sits out the pause in which other programs' load is measured, which is quicker than reading
+    /// the weights from disk.
+    private func waitOutMeasurement(_ pool: any ParallelFor) {
+        while isPaused, isReliedOn, !pool.isAbandoned,
+            SystemClock.now().since(workedAt) < DeviceSettings.quietPatience
+        {
+            usleep(1_000 * UInt32(DeviceSettings.lookMilliseconds))
+        }
+    }
+}
+
 extension DeviceDescription {
     fileprivate func emptyMemory(byteLimit: Int) -> DeviceMemory {
-        DeviceMemory(byteLimit: byteLimit, bufferByteLimit: bufferByteLimit)
+        DeviceMemory(
+            byteLimit: min(byteLimit, memoryByteCount), bufferByteLimit: bufferByteLimit,
+            isSeparate: hasOwnMemory)
     }
 }
 

@@ -15,7 +15,8 @@ public struct DeviceDescription: Hashable, Sendable {
     /// Whether the OpenCL device is a GPU, as opposed to a CPU or another accelerator.
     public let isGraphicsCard: Bool
     /// Whether the OpenCL device is a GPU that uses main memory instead of memory of its own.
-    public let isIntegrated: Bool
+    public var isIntegrated: Bool { isGraphicsCard && !hasOwnMemory }
+    let hasOwnMemory: Bool
 
     /// The main function of the child process that drives an OpenCL device. Returns the process's
     /// exit code.
@@ -48,7 +49,7 @@ public struct DeviceListing: Sendable {
                         memoryByteCount: Int(clamping: reply.memory_size),
                         bufferByteLimit: bufferByteLimit > 0 ? bufferByteLimit : .max,
                         isGraphicsCard: reply.is_graphics_card != 0,
-                        isIntegrated: reply.is_graphics_card != 0 && reply.shares_main_memory != 0))
+                        hasOwnMemory: reply.shares_main_memory == 0))
             }
         } catch {
             guard error.status != Int32(bored_device_not_found) else { return }

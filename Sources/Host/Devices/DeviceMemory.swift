@@ -1,4 +1,5 @@
 import CDevice
+import Platform
 import Tensors
 
 /// Tracks the weights and KV caches resident in GPU memory. Each is uploaded on first use and stays
@@ -27,6 +28,10 @@ struct DeviceMemory {
     private(set) var byteLimit: Int
     /// The size in bytes of the largest single buffer that the GPU can allocate.
     private let bufferByteLimit: Int
+    /// Whether the GPU's memory is separate from the host's, whose pages it then releases.
+    private let isSeparate: Bool
+    /// The bytes of weights that have no room in host memory. KV caches must leave that much.
+    var reliedByteCount = 0
     private(set) var byteCount = 0
     private var weightByteCount = 0
     private var routedByteCount = 0
@@ -39,8 +44,26 @@ struct DeviceMemory {
     /// avoids repeating that costly sweep.
     private var isCrowded = false
 
-    init(byteLimit: Int, bufferByteLimit: Int) {
+    init(byteLimit: Int, bufferByteLimit: Int, isSeparate: Bool) {
         (self.byteLimit, self.bufferByteLimit) = (byteLimit, bufferByteLimit)
+        self.isSeparate = isSeparate
+    }
+
+    /// Weights must leave an eighth of the GPU memory limit for KV caches.
+    var weightByteLimit: Int { byteLimit - byteLimit / 8 }
+
+    /// Releases the host's pages of all weights on the GPU. The CPU may have read some of them
+    /// since their upload, and the kernel maps the neighbors of every page that is read.
+    func releaseHostPages() {
+        for (place, resident) in residents {
+            if let owner = resident.owner as? WeightBytes { releaseHostPages(at: place, of: owner) }
+        }
+    }
+
+    /// Only a mapped file's pages are released, because the CPU can read those again.
+    private func releaseHostPages(at place: Place, of weights: WeightBytes) {
+        guard isSeparate, let file = weights.owner as? MappedFile else { return }
+        file.forgetPages(at: place.address..<place.address + place.byteCount)
     }
 
     /// Runs a self-test with the GPU memory limit lifted, and then frees the weights that it used.
@@ -107,7 +130,8 @@ struct DeviceMemory {
     /// Changes the limit on GPU memory use. Allocations over the limit are evicted.
     mutating func limit(to byteLimit: Int, in process: DeviceProcess) throws(DeviceError) {
         (self.byteLimit, isCrowded) = (max(0, byteLimit), false)
-        for place in evictionOrder where byteCount > self.byteLimit {
+        for place in evictionOrder
+        where byteCount > self.byteLimit || place.isRouted && weightByteCount > weightByteLimit {
             try remove(place, in: process)
         }
     }
@@ -139,6 +163,7 @@ struct DeviceMemory {
                 }
             }
             try commands.flush()
+            releaseHostPages(at: place, of: owner)
             return slot
         } catch {
             guard error.status != nil || error == .abandoned else { throw error }
@@ -157,6 +182,8 @@ struct DeviceMemory {
         try remove(place, in: process)
         // The driver would refuse this buffer, which would be mistaken for a full GPU.
         guard size <= bufferByteLimit else { return nil }
+        let cacheRoom = byteLimit - reliedByteCount - (byteCount - weightByteCount)
+        guard place.byteCount > 0 || reliedByteCount == 0 || size <= cacheRoom else { return nil }
         if !hasRoom(for: place, size), !isCrowded { try sweep(in: process) }
         // No queued command refers to an expert here, because experts have batches of their own.
         if !place.isRouted, !hasRoom(for: place, size), fits(place, size - routedByteCount) {
@@ -188,11 +215,10 @@ struct DeviceMemory {
         fits(place, size) && residents.count + 1 < bored_device_slot_count
     }
 
-    /// Whether an allocation fits within the GPU memory limit. Weights must leave an eighth of the
-    /// limit for KV caches.
+    /// Whether an allocation fits within the GPU memory limit.
     private func fits(_ place: Place, _ size: Int) -> Bool {
         byteCount + size <= byteLimit
-            && (place.byteCount == 0 || weightByteCount + size <= byteLimit - byteLimit / 8)
+            && (place.byteCount == 0 || weightByteCount + size <= weightByteLimit)
     }
 
     private mutating func remove(_ place: Place, in process: DeviceProcess) throws(DeviceError) {

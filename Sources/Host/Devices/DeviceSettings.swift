@@ -32,6 +32,8 @@ enum DeviceSettings {
     /// reading.
     static let quietTime = Interval.milliseconds(1_300)
     static let quietInterval = Interval.seconds(20)
+    /// How long work that has no room in main memory waits for such a reading.
+    static let quietPatience = Interval.seconds(2)
     /// How long to wait before reclaiming GPU memory that was released for the owner.
     static let yieldTime = Interval.minutes(1)
     /// How long a GPU's driver may fail to reply before it counts as hung: while it lists its
@@ -47,6 +49,8 @@ enum DeviceSettings {
     /// The range of the delay before a failed GPU's process is restarted. The delay doubles with
     /// each failure.
     static let restartPauses = Interval.seconds(1)...Interval.minutes(10)
+    /// How long a failed GPU's memory still counts as capacity, so that a restart moves no layers.
+    static let outageTime = Interval.seconds(30)
     /// The maximum number of OpenCL devices to enumerate.
     static let deviceCount = 16
     /// The number of tokens in the matmul with which the GPU's self-test measures prompt processing

@@ -92,4 +92,8 @@ private final class UnprovenDevice: ComputeDevice {
     func run(_ step: DeviceStep, pool: any ParallelFor, next: () -> [DeviceOperation]?) -> Int { 0 }
 
     func sweep() {}
+
+    var capacity: Int? { nil }
+
+    func rely(forByteCount byteCount: Int) {}
 }

@@ -274,6 +274,7 @@ public final class StageEngine: Sendable {
             let byteCount = pieces.reduce(0) { $0 + $1.byteCount }
             let time = measure(loaded, workspace) ?? max(1, byteCount / layers.count / 4_000)
             state.models.update(model) { $0.time = LayerTimeEstimate(microseconds: time) }
+            kernels.device?.sweep()
             return time
         }
     }

@@ -82,6 +82,15 @@ public final class MappedFile: Sendable {
         _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: address), byteCount, MADV_DONTNEED)
     }
 
+    /// Does the same for the pages that overlap a range of addresses.
+    package func forgetPages(at addresses: Range<Int>) {
+        let range = addresses.clamped(to: Int(address)..<Int(address) + byteCount)
+        let start = range.lowerBound - range.lowerBound % Int(getpagesize())
+        // Inside the mapping.
+        _ = unsafe madvise(
+            UnsafeMutableRawPointer(bitPattern: start), range.upperBound - start, MADV_DONTNEED)
+    }
+
     /// Copies whole pages of the file, of which the last may be cut short by its end. Where
     /// possible they come straight from the disk, and so take no memory in the page cache.
     package func copy(_ pages: Range<Int>, to target: UnsafeMutableRawPointer) {

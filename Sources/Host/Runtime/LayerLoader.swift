@@ -47,7 +47,10 @@ final class LayerLoader: Sendable {
                 let isCopied = memory[layer] < piece.byteCount
                 guard let bytes = try? store?.readPiece(piece, isGuarded: true, isCopied: isCopied)
                 else { continue }
-                if readsAhead, !isCopied { (bytes.owner as? MappedFile)?.populate() }
+                let file = bytes.owner as? MappedFile
+                if readsAhead, !isCopied { file?.populate() }
+                // The layers may exceed the memory budget until the GPU has taken its part.
+                if engine.kernels.device?.capacity != nil { file?.forgetPages() }
                 pieces.append(bytes)
             }
             compute.require { [self, pieces] in

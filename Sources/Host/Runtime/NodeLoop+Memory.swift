@@ -4,6 +4,7 @@ import MeshNode
 import Platform
 import Primitives
 import Store
+import Tensors
 import Wire
 
 /// When a node next reads how much memory is available, and what it last told its engine.
@@ -14,9 +15,11 @@ struct MemoryWatch {
     fileprivate let cacheByteCounts: ClosedRange<Int>
     fileprivate var cacheByteLimit: Int
     fileprivate var servesOwner = false
+    fileprivate let device: (any ComputeDevice)?
 
     init(_ settings: NodeLoopSettings) {
-        nextLook = settings.node.memoryBudget == nil ? .never : .origin
+        device = settings.offeredDevice
+        nextLook = settings.node.memoryBudget == nil && device == nil ? .never : .origin
         cacheByteLimit = settings.cacheByteLimit
         cacheByteCounts = (settings.isCacheFixed ? cacheByteLimit : 0)...cacheByteLimit
     }
@@ -28,7 +31,12 @@ extension NodeLoop {
         guard memory.nextLook <= now else { return }
         let isLight = node.ownState.memoryUsedMebibytes < 64 && !node.isWorkingForOthers
         memory.nextLook = now + MemoryWatch.interval * (isLight ? 8 : 1)
-        guard var available = MachineMemory.availableByteCount() else { return }
+        if let capacity = memory.device?.capacity {
+            boxedNode.value.setDeviceMemory(UInt64(capacity), at: now, into: &outbox)
+            relyOnDevice()
+        }
+        guard node.settings.memoryBudget != nil, var available = MachineMemory.availableByteCount()
+        else { return }
         // A curated swarm gets what the computer's first node leaves.
         if node.isCurated { available -= min(available, MachineMemory.parentsMappedByteCount) }
         boxedNode.value.setAvailableMemory(available, at: now, into: &outbox)
@@ -41,6 +49,8 @@ extension NodeLoop {
         else { return }
         memory.cacheByteLimit = limit
     }
+
+    func relyOnDevice() { memory.device?.rely(forByteCount: Int(clamping: node.overflowByteCount)) }
 
     /// Keeps the engine running for the owner while the computer is not idle.
     mutating func followOwner() {

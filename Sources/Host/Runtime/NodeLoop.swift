@@ -582,6 +582,7 @@ extension NodeLoop {
         guard let manifest = node.manifest(model)?.manifest else {
             return post(.loaded(model: model, layers, layerMicroseconds: nil))
         }
+        relyOnDevice()
         loader.load(layers, of: manifest, memory: node.settings.layerByteCounts(of: manifest))
     }
 

@@ -66,7 +66,8 @@ public struct NodeLoopSettings: Sendable {
     public mutating func useAvailableMemory(isCurated: Bool) {
         let total = MachineMemory.byteCount
         // A GPU that shares the RAM would make the node's own weights look like other programs.
-        guard kernels.device == nil, let available = MachineMemory.availableByteCount() else {
+        let sharesMemory = kernels.device != nil && kernels.device?.capacity == nil
+        guard !sharesMemory, let available = MachineMemory.availableByteCount() else {
             return node.memoryByteCount = total / (isCurated ? 4 : 2)
         }
         var ceiling = isCurated ? total / 4 : MemoryBudget.ceiling(of: total)
@@ -76,6 +77,13 @@ public struct NodeLoopSettings: Sendable {
         }
         node.memoryByteCount = ceiling
         node.memoryBudget = MemoryBudget(total: total, available: available, ceiling: ceiling)
+    }
+
+    /// The GPU whose memory adds to what the node offers. Experts that are read from disk never go
+    /// to a GPU, so their slots would take that much more RAM.
+    var offeredDevice: (any ComputeDevice)? {
+        let isOffered = presence != nil && node.expertMemoryPercent == 100
+        return isOffered && kernels.device?.capacity != nil ? kernels.device : nil
     }
 
     /// Creates what computes on a node's threads: its stages, and its parts in tensor-parallel
@@ -108,6 +116,7 @@ public struct NodeLoopSettings: Sendable {
         settings.hasSlowPrompts = kernels.level == .sse4
         settings.cacheByteCount = cacheByteLimit
         settings.hasGPU = kernels.device != nil
+        settings.deviceByteCount = UInt64(offeredDevice?.capacity ?? 0)
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         settings.ownerKeepTime = max(settings.ownerKeepTime, cacheKeepTime)

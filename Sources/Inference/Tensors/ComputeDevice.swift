@@ -19,6 +19,14 @@ public protocol ComputeDevice: AnyObject, Sendable {
 
     /// Frees the GPU's copies of weights and KV caches that are no longer in use.
     func sweep()
+
+    /// The bytes of weights that the GPU can hold in place of main memory at present; nil if it has
+    /// no memory of its own. Never waits for the GPU.
+    var capacity: Int? { get }
+
+    /// Tells the GPU how many bytes of the loaded weights have no room in main memory. It is called
+    /// regularly, and never waits for the GPU.
+    func rely(forByteCount byteCount: Int)
 }
 
 /// A step's activations in host memory, which a GPU loads as its residual stream and writes back.

@@ -274,7 +274,7 @@ extension Node {
         }
         let needed = (0...manifest.layerCount).filter { !loaded.contains($0) }
             .reduce(0) { $0 + manifest.pieces[$1].byteCount }
-        let spare = offeredByteCount.less(used)
+        let spare = offeredRAMByteCount.less(used)
         return Int(min(1, Double(spare) / Double(needed)) * Double(Share.whole))
     }
 }

@@ -121,9 +121,9 @@ extension Node {
 
     // MARK: obeying
 
-    /// The part of a node's offered memory that other models leave for one model and its tasks.
+    /// The part of a node's offered RAM that other models leave for one model and its tasks.
     public func spareMemoryByteCount(for model: Digest) -> UInt64 {
-        offeredByteCount.less(takenByteCount(besides: model))
+        offeredRAMByteCount.less(takenByteCount(besides: model))
     }
 
     private mutating func obey(_ policy: SignedPolicy, at now: Instant) {

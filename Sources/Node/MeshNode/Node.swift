@@ -55,6 +55,7 @@ public struct Node: ~Copyable, Core {
     @Indirect var upkeep = Upkeep()
     /// Nil if the node's budget is fixed.
     var memory: MemoryBudget?
+    var deviceBudget: DeviceBudget
     var owner = OwnerLayers()
     var ownerView = OwnerLayersView()
     /// How long clients have asked for loaded models to stay after their last use.
@@ -123,8 +124,9 @@ public struct Node: ~Copyable, Core {
             own: keys.id, settings: settings.completedPlacement, seed: random.next(), at: now)
         placement.setDomain(FailureDomain(of: record))
         memory = settings.memoryBudget
+        deviceBudget = DeviceBudget(byteCount: settings.deviceByteCount)
         placement.setBudget(
-            memoryByteCount: memory?.offer ?? settings.memoryByteCount,
+            memoryByteCount: deviceBudget.added(to: memory?.offer ?? settings.memoryByteCount),
             layerLimit: settings.layerLimit)
         pieceCore = PieceCore(suite: settings.suite, seed: random.next())
         pipelines = PipelineCore(

@@ -93,6 +93,8 @@ public struct NodeSettings: Sendable {
     public var tensorParallelism = TensorParallelism.off
     /// Whether a GPU runs the node's layers, which helpers would not make faster.
     public var hasGPU = false
+    /// The memory for weights that a GPU adds to `memoryByteCount` when the node starts.
+    public var deviceByteCount: UInt64 = 0
     public var trust = TrustSettings()
     public var circle = CircleSettings()
     /// The hours, threads and daily traffic to which the owner limits the node. The driver enforces

@@ -7,7 +7,7 @@ public import Primitives
 /// second half is left, so that opening a browser tab moves none.
 public struct MemoryBudget: Sendable {
     /// How long after giving memory back a node takes no more.
-    private static let restTime = Interval.seconds(15)
+    fileprivate static let restTime = Interval.seconds(15)
 
     /// The memory that the node offers for weights.
     public private(set) var offer: UInt64
@@ -48,6 +48,26 @@ public struct MemoryBudget: Sendable {
         else { return }
         if target < min(offer, wanted.first ?? 0) { restsUntil = now + Self.restTime }
         if target < offer || restsUntil <= now { offer = target }
+    }
+}
+
+/// The memory for weights that a discrete GPU adds to a node's RAM.
+public struct DeviceBudget: Sendable {
+    public private(set) var byteCount: UInt64
+    private var shrinksUntil = Instant.origin
+
+    public init(byteCount: UInt64) { self.byteCount = byteCount }
+
+    /// The sum with an amount of RAM. A node that may use no RAM holds no layers at all.
+    public func added(to memory: UInt64) -> UInt64 {
+        memory == 0 ? 0 : memory + min(byteCount, .max - memory)
+    }
+
+    public func hasJustShrunk(at now: Instant) -> Bool { now < shrinksUntil }
+
+    public mutating func update(byteCount: UInt64, at now: Instant) {
+        if byteCount < self.byteCount { shrinksUntil = now + MemoryBudget.restTime }
+        self.byteCount = byteCount
     }
 }
 

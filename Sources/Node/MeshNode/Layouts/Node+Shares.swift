@@ -50,7 +50,8 @@ extension Node {
         capacity.memoryByteCount = offeredByteCount.less(pinned)
         capacity.freeByteCount = offeredByteCount.less(takenByteCount(besides: model))
         capacity.cacheByteCount = UInt64(settings.cacheByteCount ?? 0)
-        capacity.usableByteCount = memory?.usable.less(pinned) ?? .max
+        capacity.usableByteCount =
+            memory.map { deviceBudget.added(to: $0.usable).less(pinned) } ?? .max
         capacity.layerLimit = settings.layerLimit ?? Limits.layerCount
         capacity.share =
             circle.models.share(of: model) ?? upkeep.firstLayers[model] ?? capacity.share

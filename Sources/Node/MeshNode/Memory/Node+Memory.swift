@@ -17,10 +17,29 @@ extension Node {
     ) {
         let (before, owned) = (offeredByteCount, ownerByteCount)
         let wanted = placement.wantedByteCounts
-        memory?.update(
-            available: byteCount, wanted: wanted.map { $0 + owned } + wanted.dropFirst() + [owned],
-            at: now)
+        let totals: [UInt64] = wanted.map { $0 + owned } + wanted.dropFirst() + [owned]
+        let inRAM = totals.map { $0.less(deviceBudget.byteCount) }
+        memory?.update(available: byteCount, wanted: inRAM, at: now)
+        followOffer(from: before, at: now, into: &outbox)
+    }
+
+    /// Tells a node how many bytes of weights its GPU can hold at present.
+    public mutating func setDeviceMemory(
+        _ byteCount: UInt64, at now: Instant, into outbox: inout Outbox
+    ) {
+        let before = offeredByteCount
+        deviceBudget.update(byteCount: byteCount, at: now)
+        followOffer(from: before, at: now, into: &outbox)
+    }
+
+    /// The bytes of the node's weights that have no room in RAM, and so must be on its GPU.
+    public var overflowByteCount: UInt64 { takenByteCount().less(offeredRAMByteCount) }
+
+    private mutating func followOffer(
+        from before: UInt64, at now: Instant, into outbox: inout Outbox
+    ) {
         guard offeredByteCount != before else { return }
+        let (wanted, owned) = (placement.wantedByteCounts, ownerByteCount)
         if offeredByteCount < min(before, wanted[0] + owned) {
             note(.memoryShort(offered: offeredByteCount))
             if !trimOwnerLayers(to: offeredByteCount.less(wanted[0]), besides: nil),
@@ -34,7 +53,9 @@ extension Node {
     }
 
     /// The memory that weights and other programs leave for KV caches, or nil with a fixed budget.
-    public var cacheRoom: UInt64? { memory?.cacheByteCount(beside: takenByteCount()) }
+    public var cacheRoom: UInt64? {
+        memory?.cacheByteCount(beside: takenByteCount().less(deviceBudget.byteCount))
+    }
 
     /// Has a model unloaded, here and in the circle, once it has been unused for some seconds.
     public mutating func keep(
@@ -60,7 +81,10 @@ extension Node {
     // MARK: the budget
 
     /// The memory for all weights: the owner's, and those that placement chooses.
-    var offeredByteCount: UInt64 { min(duties.memoryByteCount, memory?.offer ?? .max) }
+    var offeredByteCount: UInt64 { deviceBudget.added(to: offeredRAMByteCount) }
+
+    /// The part of that memory which the CPU can use.
+    var offeredRAMByteCount: UInt64 { min(duties.memoryByteCount, memory?.offer ?? .max) }
 
     /// The owner's layers count until placement is about to take them over.
     var ownerByteCount: UInt64 {
@@ -83,6 +107,7 @@ extension Node {
     mutating func endDisplacedStages(of model: Digest, at now: Instant) {
         guard presence == .idle,
             circle.models.share(of: model) != nil || memory?.hasJustShrunk(at: now) == true
+                || deviceBudget.hasJustShrunk(at: now)
         else { return }
         endStages(of: model, outside: catalog[model]?.loaded ?? LayerRange(0, 0))
     }
