@@ -21,7 +21,7 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parents[2]
 GPU, CPU = "Sources/C/CDevice/kernels/", "Sources/C/CKernels/"
 FILES = [GPU + "arithmetic.h", GPU + "rows.h", CPU + "include/weight_formats.h", GPU + "formats.h"]
-FILES += [CPU + "panels.h", CPU + "codebooks.h", CPU + "decoders.h"]
+FILES += [CPU + "panels.h", CPU + "codebooks.h", GPU + "codebook_buffer.h", CPU + "decoders.h"]
 FILES += [GPU + "products.h", GPU + "attention.h"]
 # libclc emulates fma in software, where the vendors' libraries use the instruction.
 PRELUDE = "#define fma __builtin_fmaf\n"

@@ -15,6 +15,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#define TABLE static const
+#include "../CKernels/codebooks.h"
+#include "kernels/codebook_buffer.h"
+
 #pragma clang diagnostic ignored "-Wc23-extensions"
 static const char shared_source[] = {
 #embed "kernels/arithmetic.h"
@@ -34,6 +38,8 @@ static const char product_source[] = {
 #embed "../CKernels/panels.h"
     ,
 #embed "../CKernels/codebooks.h"
+    ,
+#embed "kernels/codebook_buffer.h"
     ,
 #embed "../CKernels/decoders.h"
     ,
@@ -80,7 +86,7 @@ static cl_device_id device;
 static cl_context context;
 static cl_command_queue queue;
 static cl_kernel kernels[verb_count];
-static cl_mem slots[bored_device_slot_count];
+static cl_mem slots[bored_device_slot_count], codebooks;
 static uint8_t *area;
 
 static int load_library(void) {
@@ -189,8 +195,20 @@ static cl_int allocate(const bored_device_order *order) {
     return status;
 }
 
+#define COPY_CODEBOOK(name) memcpy(all.name, name, sizeof name);
+
+static cl_int upload_codebooks(void) {
+    struct codebook_buffer all;
+    CODEBOOKS(COPY_CODEBOOK)
+    cl_int status = CL_SUCCESS;
+    cl_mem_flags flags = CL_MEM_READ_ONLY | CL_MEM_COPY_HOST_PTR;
+    codebooks = cl.CreateBuffer(context, flags, sizeof all, &all, &status);
+    return status;
+}
+
 static cl_int enqueue(const bored_device_command *command) {
-    const cl_mem buffers[] = {slots[command->slots[0]], slots[command->slots[1]], slots[0]};
+    cl_mem second = command->verb >= bored_device_multiply ? codebooks : slots[command->slots[1]];
+    const cl_mem buffers[] = {slots[command->slots[0]], second, slots[0]};
     uint8_t *place = area + command->place;
     if (command->verb == bored_device_write)
         return cl.EnqueueWriteBuffer(
@@ -209,7 +227,7 @@ static cl_int enqueue(const bored_device_command *command) {
 
 static cl_int run(uint64_t count) {
     const bored_device_command *commands = (const void *)(area + bored_device_area_size);
-    cl_int status = CL_SUCCESS;
+    cl_int status = codebooks ? CL_SUCCESS : upload_codebooks();
     for (uint64_t index = 0; index < count && !status; index++) status = enqueue(commands + index);
     // Wait even after an error, because commands already enqueued still use the staging area.
     cl_int last = cl.Finish(queue);

@@ -46,7 +46,7 @@ INLINE float read_half(bytes panel, int index, int lane) {
     return float_of_half(rounded);
 }
 
-INLINE step_weights read_step(bytes panel, uint index, int lane) {
+INLINE step_weights read_step(bytes panel, bytes codebooks, uint index, int lane) {
     step_weights weights = {{0}, {{0, 0}, {0, 0}}};
     if (IS_FLOAT) {
         weights.factors[0].scale = read_half(panel, index, lane);
@@ -54,7 +54,8 @@ INLINE step_weights read_step(bytes panel, uint index, int lane) {
     }
     uint count = SHAPE.block_inputs / STEP_INPUTS;
     int g = index % count, parts = parts_of_group(SHAPE.traits);
-    panel_block block = {panel + (size_t)(index / count) * SHAPE.block_bytes * LANES, lane};
+    panel_block block = {
+        panel + (size_t)(index / count) * SHAPE.block_bytes * LANES, lane, codebooks};
 #pragma unroll
     for (int p = 0; p < QUADS / 2; p++) {
         quad_pair pair = read_quads(FORMAT, block, g, p);
@@ -112,6 +113,7 @@ INLINE float add_step(const step_weights *weights, bytes row, uint index, float 
 // Both kernels' arguments: index of the first panel in `a`, panel size in bytes, input count,
 // activation offset, row count, activation stride, output offset, output count from the first
 // panel, output stride. Their names end in the format's code and their largest row count.
+// serve.c passes the codebooks as `b`.
 #define NAMED_PRODUCT(format, row_count) KERNEL(multiply_##format##_##row_count)
 #define PRODUCT(format, row_count) NAMED_PRODUCT(format, row_count)
 
@@ -129,7 +131,7 @@ PRODUCT(FORMAT, 1) {
         uint index = min(first + slice, run_count - 1) * RUN_STEPS;
 #pragma unroll
         for (int k = 0; k < RUN_STEPS; k++) {
-            step_weights weights = read_step(panel, index + k, lane);
+            step_weights weights = read_step(panel, b, index + k, lane);
             find_terms(&weights, row, index + k, terms + k * terms_per_step());
         }
         chain_slices(terms, RUN_STEPS * terms_per_step(), run_count - first, sums);
@@ -140,7 +142,7 @@ PRODUCT(FORMAT, 1) {
     if (IS_FLOAT || SHAPE.block_inputs / GROUP % RUN_STEPS != 0) {
 #pragma unroll 1
         for (uint index = run_count * RUN_STEPS; index < step_count; index++) {
-            step_weights weights = read_step(panel, index, lane);
+            step_weights weights = read_step(panel, b, index, lane);
             sum = add_step(&weights, row, index, sum);
         }
     }
@@ -176,10 +178,10 @@ PRODUCT(FORMAT, 8) {
                 sums[r] = fma(((__global const float *)rows[r])[i], weight, sums[r]);
         }
     } else {
-        step_weights next = read_step(panel, 0, lane);
+        step_weights next = read_step(panel, b, 0, lane);
         for (uint index = 0; index < step_count; index++) {
             step_weights weights = next;
-            next = read_step(panel, min(index + 1, step_count - 1), lane);
+            next = read_step(panel, b, min(index + 1, step_count - 1), lane);
 #pragma unroll
             for (int r = 0; r < MOST_ROWS; r++)
                 sums[r] = add_step(&weights, rows[r], index, sums[r]);
