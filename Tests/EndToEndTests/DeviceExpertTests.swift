@@ -2,6 +2,7 @@ import Devices
 import Engine
 import Primitives
 import Tensors
+import TestProcesses
 import Testing
 import Transformers
 
@@ -90,6 +91,22 @@ import Transformers
             for matrix in matrices { _ = product(matrix, on: device) }
             device.limitMemory(to: device.byteCount - 1)
             #expect(device.byteCount == shared.byteRange.count)
+        }
+    }
+
+    @Test func `bored devices reports the bits and speed of whole layers`() throws {
+        let run = try ProcessMesh(named: "devices").run(["devices", "--threads", "1"])
+        for text in [
+            "all formats and in whole layers", "dense layer, prefill", "MoE layer, decode",
+        ] {
+            #expect(run.output.contains(text), "\(run.output)")
+        }
+    }
+
+    @Test func `the CPU's work is never reported as the device's`() throws {
+        let device = try start(byteLimit: 100_000)
+        #expect(throws: DeviceError.self) {
+            try LayerTrial.run(.dense, format: .q4K, on: device, beside: .best(), pool: SerialFor())
         }
     }
 }

@@ -37,6 +37,7 @@ public final class Device: ComputeDevice {
         var byteCount = 0
         var productCount = 0
         var blockCount = 0
+        var declinedCount = 0
         var wantedByteLimit: Int?
         var weightByteLimit = 0
         /// The bytes of weights that have no room in main memory.
@@ -117,6 +118,8 @@ public final class Device: ComputeDevice {
     /// How many individual matmuls, and how many whole transformer blocks, the GPU has computed.
     public var productCount: Int { shared.withLock { $0.productCount } }
     public var blockCount: Int { shared.withLock { $0.blockCount } }
+    /// How many matmuls the GPU has left to the CPU.
+    var declinedCount: Int { shared.withLock { $0.declinedCount } }
     /// The size in bytes of the weights and KV caches in GPU memory.
     public var byteCount: Int { shared.withLock { $0.byteCount } }
     public var processID: Int32? { state.withLock { $0.process?.id } }
@@ -170,9 +173,12 @@ public final class Device: ComputeDevice {
 
     public func multiply(_ products: [PreparedProduct], pool: any ParallelFor) -> [PreparedProduct]
     {
-        guard wants(products.map { ($0.matrix, $0.rowCount) }) else { return products }
         var rest = products
-        defer { borrow(rest.first?.matrix) }
+        defer {
+            shared.withLock { [count = rest.count] in $0.declinedCount += count }
+            borrow(rest.first?.matrix)
+        }
+        guard wants(products.map { ($0.matrix, $0.rowCount) }) else { return rest }
         _ = work(pool) { state, work throws(DeviceError) in
             guard try prove(products.map(\.matrix.format), work, &state.memory) else { return 0 }
             var batch = try ProductBatch(products, work, &state.memory)

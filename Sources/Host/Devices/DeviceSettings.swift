@@ -56,4 +56,6 @@ enum DeviceSettings {
     /// The number of tokens in the matmul with which the GPU's self-test measures prompt processing
     /// speed.
     static let promptRowCount = 32
+    /// The number of tokens in the prompt with which whole layers are timed.
+    static let trialRowCount = 96
 }

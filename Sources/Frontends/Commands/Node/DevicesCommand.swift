@@ -45,54 +45,100 @@ enum DevicesCommand: Command {
             Console.note("No OpenCL device was found: \(advice).")
         }
         for description in listing.devices {
-            var (speeds, fault) = ([DeviceSpeed](), String?.none)
-            do {
-                let device = try settings.start(description, takesAll: true)
-                speeds = device.speeds
-                fault = device.testAllFormats()?.description
-            } catch let error as DeviceError {
-                fault = error.description
-            }
+            let findings = try examine(description, settings)
             if settings.wantsJSON {
-                Console.line(object(description, speeds, fault).text)
-                continue
-            }
-            Console.sentence(
-                "\(description.number)  \(description.name), "
-                    + "\(size(UInt64(description.memoryByteCount)))"
-            )
-            Console.sentence(
-                "   "
-                    + (fault.map { "\(speeds.isEmpty ? "not used" : "partly used"): it \($0)" }
-                        ?? "self-test: bit-identical to the CPU"))
-            for speed in speeds {
-                Console.line(
-                    "   \(speed.format.name), \(speed.rowCount == 1 ? "decode" : "prefill"): "
-                        + "\(decimal(2 * speed.device / 1e9, 1)) GFLOP/s, "
-                        + "\(decimal(speed.device / speed.processor, 2))x the CPU")
+                Console.line(object(description, findings).text)
+            } else {
+                show(description, findings)
             }
         }
         return 0
     }
 
-    private static func object(
-        _ description: DeviceDescription, _ speeds: [DeviceSpeed], _ fault: String?
-    ) -> JSONLine {
+    /// What the tests of a device have found, up to the first fault.
+    private struct Findings {
+        var speeds: [DeviceSpeed] = []
+        var layers: [LayerTrial] = []
+        var capacity = 0
+        var fault: String?
+        /// What the fault means for the use of the device.
+        var consequence = "not used"
+    }
+
+    private static func examine(_ description: DeviceDescription, _ settings: Settings) throws
+        -> Findings
+    {
+        var findings = Findings()
+        do {
+            let device = try settings.start(description, takesAll: true)
+            (findings.speeds, findings.consequence) = (device.speeds, "partly used")
+            if let fault = device.testAllFormats() { throw fault }
+            (findings.capacity, findings.consequence) = (device.capacity ?? 0, "unreliable")
+            let pool = try ThreadPool(threadCount: try settings.threadCount())
+            for kind in LayerTrial.Kind.allCases {
+                findings.layers += try LayerTrial.run(
+                    kind, format: .q4K, on: device, beside: .best(), pool: pool)
+            }
+        } catch let error as DeviceError {
+            findings.fault = error.description
+        }
+        return findings
+    }
+
+    private static func show(_ description: DeviceDescription, _ findings: Findings) {
+        func phase(_ rowCount: Int) -> String { rowCount == 1 ? "decode" : "prefill" }
+        Console.sentence(
+            "\(description.number)  \(description.name), "
+                + "\(size(UInt64(description.memoryByteCount)))")
+        Console.sentence(
+            findings.fault.map { "   \(findings.consequence): it \($0)" }
+                ?? "   self-test: bit-identical to the CPU in all formats and in whole layers")
+        if findings.capacity > 0 {
+            Console.line("   adds \(size(UInt64(findings.capacity))) for weights")
+        }
+        for speed in findings.speeds {
+            Console.line(
+                "   \(speed.format.name), \(phase(speed.rowCount)): "
+                    + "\(decimal(2 * speed.device / 1e9, 1)) GFLOP/s, "
+                    + "\(decimal(speed.device / speed.processor, 2))x the CPU")
+        }
+        for trial in findings.layers {
+            Console.line(
+                "   \(trial.kind == .dense ? "dense" : "MoE") layer, \(phase(trial.rowCount)): "
+                    + "\(decimal(1e3 * trial.deviceSeconds, 2)) ms, "
+                    + "\(decimal(trial.roundTripCount, 1)) round trips, "
+                    + "\(decimal(trial.processorSeconds / trial.deviceSeconds, 2))x the CPU")
+        }
+    }
+
+    private static func object(_ description: DeviceDescription, _ findings: Findings) -> JSONLine {
         var line = JSONLine()
         line.add("number", description.number)
         line.add("name", description.name)
         line.add("graphicsCard", description.isGraphicsCard)
         line.add("integrated", description.isIntegrated)
         line.add("memoryBytes", description.memoryByteCount)
-        line.add("fault", raw: fault.map { JSONText.quoted($0) } ?? "null")
+        line.add("capacityBytes", findings.capacity)
+        line.add("fault", raw: findings.fault.map { JSONText.quoted($0) } ?? "null")
         line.add(
             "speeds",
-            speeds.map { speed -> JSONLine in
+            findings.speeds.map { speed -> JSONLine in
                 var object = JSONLine()
                 object.add("format", speed.format.name)
                 object.add("rows", speed.rowCount)
                 object.add("gigaflops", 2 * speed.device / 1e9)
                 object.add("processorGigaflops", 2 * speed.processor / 1e9)
+                return object
+            })
+        line.add(
+            "layers",
+            findings.layers.map { trial -> JSONLine in
+                var object = JSONLine()
+                object.add("kind", trial.kind.rawValue)
+                object.add("rows", trial.rowCount)
+                object.add("milliseconds", 1e3 * trial.deviceSeconds)
+                object.add("processorMilliseconds", 1e3 * trial.processorSeconds)
+                object.add("roundTrips", trial.roundTripCount)
                 return object
             })
         return line
