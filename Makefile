@@ -27,7 +27,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
 .PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
-.PHONY: test-large-model ci-large-model ci-arm64 test-ollama
+.PHONY: test-large-model ci-large-model ci-arm64 ci-gpu test-ollama
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -260,8 +260,8 @@ compare-builds: program
 	@$(BUILD_DEBUG) --product bored
 	Scripts/checks/compare-builds.sh .build/dev/debug/bored $(BORED)
 
-# ci-lint, ci-arm64, ci-labs and ci-tests also run alone. Here they overlap, because the program's
-# build often leaves a core idle, and the labs mostly wait.
+# ci-lint, ci-arm64, ci-gpu, ci-labs and ci-tests also run alone. Here they overlap, because the
+# program's build often leaves a core idle, and the labs mostly wait.
 ci: deps
 	$(MAKE) -j 2 program ci-idle-checks
 	$(MAKE) -o program ci-labs BESIDE_LABS=ci-idle-build
@@ -270,7 +270,7 @@ ci: deps
 # What runs like this can be starved for minutes, so it must have no timeout.
 IDLE = nice -n 19 chrt --idle 0
 ci-idle-checks: python
-	$(IDLE) $(MAKE) ci-lint ci-arm64
+	$(IDLE) $(MAKE) ci-lint ci-arm64 ci-gpu
 ci-idle-build:
 	$(IDLE) $(MAKE) build-tests
 
@@ -280,6 +280,9 @@ ci-lint: lint python
 
 ci-arm64:
 	Scripts/checks/fail-on-skip.sh Scripts/checks/check-arm64.sh
+
+ci-gpu:
+	Scripts/checks/fail-on-skip.sh python3 -B Scripts/checks/check-gpu-kernels.py
 
 ci-tests: python build-tests reference-models jobs
 	$(MAKE) -j 2 ci-tidy $(if $(FIXED_REFERENCE),ci-reference)

@@ -43,7 +43,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [ci-arm64, ci-tests, ci-labs]
+        target: [ci-arm64, ci-gpu, ci-tests, ci-labs]
     runs-on: ubuntu-24.04
     container:
       image: swift:6.3.1-bookworm

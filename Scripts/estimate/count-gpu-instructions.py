@@ -11,31 +11,17 @@ A loop's instructions are counted once each and divided by the work of one itera
 the number of global memory loads that a work-item issues per iteration.
 """
 
-import os
 import re
-import subprocess
 import sys
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parents[2]
-GPU, CPU = "Sources/C/CDevice/kernels/", "Sources/C/CKernels/"
-FILES = [GPU + "arithmetic.h", GPU + "rows.h", CPU + "include/weight_formats.h", GPU + "formats.h"]
-FILES += [CPU + "panels.h", CPU + "codebooks.h", GPU + "codebook_buffer.h", CPU + "decoders.h"]
-FILES += [GPU + "products.h", GPU + "attention.h"]
-# libclc emulates fma in software, where the vendors' libraries use the instruction.
-PRELUDE = "#define fma __builtin_fmaf\n"
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "checks"))
+from gpu_kernels import TARGETS, Target, compile_kernels, read_source
+
 FMA = r"fma\.rn\.f32|v_fma(c|_mix)?_f32"
 HALF_LOAD = r"ld\.global\S*\.[bu]16|global_load_(ushort|short_d16)"
 LOAD = r"ld\.global|global_load|s_load"
-
-
-class Target(NamedTuple):
-    """A GPU architecture, with libclc's library and the macro that enables its dot product."""
-
-    triple: str
-    processor: str
-    dot_macro: str
 
 
 class Loop(NamedTuple):
@@ -48,10 +34,6 @@ class Loop(NamedTuple):
     marker_count: int
 
 
-TARGETS = [
-    Target("nvptx64--nvidiacl", "-march=sm_86", "DOT_NVIDIA"),
-    Target("amdgcn--amdhsa", "-mcpu=gfx1030", "DOT_AMD"),
-]
 LOOPS = [
     Loop("F16, 1 row, per 32 weights", "multiply_0_1", 0, FMA, 32),
     Loop("Q8_0, 1 row, per 32 weights", "multiply_1_1", 1, FMA, 1),
@@ -62,27 +44,6 @@ LOOPS = [
     Loop("Q6_K, 8 rows, per 32 weights", "multiply_5_8", 5, FMA, 16),
     Loop("attention, per 32 values", "attend", 0, HALF_LOAD, 32),
 ]
-
-
-def read_source(revision: str | None) -> str:
-    """Returns the kernels' source. An older revision may lack some of the files."""
-    if revision is None:
-        return "".join((ROOT / name).read_text() for name in FILES)
-    git = ["git", "-C", str(ROOT)]
-    names = subprocess.check_output([*git, "ls-tree", "-r", "--name-only", revision, GPU, CPU])
-    paths = [f"{revision}:{name}" for name in FILES if name in names.decode().split()]
-    return subprocess.check_output([*git, "show", *paths], text=True)
-
-
-def compile_kernels(source: str, target: Target, macros: list[str]) -> str:
-    """Returns the assembly of the kernels."""
-    command = [os.environ.get("CLANG", "clang-15"), "-x", "cl", "-cl-std=CL1.2", "-O3", "-S", "-w"]
-    command += ["-target", target.triple, target.processor, "-nogpulib", "-o", "-", "-"]
-    command += ["-Xclang", "-mlink-builtin-bitcode", "-Xclang", f"/usr/lib/clc/{target.triple}.bc"]
-    # Unroll the loops over a batch's rows, as the vendors' compilers do.
-    command += ["-mllvm", "-unroll-threshold=1500", "-mllvm", "-unroll-partial-threshold=150"]
-    command += ["-fverbose-asm", *(f"-D{macro}" for macro in macros)]
-    return subprocess.check_output(command, input=PRELUDE + source, text=True)
 
 
 def find_loops(assembly: str, kernel: str) -> list[list[str]]:

@@ -126,7 +126,8 @@ PRODUCT(FORMAT, 1) {
     bytes panel = a + (n.s0 + get_group_id(0)) * n.s1, row = (bytes)(work + n.s3);
     if (slice == 0) sums[lane] = 0;
     for (uint first = 0; first < run_count; first += SLICES) {
-        float2 terms[RUN_TERMS];
+        // No larger than needed, or Intel's compiler keeps the array in memory.
+        float2 terms[IS_FLOAT ? RUN_STEPS : RUN_STEPS * MOST_STEP_TERMS];
         // Slices past the end repeat the last run, and their terms are discarded.
         uint index = min(first + slice, run_count - 1) * RUN_STEPS;
 #pragma unroll
