@@ -45,7 +45,8 @@ import Testing
     func `a node starts without a driver that crashes when loaded, and says why`(word: String)
         throws
     {
-        let (driver, mesh) = (try MockDriver(onLoad: "CRASH"), try ProcessMesh(named: "driver"))
+        let driver = try MockDriver(onLoad: "prctl(PR_SET_DUMPABLE, 0); raise(SIGSEGV)")
+        let mesh = try ProcessMesh(named: "driver")
         let (log, isReady) = try driver.run(
             [
                 "node", "--device", word, "--listen", "127.0.0.1:0", "--swarm", mesh.swarm, "--run",

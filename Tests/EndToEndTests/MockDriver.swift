@@ -38,9 +38,11 @@ final class MockDriver {
             #define CL_TARGET_OPENCL_VERSION 120
             #include <CL/cl.h>
             #include <dlfcn.h>
+            #include <signal.h>
             #include <stdio.h>
             #include <stdlib.h>
             #include <string.h>
+            #include <sys/prctl.h>
             #include <unistd.h>
             #define HANG sleep(100)
             #define CRASH _exit(139)

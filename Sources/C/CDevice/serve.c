@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -258,6 +259,11 @@ static void *exit_with_parent(void *unused) {
 int bored_device_serve(int number) {
     area = mmap(NULL, shared_size, PROT_READ | PROT_WRITE, MAP_SHARED, memory_descriptor, 0);
     if (area == MAP_FAILED) return 1;
+    // The Swift runtime's crash handler returns to a driver that has raised the signal itself,
+    // which hides the crash.
+    const int crashes[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP};
+    for (size_t index = 0; index < sizeof crashes / sizeof *crashes; index++)
+        signal(crashes[index], SIG_DFL);
     // Idle detection ignores niced processes, so the worker is not mistaken for the user's own
     // load.
     setpriority(PRIO_PROCESS, 0, 1);
