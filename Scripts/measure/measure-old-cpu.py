@@ -3,7 +3,7 @@
 
 usage: Scripts/measure/measure-old-cpu.py BORED MODEL
 
-`desk` has one core and MODEL, a GGUF file. `attic` has the other core and the sse4 kernels, and is
+`desk` has one core and MODEL to import. `attic` has the other core and the sse4 kernels, and is
 turned on and off in turns. Prompts come from `desk`. Needs root.
 """
 
@@ -53,6 +53,8 @@ def run(lab: Lab, model: str) -> None:
         until("attic has joined", lambda: len(lab.reached("desk")) == 2)
         for name, load in LOADS.items():
             ratios[name].append(seconds(lab, *load) / alone[name])
+        ticks = Path(f"/proc/{attic.process.pid}/stat").read_text().split()[13:15]
+        print(f"attic used {sum(map(int, ticks)) / 100:.1f} CPU seconds")
         attic.stop()
     for name, each in ratios.items():
         rounds = " ".join(f"{ratio:.2f}" for ratio in each)

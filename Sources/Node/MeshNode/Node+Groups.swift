@@ -114,7 +114,8 @@ extension Node {
             && settings.ownerRules.dailyByteLimit == nil
     }
 
-    /// The other computers of the circle on the local network, the nearest first.
+    /// The other computers of the circle on the local network, the nearest first. One with slow
+    /// prompts would cost a faster leader a copy of its weights, and gain it little.
     private var groupNeighbors: [GroupCore.Neighbor] {
         let isForced = settings.tensorParallelism == .on
         let region = sessions.admission?.certificate.region
@@ -122,6 +123,7 @@ extension Node {
             let time = sessions.minimumRoundTrip(to: node) ?? .seconds(1)
             return (relation(to: node).isNearby || time < .wideAreaRoundTrip) && isInRegion(node)
                 && sessions.certificate(of: node)?.region == region
+                && (isForced || settings.hasSlowPrompts || !hasSlowPrompts(node))
         }
         let times = nodes.map { sessions.minimumRoundTrip(to: $0) ?? .seconds(1) }
         return nodes.indices.sorted { times[$0] < times[$1] }.compactMap { index in
