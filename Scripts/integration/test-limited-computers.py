@@ -11,11 +11,11 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from lab import ROOT
+from lab import ROOT, wide_model
 from lab.commands import attempt, output_of
-from lab.core import Lab
+from lab.core import Lab, command
 from lab.emulation import SAMPLING, Command, compare, results
-from lab.household import check
+from lab.household import check, response
 from lab.isolation import isolated
 from lab.waiting import until
 
@@ -49,12 +49,29 @@ def check_without_netlink(lab: Lab) -> None:
     until("both have met", lambda: len(lab.reached("desk")) == 2)
 
 
+def check_helpers(lab: Lab) -> None:
+    """Adds a computer without AVX2 to the fleet of `check_without_netlink`."""
+    wide_model.write(file := lab.directory / "wide.gguf", 2, 512)
+    command(lab, "desk", "model", "import", str(file), "--name", "wide")
+    lab.add_computer("attic")
+    attic = lab.start_node("attic", "--kernel", "sse4", "--join", command(lab, "desk", "invite"))
+    until("all have met", lambda: len(lab.reached("desk")) == 3)
+
+    def helpers() -> set[str]:
+        text = command(lab, "desk", "prompt", "Hi", "--model", "wide", "--max-tokens", "64", "--json")
+        groups = response(text)["stats"]["groups"]
+        return {helper["node"][:8] for group in groups for helper in group["helpers"]}
+
+    check("a faster computer asks it for no matmuls", attic.id not in until("a helper", helpers))
+
+
 def main() -> None:
     if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["all"]):
         sys.exit(__doc__)
     with isolated("qemu-x86_64", "cc", in_memory=True), Lab(Path(sys.argv[1])) as lab:
         check_without_netlink(lab)
         check_westmere(lab)
+        check_helpers(lab)
 
 
 if __name__ == "__main__":

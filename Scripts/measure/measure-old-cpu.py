@@ -51,6 +51,7 @@ def run(lab: Lab, model: str) -> None:
         alone = {name: seconds(lab, *load) for name, load in LOADS.items()}
         attic = lab.spawn_node("attic", "--kernel", "sse4", "--join", code)
         until("attic has joined", lambda: len(lab.reached("desk")) == 2)
+        attic.await_event("ready")
         for name, load in LOADS.items():
             ratios[name].append(seconds(lab, *load) / alone[name])
         ticks = Path(f"/proc/{attic.process.pid}/stat").read_text().split()[13:15]
