@@ -543,7 +543,7 @@ let package = Package(
                 "Primitives", "Tasks", "Platform", "Sandbox", "Workloads", "TestGuests",
                 "TestProcesses",
             ]),
-        tests("Sensors", ["Primitives", "Presence", "Sensors", "TestHost"]),
+        tests("Sensors", ["Primitives", "Presence", "Platform", "Sensors", "TestHost"]),
         tests(
             "Engine",
             [

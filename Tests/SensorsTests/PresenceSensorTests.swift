@@ -18,7 +18,8 @@ struct PresenceSensorTests {
 
     private func signals(fromHost text: String, age: UInt64 = 0) -> Signals {
         machine.write(text, to: "run/bored-host")
-        var (sensors, wall) = (machine.sensors(), WallTime.now())
+        var sensors = machine.sensors()
+        var wall = WallTime.now()
         wall.seconds += age
         return sensors.read(at: .origin, wall: wall, trafficByteCount: 0)
     }
