@@ -305,7 +305,8 @@ ci-curated:
 	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-updates.py $(BIN)/bored
 	Scripts/checks/fail-on-skip.sh Scripts/integration/test-limited-computers.py $(BIN)/bored
-	Scripts/integration/guest-setups.py $(BIN)/bored random-ports closed-guest-invites reporting-hosts
+	Scripts/integration/guest-setups.py $(BIN)/bored --jobs 2 inviter-is-gone random-ports \
+		closed-guest-invites reporting-hosts
 ci-large-model:
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-large-model.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-long-prompts.py $(BIN)/bored

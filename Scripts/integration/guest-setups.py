@@ -106,6 +106,23 @@ def closed_guest_invites(lab: Lab) -> None:
 
 
 @setup
+def inviter_is_gone(lab: Lab) -> None:
+    """After a power failure, a closed guest starts first, and finds a member that it never joined."""
+    build(lab, vm2=RANDOM)
+    start(lab, "pc", "vm2", "pc3")
+    pool(lab, "pc", "vm2", "pc3")
+    peers = Path(lab.data("vm2"), "peers")
+    wait_for("saved peers", lambda: peers.exists() and socket.inet_aton(PC3) in peers.read_bytes())
+    for node in lab.nodes.values():
+        node.kill()
+    guest = lab.start_node("vm2")
+    # Until its first handshakes have timed out.
+    time.sleep(25)
+    other = lab.start_node("pc3")
+    wait_for("the guest to dial", lambda: f"{other.id} at {PC3}" in guest.log, 60)
+
+
+@setup
 def advertised_port(lab: Lab) -> None:
     """A guest with a forwarded port and --advertise invites Linux and a closed guest."""
     build(lab, vm2=Guest("forwarded"), vm3=RANDOM)
@@ -172,7 +189,7 @@ def compose(lab: Lab) -> None:
             expect("2 of 2 computers online" in (status := host.bored("status")), status)
             chat = {"model": "boredling", "messages": [{"role": "user", "content": "Hi"}]}
             output_of(*lab.inside(host.machine, [
-                "curl", "-sSf", "--noproxy", "*", "-d", json.dumps(chat),
+                "curl", "-sSf", "--noproxy", "*", "-H", "Host: home-serve", "-d", json.dumps(chat),
                 f"http://127.0.0.1:{PORT}/v1/chat/completions"]))
         hosts[0].compose("--profile", "home", "down")
         hosts[0].compose(*up)

@@ -2,7 +2,9 @@ internal import Circle
 public import Identity
 internal import Policies
 public import Primitives
+internal import Reachability
 internal import Sessions
+internal import Wire
 
 /// Connects a household's member list to a node's sessions, its circle and its driver.
 extension Node {
@@ -59,6 +61,24 @@ extension Node {
         }
         for member in circle.members { describe(member) }
         announceMembers(at: now, into: &outbox)
+    }
+
+    /// Remembers where the household's nodes are, and tries the addresses of missing ones.
+    mutating func seekMissingMembers(at now: Instant, into outbox: inout Outbox) {
+        guard let list = memberList, !isTransient, !isLeaving else { return }
+        let members = Set(list.current.compactMap(\.node))
+        let states = knownStates.filter { members.contains($0.state.id) }
+        directory.household.keep(only: members)
+        for signed in states where directory.household.learn(signed.record) {
+            deadlines.seeds = now
+        }
+        guard !isLineSpared, !hasDeparted(id) else { return }
+        let running = isAlone ? [] : states.filter { $0.state.presence != .leaving }.map(\.state.id)
+        let due = directory.household.takeDue(
+            besides: Set(running + sessions.establishedPeers), at: now)
+        for address in due where !reachability.isLocal(address) {
+            sessions.inquire(address, at: now, into: &outbox)
+        }
     }
 
     mutating func forgetClosedMembers() {

@@ -45,6 +45,7 @@ extension Node {
         }
         for record in records.prefix(Limits.seedCount) where record.id != id && isGood(record) {
             directory.learn(record)
+            if memberList != nil { directory.household.learn(record) }
             dial(record, at: now, into: &outbox)
         }
         settle(at: now, into: &outbox)
@@ -267,7 +268,9 @@ extension Node {
             sessions.connect(to: record, address: address, at: now, into: &outbox)
         case .silent(let address):
             directory.inquiryTimedOut(at: address, now: now)
-            if !rendezvous.hasFound(address) { note(ofPeer: .bootstrapSilent(address), at: now) }
+            if !rendezvous.hasFound(address), !directory.isFormerAddress(address) {
+                note(ofPeer: .bootstrapSilent(address), at: now)
+            }
         case .reachedSelf(let address): directory.removeBootstrapPeer(address)
         case .cloned(let peer):
             if directory.noteClone(of: peer) { note(ofPeer: .cloned(peer), at: now) }

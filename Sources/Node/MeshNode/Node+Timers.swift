@@ -57,6 +57,7 @@ extension Node {
             for id in router.ids { reviewLayout(for: id, at: now) }
             tendCuratedEnds(at: now)
             tendMemberList(at: now, into: &outbox)
+            seekMissingMembers(at: now, into: &outbox)
             reviewInventories(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
@@ -72,7 +73,12 @@ extension Node {
         releaseLayers(at: now)
         if deadlines.seeds <= now {
             deadlines.seeds = now + NodeSettings.seedInterval
-            let seeds = kademlia.seeds(count: Limits.seedCount)
+            let members = directory.household.all
+            let seeds =
+                members
+                + kademlia.seeds(count: Limits.seedCount - members.count).filter { seed in
+                    !members.contains { $0.id == seed.id }
+                }
             if !seeds.isEmpty { emit(event: .keepSeeds(seeds)) }
         }
         if searchDeadline <= now {

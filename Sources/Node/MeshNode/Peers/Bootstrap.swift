@@ -41,9 +41,11 @@ struct Bootstrap: Sendable {
         return max(next, nextTurn)
     }
 
+    func contains(_ address: PeerAddress) -> Bool { contacts.contains { $0.address == address } }
+
     mutating func add(_ address: PeerAddress, at now: Instant) {
         guard !address.isUnspecified, contacts.count < Limits.firstContactCount,
-            !contacts.contains(where: { $0.address == address })
+            !contains(address)
         else { return }
         contacts.append(Contact(address: address, nextTry: now))
     }

@@ -9,6 +9,7 @@ internal import Wire
 package struct PeerDirectory: Sendable {
     private(set) var adHolders = AdHolders()
     private(set) var findings = NetworkFindings()
+    var household = HouseholdRecords()
     private var book = RecordBook()
     private var bootstrap: Bootstrap
     private var unreachable = UnreachablePeers()
@@ -65,6 +66,11 @@ package struct PeerDirectory: Sendable {
     /// Returns the bootstrap peers to contact now, and schedules their next attempts.
     package mutating func takeDueBootstrapPeers(at now: Instant) -> [PeerAddress] {
         bootstrap.due(at: now)
+    }
+
+    /// Whether an address is tried only because a member of the household once had it.
+    func isFormerAddress(_ address: PeerAddress) -> Bool {
+        household.has(address) && !bootstrap.contains(address)
     }
 
     mutating func stopBootstrapping() { bootstrap.removeAll() }
