@@ -47,7 +47,7 @@ services:
     <<: *bored
     command: ["serve", "--listen", "0.0.0.0:7777", "--no-key", "--peer", "node:7777"]
     # A separate data directory, because the nodes reclaim the numbered ones when they restart.
-    environment: {<<: *environment, BORED_DATA: /data/gateway}
+    environment: {<<: *environment, BORED_DATA: /data/gateway, BORED_HOSTS: serve}
     ports: ["127.0.0.1:7777:7777/tcp"]
     depends_on: [node]
     volumes: ["data:/data"]
@@ -84,7 +84,7 @@ services:
   home-serve:
     <<: *serve
     command: ["serve", "--listen", "0.0.0.0:7777", "--no-key"]
-    environment: {BORED_DATA: /data/home}
+    environment: {BORED_DATA: /data/home, BORED_HOSTS: home-serve}
     depends_on: [home]
     profiles: [home]
 

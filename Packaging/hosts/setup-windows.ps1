@@ -72,10 +72,12 @@ function Test-PortOpen {
 
 # Only the firewall needs an administrator, who may be another user with other distributions.
 function Invoke-Elevated($command) {
-    $process = Start-Process powershell.exe -Verb RunAs -Wait -PassThru `
-        -WorkingDirectory $env:SystemRoot `
-        -ArgumentList "-NoProfile -Command `$ErrorActionPreference = 'Stop'; $command"
-    if ($process.ExitCode -ne 0) { throw "This failed as administrator: $command" }
+    try {
+        $process = Start-Process powershell.exe -Verb RunAs -Wait -PassThru `
+            -WorkingDirectory $env:SystemRoot `
+            -ArgumentList "-NoProfile -Command `$ErrorActionPreference = 'Stop'; $command"
+        if ($process.ExitCode -ne 0) { throw "This failed as administrator: $command" }
+    } catch { throw "$_`nThe firewall step is left undone. To finish, run this script again." }
 }
 
 # --- .wslconfig ---

@@ -27,7 +27,7 @@ struct PresenceSensorTests {
     @Test func `a host's report overrides its guest's sensors until it expires`() {
         machine.supply("AC", ["type": "Mains", "online": "1"])
         machine.supply("BAT0", ["type": "Battery", "capacity": "100", "status": "Full"])
-        let text = "\u{FEFF}load=37 idle=12 later=1\r\nbattery=80 plugged=no full=no\r\n"
+        let text = "\u{FEFF}load=37.5 idle=12 later=1\r\nbattery=80 plugged=no full=no\r\n"
         let fresh = signals(fromHost: text)
         #expect(
             [fresh.foreignLoadPercent, fresh.userIdleSeconds, fresh.batteryPercent] == [37, 12, 80])

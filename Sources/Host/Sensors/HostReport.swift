@@ -31,7 +31,8 @@ public struct HostReport: Hashable, Sendable {
     }
 
     private mutating func take(_ name: Substring, _ value: String) {
-        let (number, flag) = (UInt32(value).map(Int.init), ["yes": true, "no": false][value])
+        let number = Double(value).flatMap { (0..<1e9).contains($0) ? Int($0) : nil }
+        let flag = ["yes": true, "no": false][value]
         let percent = number.flatMap { $0 <= 100 ? $0 : nil }
         switch name {
         case "load": loadPercent = percent
@@ -39,7 +40,8 @@ public struct HostReport: Hashable, Sendable {
         case "battery": batteryPercent = percent
         case "plugged": isPluggedIn = flag
         case "full": isBatteryFull = flag
-        case "address": address = PeerAddress(value).flatMap { $0.isUnspecified ? nil : $0 }
+        case "address":
+            address = PeerAddress(value).flatMap { $0.isUnspecified || $0.isLoopback ? nil : $0 }
         default: break
         }
     }

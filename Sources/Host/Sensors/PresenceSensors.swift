@@ -167,8 +167,10 @@ public struct PresenceSensors: ~Copyable {
             reading("card's load", percent(card?.usePercent), card?.source),
             reading("card's warmth", celsius(card?.celsius), card?.source),
         ]
-        let ofHost = reading(
-            "host's load", percent(host.loadPercent), settings.root + HostReport.path)
+        let ofHost = [
+            reading("host's load", percent(host.loadPercent), settings.root + HostReport.path),
+            reading("host's address", host.address?.description, settings.root + HostReport.path),
+        ]
         return [
             reading("foreign load", percent(processorPercent), settings.root + "/proc/stat"),
             reading(
@@ -198,6 +200,6 @@ public struct PresenceSensors: ~Copyable {
                 "vehicle lines",
                 "\(vehicle.takenCount) taken, \(vehicle.unknownCount) unknown, "
                     + "\(vehicle.malformedCount) malformed", settings.signalFile ?? "socket"),
-        ] + (settings.card == nil ? [] : ofCard) + (host.loadPercent == nil ? [] : [ofHost])
+        ] + (settings.card == nil ? [] : ofCard) + (host == HostReport() ? [] : ofHost)
     }
 }

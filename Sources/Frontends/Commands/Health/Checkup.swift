@@ -289,7 +289,8 @@ struct Checkup {
         let record = states.first { $0.state.id == own }?.record
         mesh.addresses = record?.addresses ?? []
         mesh.reach = record?.reach
-        mesh.guestNetwork = GuestNetwork.confining(mesh.addresses)
+        mesh.guestNetwork = GuestNetwork.current
+        mesh.isConfined = GuestNetwork.confining(mesh.addresses) != nil
         // A state's sequence number starts at its signer's clock and never runs ahead of that
         // clock.
         let times = states.filter { $0.state.id != own }.map(\.state.sequence).sorted()

@@ -42,7 +42,12 @@ extension Diagnosis {
             )
         }
         if let guest = mesh.guestNetwork {
-            return Finding("network", .hint, guest.sentence, guest.remedy)
+            if mesh.isConfined { return Finding("network", .hint, guest.sentence, guest.remedy) }
+            // The host's other guests and its port proxy look like other computers.
+            return Finding(
+                "network", .hint,
+                "Advertising its host's address, which it can't check from inside.",
+                "If others can't join, check that the host still has that address.")
         }
         if addresses.allSatisfy(\.isPrivate) {
             return Finding(

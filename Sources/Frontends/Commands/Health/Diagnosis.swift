@@ -73,8 +73,10 @@ struct MeshCondition: Hashable, Sendable {
     var addresses: [PeerAddress] = []
     var reach: Reach?
     var wasDialedLocally = false
-    /// The network inside this computer, if the local node announces no way into it.
+    /// The network inside this computer that the local node is in, and whether it announces no way
+    /// into it.
     var guestNetwork: GuestNetwork?
+    var isConfined = false
     /// Whether none of the local node's bootstrap peers on the internet responds.
     var isCutOff = false
     /// The number of known models. `incompleteModelCount` is how many have layers with no idle

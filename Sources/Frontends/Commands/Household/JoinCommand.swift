@@ -74,7 +74,7 @@ enum JoinCommand: Command {
             own.contains { $0.prefix == address.prefix && !$0.hasSameHost(as: address) }
         }
         guard let first = code.addresses.first(where: \.isIPv4) else { return "" }
-        let port = "The code leads to \(first), where firewalls must allow UDP. "
+        let port = "The code leads to \(first): check that address, and that firewalls allow UDP. "
         guard first.isPrivate, !isNeighbor || GuestNetwork.current != nil else { return port }
         return port + "If that address is inside a virtual machine or container, forward the port "
             + "to it, pass its host's address to --advertise there, and invite again. Or swap "

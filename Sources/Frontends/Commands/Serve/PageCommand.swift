@@ -84,6 +84,11 @@ enum PageCommand: Command {
             "(Anyone with this address can chat, and the traffic is not encrypted. A firewall must "
                 + "allow TCP port \(server.address.port).\(others) To undo this, run: bored page "
                 + "--unshare)")
+        if GuestNetwork.current != nil {
+            Console.note(
+                "(That address seems to be inside this computer. Forward the TCP port from the "
+                    + "host, and use the host's address instead.)")
+        }
         return 0
     }
 
