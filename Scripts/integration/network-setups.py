@@ -588,6 +588,25 @@ def rendezvous(lab: Lab) -> str:
 
 
 @setup
+def rendezvous_through_neighbor(lab: Lab) -> str:
+    """Anna first meets bert through bert2, which is one relay too many for her commands."""
+    options = start_mainline(lab, "anna=cone+30s", "bert=cone+30s:2")
+    lab.nft("bert", f"""table ip late {{ chain output {{
+  type filter hook output priority 0; ip daddr {lab.public_ipv4("anna")} drop
+}}; }}""")
+    bert = lab.start_node("bert", "--layers", "3", *options)
+    command(lab, "bert", "fleet", "rendezvous", "on")
+    options = [*options, "--join", command(lab, "bert", "invite")]
+    lab.start_node("bert2", *options)
+    anna = lab.start_node("anna", "--layers", "3", *options)
+    wait_for("a relayed session", lambda: f"{bert.id} at " in anna.log, 90)
+    # Until hole punching has given up.
+    time.sleep(5)
+    lab.nft("bert", "delete table ip late")
+    return check_recovery(lab, 90)
+
+
+@setup
 def rendezvous_after_restart(lab: Lab) -> None:
     """A restarted node does not take its old hole for an open port, and a revoked one stops."""
     options = start_mainline(lab, "anna=cone", "bert=cone")

@@ -95,6 +95,21 @@ struct NATTraversalTests {
         #expect(client.node.isRelayed(firewalled.id) == true)
     }
 
+    @Test func `a relayed session moves to an address that answers an inquiry`() {
+        let first = network.add(1)
+        let firewalled = network.add(2, meeting: [first.address])
+        network.filter = { $0.to != firewalled.address || $0.from == first.address }
+        network.run(for: .seconds(3))
+        let client = homes.addClient(3, at: PeerAddress(10, 0, 0, 3, port: 9), meeting: first)
+        #expect(homes.dials(firewalled, from: client, within: .seconds(1)))
+        network.run(for: .seconds(8))
+        network.filter = { _ in true }
+        network.run(for: .seconds(2))
+        #expect(client.node.isRelayed(firewalled.id) == true)
+        network.with(client) { $0.meet([firewalled.address], at: network.now, into: &$1) }
+        #expect(network.run(for: .seconds(1)) { !client.node.isRelayed(firewalled.id) })
+    }
+
     @Test func `a hidden node is dialled through its anchor without waiting for a timeout`() {
         let relay = homes.addOpen(1)
         let (home, _) = homes.addHome(2, .cone, meeting: [relay])

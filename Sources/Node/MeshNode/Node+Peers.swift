@@ -266,6 +266,8 @@ extension Node {
             if !directory.hasJoined { router.joiningProgressed(at: now) }
             directory.introduced(record, at: address)
             sessions.connect(to: record, address: address, at: now, into: &outbox)
+            // A relay in the peer's home sees only its private address, so hole punching fails.
+            if sessions.isRelayed(record.id) { sessions.migrate(record.id, to: address, at: now) }
         case .silent(let address):
             directory.inquiryTimedOut(at: address, now: now)
             if !rendezvous.hasFound(address), !directory.isFormerAddress(address) {
