@@ -86,9 +86,15 @@ def random_ports(lab: Lab) -> None:
     expect("Reachable" in (finding := network_finding(lab, "pc")), finding)
     wide_model.write(file := lab.directory / "model.gguf", 4, 128)
     command(lab, "vm2", "model", "import", str(file), "--name", "wide")
+    # A node looks at its store, and publishes its counters, only now and then.
+    wait_for("the model to be listed", lambda: "wide" in command(lab, "vm3", "list"))
     command(lab, "vm3", "pull", "wide")
-    relay = json.loads(command(lab, "pc", "counters", "--json"))["sessions"]
-    expect(relay["packetsRelayed"] > 5000 and not relay["droppedRateLimited"], str(relay))
+
+    def counter(name: str) -> int:
+        return int(json.loads(command(lab, "pc", "counters", "--json"))["sessions"][name])
+
+    wait_for("the relay's counters", lambda: counter("packetsRelayed") > 5000)
+    expect(not counter("droppedRateLimited"), "the relay has applied its rate limit")
 
 
 @setup
@@ -143,6 +149,8 @@ def reporting_hosts(lab: Lab) -> None:
     check_fleet(lab)
     lab.shell("pc2", "ip -4 address flush dev eth0; ip address add 192.168.1.9/24 dev eth0")
     report_as_host(lab, "vm2", f"address=192.168.1.9:{PORT}")
+    presence = ("presence", "--data", lab.data("vm2"))
+    wait_for("the host's report", lambda: "192.168.1.9" in lab.run("vm2", *presence).stdout)
     wait_for("the new address", lambda: lab.nodes["vm2"].id in lab.reached("vm3"), 60)
     expect("192.168.1.9" in (code := command(lab, "vm2", "invite", "--json")), code)
     check_fleet(lab)
