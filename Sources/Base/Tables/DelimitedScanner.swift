@@ -14,6 +14,7 @@ struct DelimitedScanner: RowScanner {
     private var separator: UInt8 = 0x09
     private let isTSV: Bool
     private let hasHeader: Bool
+    private let rowByteLimit: Int
     /// The columns' names, once the first row has been read.
     private var names: [String]?
     /// The cells of the header, if the file has one.
@@ -24,8 +25,8 @@ struct DelimitedScanner: RowScanner {
     private var followsWords = false
 
     /// - Parameter start: The start of the file, whose first line shows the separator of CSV.
-    init(start: [UInt8], isTSV: Bool, hasHeader: Bool) {
-        (self.isTSV, self.hasHeader) = (isTSV, hasHeader)
+    init(start: [UInt8], isTSV: Bool, hints: TableReader.Hints) {
+        (self.isTSV, hasHeader, rowByteLimit) = (isTSV, hints.hasHeader, hints.rowByteLimit)
         guard !isTSV else { return }
         // Excel reads and writes such a line.
         if start.starts(with: "sep=".utf8), start.count > 5, start[5] == lineFeed {
@@ -48,8 +49,8 @@ struct DelimitedScanner: RowScanner {
                 let cells = try cells(in: text)
                 if cells.allSatisfy({ $0.allSatisfy(isSpace) }) { continue }
                 row.hidesOthers = names == nil
-                guard index - start <= Limits.tableRowByteCount else {
-                    throw .tooLarge(Limits.tableRowByteCount)
+                guard index - start <= rowByteLimit else {
+                    throw .tooLarge(rowByteLimit)
                 }
                 let strings = cells.compactMap { String(validating: $0, as: UTF8.self) }
                 guard strings.count == cells.count else { throw .notUTF8 }

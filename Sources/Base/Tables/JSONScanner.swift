@@ -6,7 +6,7 @@ import Primitives
 struct JSONScanner: RowScanner {
     var index = 0
     var isShort = false
-    private let startsRow: (JSONValue) -> Bool
+    private let hints: TableReader.Hints
     private var line = 1
     /// The number of bytes before `index` on its line, and of those that are its indentation.
     private var (column, indentation) = (0, 0)
@@ -20,7 +20,7 @@ struct JSONScanner: RowScanner {
     private static let byColumns = RowProblem(
         "The table is stored by columns.", "In pandas, write it with to_json(orient='records').")
 
-    init(startsRow: @escaping (JSONValue) -> Bool) { self.startsRow = startsRow }
+    init(hints: TableReader.Hints) { self.hints = hints }
 
     mutating func next(in text: [UInt8]) -> TableRow? {
         skipSeparators(in: text)
@@ -38,8 +38,9 @@ struct JSONScanner: RowScanner {
         let balanced = isDelimited ? endOfValue(at: index, in: text) : nil
         let end = balanced ?? endOfDamage(in: text)
         let startsLine = isFirstOnLine && !(isInArray && column > indentation)
+        let source = Array(text[index..<end])
         var row = TableRow(
-            line: line, item: startsLine ? nil : count, value: parse(text[index..<end]))
+            line: line, item: startsLine ? nil : count, value: parse(source), source: source)
         row.hidesOthers = balanced == nil && isInArray && column > indentation
         if count == 1, let columns = try? row.value.get().object?.values, !columns.isEmpty,
             columns.allSatisfy({ $0["0"] != nil })
@@ -82,9 +83,9 @@ struct JSONScanner: RowScanner {
     private mutating func opensArrayOfRecords(in text: [UInt8]) -> Bool {
         guard let first = text[(index + 1)...].firstIndex(where: { !isSpace($0) }),
             text[first] == UInt8(ascii: "{"), let end = endOfValue(at: first, in: text),
-            case .success(let value) = parse(text[first..<end])
+            case .success(let value) = parse(Array(text[first..<end]))
         else { return true }
-        return !startsRow(value)
+        return !hints.startsRow(value)
     }
 
     private func isOpening(_ byte: UInt8) -> Bool {
@@ -153,12 +154,11 @@ struct JSONScanner: RowScanner {
         return end
     }
 
-    private func parse(_ record: ArraySlice<UInt8>) -> Result<JSONValue, RowProblem> {
-        guard record.count <= Limits.tableRowByteCount else {
-            return .failure(.tooLarge(Limits.tableRowByteCount))
+    private func parse(_ bytes: [UInt8]) -> Result<JSONValue, RowProblem> {
+        guard bytes.count <= hints.rowByteLimit else {
+            return .failure(.tooLarge(hints.rowByteLimit))
         }
-        let bytes = Array(record)
-        do { return .success(try JSONValue(parsing: bytes)) } catch {
+        do { return .success(try hints.parse(bytes)) } catch {
             return .failure(SyntaxProblem.of(error, in: bytes, line: line, column: column))
         }
     }

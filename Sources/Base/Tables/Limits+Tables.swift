@@ -7,4 +7,7 @@ extension Limits {
     /// The size of a line of plain text, and how far the end of any row is looked for.
     public static let tableLineByteCount = 64 << 20
     static let tableColumnCount = 65_536
+    /// The distinct values that are counted in a column, and in all columns together.
+    public static let columnDistinctCount = 1_024
+    static let tableDistinctCount = 1 << 20
 }

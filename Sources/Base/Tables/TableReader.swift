@@ -39,12 +39,19 @@ public struct TableReader {
         public var hasHeader = true
         /// Whether a list that starts with this value is one row, rather than the whole table.
         public var startsRow: (JSONValue) -> Bool = { _ in false }
+        /// The size of a row of JSON, CSV or TSV, up to `Limits.tableLineByteCount`.
+        public var rowByteLimit = Limits.tableRowByteCount
+        /// Parses a row of JSON.
+        public var parse: ([UInt8]) throws(JSONError) -> JSONValue = { bytes throws(JSONError) in
+            try JSONValue(parsing: bytes)
+        }
 
         public init(format: TableFormat? = nil) { self.format = format }
     }
 
     public let name: String
     public let format: TableFormat
+    private let rowByteLimit: Int
     private var window: TextWindow
     private var scanner: any RowScanner
     private var hasEnded = false
@@ -53,7 +60,7 @@ public struct TableReader {
     ///
     /// - Parameter name: The file's name, for messages and as a hint at its format.
     public init(_ name: String, hints: Hints, source: @escaping Source) throws(TableError) {
-        self.name = name
+        (self.name, rowByteLimit) = (name, hints.rowByteLimit)
         window = try TextWindow(source, name: name)
         format =
             hints.format ?? TableFormat(fileName: name)
@@ -61,10 +68,10 @@ public struct TableReader {
         scanner =
             switch format {
             case .plain: LineScanner()
-            case .json: JSONScanner(startsRow: hints.startsRow)
+            case .json: JSONScanner(hints: hints)
             case .csv, .tsv:
                 DelimitedScanner(
-                    start: window.bytes, isTSV: format == .tsv, hasHeader: hints.hasHeader)
+                    start: window.bytes, isTSV: format == .tsv, hints: hints)
             }
     }
 
@@ -122,10 +129,11 @@ public struct TableReader {
                     continue
                 }
                 let problem = RowProblem.tooLarge(
-                    format == .plain ? Limits.tableLineByteCount : Limits.tableRowByteCount)
+                    format == .plain ? Limits.tableLineByteCount : rowByteLimit)
                 row = TableRow(line: row?.line ?? 1, value: .failure(problem), hidesOthers: true)
             }
             (scanner, hasEnded) = (attempt, row?.hidesOthers ?? true)
+            row?.file = name
             return row
         }
         return nil

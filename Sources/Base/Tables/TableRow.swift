@@ -11,9 +11,33 @@ public struct TableRow: Sendable {
     public var value: Result<JSONValue, RowProblem>
     /// Whether the row is damaged so that those after it can't be found.
     public var hidesOthers = false
+    /// The name of the row's file.
+    public var file = ""
+    /// A JSON row as it is written in its file, in UTF-8 and without the whitespace around it. Line
+    /// ends within it are line feeds. Empty in other formats.
+    public var source: [UInt8] = []
+
+    public var location: RowLocation { RowLocation(file: file, line: line, item: item) }
 
     /// Where the row is, for the start of a message.
     public var place: String { "Line \(line)" + (item.map { ", item \($0)" } ?? "") }
+}
+
+/// Where a row is among the files of a table.
+public struct RowLocation: Hashable, Sendable, CustomStringConvertible {
+    public var file: String
+    public var line: Int
+    /// The row's number in the file, or nil if it starts its line.
+    public var item: Int?
+
+    public init(file: String, line: Int, item: Int? = nil) {
+        (self.file, self.line, self.item) = (file, line, item)
+    }
+
+    /// Such as `line 3 of a.csv`.
+    public var description: String { "line \(line)\(item.map { ", item \($0)" } ?? "") of \(file)" }
+    /// The same for the start of a sentence.
+    public var capitalized: String { "L" + description.dropFirst() }
 }
 
 /// What is wrong with a row, as one sentence for the cause and one for the remedy.

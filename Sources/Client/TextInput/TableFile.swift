@@ -21,6 +21,15 @@ extension TableReader {
     }
 }
 
+extension JoinedTable {
+    /// Opens files, and the files in directories, as one table.
+    public init(paths: [String], hints: TableReader.Hints) throws(TableError) {
+        try self.init(files: try InputPaths.files(in: paths)) { path throws(TableError) in
+            try TableReader(path: path, hints: hints)
+        }
+    }
+}
+
 /// A file or a pipe that is read from start to end.
 private final class InputFile {
     let name: String
@@ -31,11 +40,7 @@ private final class InputFile {
     init(_ path: String) throws(TableError) {
         name = path == "-" ? "Standard input" : path
         guard !Files.isDirectory(path) || path == "-" else {
-            let isArrow = Files.list(path).contains {
-                $0.hasSuffix(".arrow") || $0 == "dataset_dict.json"
-            }
-            let remedy = isArrow ? "Save the dataset with to_parquet()." : "Give one file."
-            throw TableError("\(path) is a directory. \(remedy)")
+            throw TableError("\(path) is a directory. Give one file.")
         }
         do throws(SystemError) { file = try File(path == "-" ? "/dev/null" : path, O_RDONLY) } catch
         {

@@ -210,7 +210,7 @@ public struct Settings: Sendable {
             }
             let texts = value.array?.map(text) ?? [text(value)]
             let isList = if case .list = option.kind { true } else { false }
-            guard !texts.contains(nil), isList || value.array == nil else {
+            guard !texts.contains(nil), isList || option.takesFiles || value.array == nil else {
                 throw UsageError("In \(path), '\(name)' cannot be \(value.kind).")
             }
             values[option.name] = texts.compactMap { $0 }
@@ -253,6 +253,9 @@ public struct OptionSpecification: Hashable, Sendable {
     /// The word that replaces the option's name in its environment variable, such as an irregular
     /// plural for a repeatable option.
     public var variable: String?
+    /// Whether the option may be repeated or followed by more values, as a shell's wildcard gives
+    /// them. Its environment variable is one path.
+    private(set) var takesFiles = false
     /// The heading under which a long help text lists the option. Nil for the first, untitled part.
     var group: String? { OptionGroups.title(of: name) }
 
@@ -265,6 +268,13 @@ public struct OptionSpecification: Hashable, Sendable {
         self.kind = kind
         self.help = help
         self.standard = standard
+    }
+
+    /// An option for one or more paths, which `Settings.list` returns.
+    static func files(_ name: OptionName, _ help: String) -> OptionSpecification {
+        var option = OptionSpecification(name, .value("FILE"), help)
+        option.takesFiles = true
+        return option
     }
 
     /// The environment variable that sets this command-line option, such as `BORED_MAX_TOKENS`.
@@ -336,6 +346,8 @@ public struct ParsedArguments: Hashable, Sendable {
             return
         }
         var index = 0
+        // The last option if it takes files, and where the words that follow such options went.
+        var (open, followers) = (OptionName?.none, [(name: OptionName, index: Int)]())
         while index < arguments.count {
             let argument = arguments[index]
             index += 1
@@ -345,10 +357,20 @@ public struct ParsedArguments: Hashable, Sendable {
             }
             // A single dash means standard input.
             guard argument.hasPrefix("-"), argument != "-", Double(argument) == nil else {
-                operands.append(argument)
+                if let open {
+                    followers.append((open, values[open, default: []].count))
+                    values[open, default: []].append(argument)
+                } else {
+                    operands.append(argument)
+                }
                 continue
             }
-            try readOption(argument, arguments, &index, of: command)
+            let option = try readOption(argument, arguments, &index, of: command)
+            open = option.takesFiles ? option.name : nil
+        }
+        // A required operand may come after the files.
+        if operands.count < command.operandCount.lowerBound, let (name, index) = followers.last {
+            operands.append(values[name, default: []].remove(at: index))
         }
         guard command.operandCount.contains(operands.count) else {
             throw wrongOperands(of: command)
@@ -358,7 +380,7 @@ public struct ParsedArguments: Hashable, Sendable {
     private mutating func readOption(
         _ argument: String, _ arguments: [String], _ index: inout Int,
         of command: CommandSpecification
-    ) throws(UsageError) {
+    ) throws(UsageError) -> OptionSpecification {
         let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         let typed = String(parts[0])
         guard typed.hasPrefix("--"),
@@ -369,7 +391,7 @@ public struct ParsedArguments: Hashable, Sendable {
         if option.kind == .flag {
             guard parts.count == 1 else { throw UsageError("\(typed) takes no value.") }
             values[option.name] = ["true"]
-            return
+            return option
         }
         var value = parts.count == 2 ? String(parts[1]) : nil
         if value == nil, index < arguments.count {
@@ -381,14 +403,15 @@ public struct ParsedArguments: Hashable, Sendable {
         }
         if case .list = option.kind {
             values[option.name, default: []].append(value)
-            return
+            return option
         }
         // A node can be in a curated swarm beside its own.
         let limit = option.name == .join && command.name == "node" ? 2 : 1
-        guard values[option.name, default: []].count < limit else {
+        guard values[option.name, default: []].count < limit || option.takesFiles else {
             throw UsageError("\(typed) was given more than once.")
         }
         values[option.name, default: []].append(value)
+        return option
     }
 
     private func wrongOperands(of command: CommandSpecification) -> UsageError {
