@@ -14,7 +14,7 @@ from page_server import JSON, Handler, Server
 from use_page import LOOKS, count, say, texts
 
 RENDER: JSON = {
-    "module": "<b>render</b>.wasm", "output": "tiles", "taskCount": 144, "doneCount": 100,
+    "name": "<b>render</b>.wasm", "output": "tiles", "taskCount": 144, "doneCount": 100,
     "failedCount": 1, "tasksPerMinute": 150, "secondsLeft": 18, "tasksPerCell": 1,
     "cells": "=" * 20 + "0102100120" * 8 + "!" + ">" * 6 + "." * 37,
     "workers": [
@@ -24,12 +24,12 @@ RENDER: JSON = {
     ],
 }  # fmt: skip
 SWEEP: JSON = {
-    "module": "sweep.wasm", "output": "runs/" + "long" * 30, "taskCount": 1_024_000,
+    "name": "sweep.wasm", "output": "runs/" + "long" * 30, "taskCount": 1_024_000,
     "doneCount": 0, "failedCount": 0, "tasksPerMinute": None, "secondsLeft": None,
     "tasksPerCell": 1000, "cells": ">" + "." * 1023, "workers": [],
 }  # fmt: skip
 TRAINING: JSON = {
-    "kind": "training", "model": "<i>smol</i>", "output": "adapter", "stepCount": 200,
+    "kind": "training", "name": "<i>smol</i>", "output": "adapter", "stepCount": 200,
     "doneCount": 100, "tokensPerSecond": 310.4, "secondsLeft": 240,
     "trainingLoss": [[step, 0.5 + 3.5 / step] for step in range(1, 101)],
     "heldOutLoss": [[0, 4], [50, 1], [100, 0.8]], "workers": [{"name": "desk", "doneCount": 400}],

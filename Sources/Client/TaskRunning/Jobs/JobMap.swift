@@ -1,3 +1,4 @@
+public import JSON
 import Primitives
 
 /// The state of a job's tasks as a bounded row of cells, which the web UI draws as a grid. In a
@@ -66,6 +67,21 @@ public struct JobMap {
                 if cell.runningCount > 0 { return ">" }
                 return cell.doneCount >= size ? cell.finisher : "."
             })
+    }
+
+    /// The fields of a job's status from which the web UI draws its map.
+    public var fields: JSONLine {
+        var line = JSONLine()
+        line.add("tasksPerCell", tasksPerCell)
+        line.add("cells", text)
+        let objects = workers.map { worker in
+            var object = JSONLine()
+            object.add("name", worker.name)
+            object.add("doneCount", worker.doneCount)
+            return object
+        }
+        line.add("workers", objects)
+        return line
     }
 
     private mutating func change(_ index: Int, _ body: (inout Cell) -> Void) {

@@ -10,10 +10,11 @@ import TaskRunning
 enum JobListCommand: Command {
     static let specification = CommandSpecification(
         "job list", "show running jobs, and detached ones that have ended",
-        options: [.data, .json, .config])
+        options: [.data, .json, .config],
+        notes: ["A job is a run of bored job run, batch, embed, rerank or train."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let jobs = JobList(in: try settings.dataDirectory()).entries.filter { !$0.isTraining }
+        let jobs = JobList(in: try settings.dataDirectory()).entries
         guard !settings.wantsJSON else {
             for job in jobs { Console.line(job.json) }
             return 0
@@ -23,9 +24,14 @@ enum JobListCommand: Command {
             return 0
         }
         let rows = jobs.map { job in
-            [String(job.id), job.state, job.text("module"), job.progressText, job.text("output")]
+            [
+                String(job.id), job.state, job.kind, TerminalText.shown(job.name), job.progressText,
+                job.text("output"),
+            ]
         }
-        for line in columns([["id", "state", "module", "tasks", "output"]] + rows, width: nil) {
+        for line in columns(
+            [["id", "state", "kind", "name", "progress", "output"]] + rows, width: nil)
+        {
             Console.line(line)
         }
         for job in jobs where job.state == "waiting" {
@@ -35,37 +41,71 @@ enum JobListCommand: Command {
     }
 }
 
-/// `bored job follow`: shows a detached job's messages until it ends.
+/// `bored job follow`: shows a job's progress and messages until it ends.
 enum JobFollowCommand: Command {
     static let specification = CommandSpecification(
-        "job follow", "show a detached job's messages until it ends", operands: "ID",
-        operandCount: 1...1, options: [.data, .config],
+        "job follow", "show a job's progress and messages until it ends", operands: "ID",
+        operandCount: 1...1, options: [.data, .json, .config],
         notes: ["Ctrl-C leaves the job running. Otherwise the exit code is the job's."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let jobs = JobList(in: try settings.dataDirectory())
         let first = try jobs.job(settings.operands[0])
-        guard first.isDetached else {
-            throw CommandError(
-                "Job \(first.id) is not detached, so its messages go to its terminal.")
-        }
-        let log = try File(first.logPath, O_RDONLY)
-        var (reporter, offset) = (ProgressReporter(.never), 0)
+        // Other jobs print to their own terminals.
+        var (log, printed) = (
+            GrowingFile(path: first.logPath), GrowingFile(path: first.printedPath)
+        )
+        let hasPrinted = Files.byteCount(printed.path) != nil
+        var reporter = ProgressReporter(first.isDetached ? .never : .growing)
         defer { reporter.clear() }
-        while let job = jobs[first.id], job.fields["processID"] == first.fields["processID"] {
-            let bytes = try log.read(at: offset, count: 1 << 20)
-            if let end = bytes.lastIndex(of: UInt8(ascii: "\n")) {
+        while let job = jobs.refreshed(first) {
+            try log.readNewLines { text in
                 reporter.clear()
-                Console.line(String(decoding: bytes[..<end], as: UTF8.self))
-                offset += end + 1
-                continue
+                if settings.wantsJSON { return Console.line(json(text)) }
+                if hasPrinted { Console.note(text) } else { Console.line(text) }
             }
-            guard job.isRunning else { return Int32(job.exitCode) }
+            guard job.isRunning else {
+                reporter.clear()
+                try printed.readNewLines { Console.line(settings.wantsJSON ? json($0) : $0) }
+                if settings.wantsJSON { Console.line(job.json) }
+                return Int32(clamping: job.exitCode)
+            }
             let share = Double(job.count("doneCount")) / Double(max(1, job.count("taskCount")))
             reporter.show(share, job.progressText)
             usleep(250_000)
         }
         throw CommandError("Job \(first.id) has ended, and another has its ID now.")
+    }
+
+    /// A line that a job has printed, as a JSON object.
+    private static func json(_ text: String) -> String {
+        if (try? JSONValue(parsing: Array(text.utf8)))?.object != nil { return text }
+        var line = JSONLine()
+        line.add("message", text)
+        return line.text
+    }
+}
+
+/// A file to which another process appends lines. A missing one counts as empty.
+private struct GrowingFile {
+    let path: String
+    var offset = 0
+    var unfinished: [UInt8] = []
+
+    mutating func readNewLines(_ body: (String) -> Void) throws {
+        while Files.byteCount(path) ?? 0 > offset {
+            let bytes = try File(path, O_RDONLY).read(at: offset, count: 1 << 16)
+            offset += bytes.count
+            for byte in bytes {
+                guard byte == UInt8(ascii: "\n") else {
+                    unfinished.append(byte)
+                    continue
+                }
+                body(String(decoding: unfinished, as: UTF8.self))
+                unfinished = []
+            }
+            Console.flush()
+        }
     }
 }
 
@@ -74,7 +114,7 @@ enum JobCancelCommand: Command {
     static let specification = CommandSpecification(
         "job cancel", "stop a job, and keep its results so far", operands: "ID",
         operandCount: 1...1,
-        options: [.data, .config], notes: ["The command that started the job resumes it."])
+        options: [.data, .json, .config], notes: ["The command that started the job resumes it."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let jobs = JobList(in: try settings.dataDirectory())
@@ -82,23 +122,28 @@ enum JobCancelCommand: Command {
         guard job.isRunning else { throw CommandError("Job \(job.id) has already ended.") }
         try job.cancel()
         let end = SystemClock.now() + .seconds(30)
-        while let current = jobs[job.id], current.isRunning,
-            current.fields["processID"] == job.fields["processID"]
-        {
+        while jobs.refreshed(job)?.isRunning == true {
             guard SystemClock.now() < end else {
                 throw CommandError(
                     "Job \(job.id) does not respond. Its process is \(job.count("processID")).")
             }
             usleep(50_000)
         }
-        Console.line("canceled job \(job.id); its results so far are in \(job.text("output"))")
+        var line = JSONLine()
+        line.add("id", job.id)
+        line.add("state", jobs.refreshed(job)?.state ?? "canceled")
+        line.add("output", job.fields["output"]?.string ?? "")
+        let kept =
+            job.kind == JobKind.reranking.rawValue
+            ? "" : "; its results so far are in \(job.text("output"))"
+        Console.line(settings.wantsJSON ? line.text : "canceled job \(job.id)\(kept)")
         return 0
     }
 }
 
 extension JobList {
     fileprivate func job(_ word: String) throws(CommandError) -> Entry {
-        guard let job = entries.first(where: { String($0.id) == word && !$0.isTraining }) else {
+        guard let job = entries.first(where: { String($0.id) == word }) else {
             throw CommandError("There is no job '\(word)'. See bored job list.")
         }
         return job

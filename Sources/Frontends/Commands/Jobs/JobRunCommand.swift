@@ -33,7 +33,7 @@ enum JobRunCommand: Command {
                     .output, .value("DIR"),
                     "write each task's standard output to DIR/INDEX, and its files to "
                         + "DIR/INDEX.files"),
-                .init(.detach, .flag, "run in the background; see bored job list"),
+                .detach,
                 .init(
                     .maxFuel, .value("N"),
                     "limit on a task's work, in WebAssembly instructions (default: 500e9)"),
@@ -67,19 +67,16 @@ enum JobRunCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try settings.reportingErrorsAsJSON { try runJob(settings) }
+        try ListedRun.perform(settings) { listed in
+            try settings.reportingErrorsAsJSON { try runJob(settings, listed) }
+        }
     }
 
-    private static func runJob(_ settings: Settings) throws -> Int32 {
+    private static func runJob(_ settings: Settings, _ listed: ListedRun) throws -> Int32 {
         guard let path = settings.string(.output), !path.isEmpty else {
             throw UsageError("bored job run needs --output DIR.")
         }
         _ = try settings.check()
-        let isDetached = settings.flag(.detach)
-        guard !isDetached || Detaching.isSecondProcess else {
-            return try Detaching.start(
-                among: JobList(in: try settings.dataDirectory()), wantsJSON: settings.wantsJSON)
-        }
         let job = try JobPlan(settings, output: path)
         var runner = try JobRunner(
             job, in: try JobDirectory(path, identity: job.identity), wantsJSON: settings.wantsJSON)
@@ -98,33 +95,15 @@ enum JobRunCommand: Command {
         if peers == nil { try checkRunsHere(isAlone: session.isAlone) }
         let pool = try pools.open(for: job.base)
         defer { pool.close() }
-        let (module, status) = (
-            Files.name(of: settings.operands[0]), JobStatusFile(in: try settings.dataDirectory())
-        )
-        status?.describe(module: module, output: Files.realPath(path), isDetached: isDetached)
-        if isDetached {
-            guard let status else {
-                throw CommandError(
-                    "Cannot detach the job: too many are running, or the data directory is not "
-                        + "writable.")
-            }
-            try Detaching.leaveTerminal(log: status.logPath)
-        }
+        let module = Files.name(of: settings.operands[0])
+        try listed.begin(.program, name: module, output: path)
         let patience: JobRun.Patience =
-            settings.isSet(.wait) ? .never : isDetached ? .always : .onceStarted
-        var code: Int32 = 1
-        defer {
-            Console.flush()
-            status?.end(exitCode: code)
+            settings.isSet(.wait) ? .never : listed.isDetached ? .always : .onceStarted
+        do {
+            return try runner.run(on: pool, patience: patience, status: listed.status)
+        } catch let error as JobError {
+            throw CommandError(error, module: module, peers: peers)
         }
-        do { code = try runner.run(on: pool, patience: patience, status: status) } catch {
-            let shown =
-                (error as? JobError).map { CommandError($0, module: module, peers: peers) } ?? error
-            // Whoever follows the job stops reading its log once the status says that it has ended.
-            guard isDetached else { throw shown }
-            Console.fail(shown)
-        }
-        return code
     }
 
     private static func bootstrapPeers(_ settings: Settings) throws -> BootstrapPeers {

@@ -12,7 +12,6 @@ struct JobRunner {
     private var progress: RunProgress
     private var map: JobMap
     private var remaining: JobRun
-    private var statusTime = Instant.origin
     /// Why the job has no node at the moment, if it has none.
     private var stall: String?
 
@@ -57,11 +56,9 @@ struct JobRunner {
         throws -> Int32
     {
         let signals = try SignalPipe()
-        // The job may have left its terminal.
-        printer.reporter = ProgressReporter(.growing)
         defer {
             printer.reporter.clear()
-            status?.write(progress, map, stall: nil, at: SystemClock.now())
+            status?.update(progress, isLast: true) { map.fields }
         }
         var run = remaining
         run.patience = patience
@@ -93,9 +90,7 @@ struct JobRunner {
             let now = SystemClock.now()
             printer.reporter.show(
                 progress.share, stall == nil ? progress.words(at: now) : "waiting for a node")
-            guard now >= statusTime else { return }
-            status?.write(progress, map, stall: stall, at: now)
-            statusTime = now + .milliseconds(500)
+            status?.update(progress, stall: stall) { map.fields }
         case .succeeded(let index, let result, let worker):
             try requireFiles(of: result, index: index)
             try directory.save(result, as: index, values: job.listedValues(of: index))

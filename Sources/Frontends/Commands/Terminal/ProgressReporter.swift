@@ -17,7 +17,8 @@ struct ProgressReporter {
 
     private let schedule: LineSchedule
     private let start = SystemClock.now()
-    private let hasBar = ProgressBar.isPossible
+    /// A command may leave its terminal on the way.
+    private var hasBar: Bool { ProgressBar.isPossible }
     private var bar = ProgressBar()
     private var lineTime: Instant
 

@@ -1,5 +1,5 @@
-// The owner's jobs: a grid of tasks for each `bored job run`, and a loss curve for each
-// `bored train`.
+// The owner's jobs: a grid of tasks for `bored job run`, a loss curve for `bored train`, and a
+// progress bar for the other kinds.
 
 import { call } from "./gateway.js";
 import { $, isolated, keyed, make, many, patch } from "./nodes.js";
@@ -29,7 +29,7 @@ export async function refresh() {
   if (JSON.stringify(jobs) === drawn) return;
   drawn = JSON.stringify(jobs);
   $("jobs").hidden = $("show-jobs").hidden = !jobs.length;
-  patch($("jobs-list"), ...jobs.map(job => job.kind === "training" ? trainingCard(job) : card(job)));
+  patch($("jobs-list"), ...jobs.map(card));
 }
 document.addEventListener("visibilitychange", refresh);
 
@@ -46,7 +46,7 @@ const endings = {
 
 function cancelButton(job) {
   const button = make("button", "", "Cancel");
-  button.ariaLabel = `Cancel job ${job.id}, ${job.module}`;
+  button.ariaLabel = `Cancel job ${job.id}, ${job.name}`;
   button.onclick = async event => {
     const target = event.currentTarget;
     const headers = { "X-Owner-Token": token, "Content-Type": "application/json" };
@@ -69,30 +69,45 @@ function rate(perMinute) {
   return `${value.toFixed(1)}/${unit}`;
 }
 
+/// For each kind of job: what precedes its name, and what it counts.
+const kinds = {
+  batch: ["Batch ", "request"], embedding: ["Embedding: ", "text"], reranking: ["Reranking: ", "document"], training: ["Fine-tuning ", "step"],
+};
+
 function card(job) {
-  if (job.state in endings) job = { ...job, cells: job.cells.replaceAll(">", ".") };
-  const done = `${job.doneCount.toLocaleString("en")} of ${many(job.taskCount, "task")}`;
+  const [title, noun] = kinds[job.kind] ?? ["", "task"], count = job.stepCount ?? job.taskCount;
+  const done = `${job.doneCount.toLocaleString("en")} of ${many(count, noun)}`;
   const failed = job.failedCount ? `, ${job.failedCount.toLocaleString("en")} failed` : "";
+  const speed = job.tokensPerSecond ? `${Math.round(job.tokensPerSecond)} tokens/s` : job.tasksPerMinute && rate(job.tasksPerMinute);
   const pace = endings[job.state] ?? (job.reason ? `Waiting, because ${job.reason}`
-    : job.tasksPerMinute === null ? "Starting…" : `${rate(job.tasksPerMinute)}, ${duration(job.secondsLeft)} left`);
+    : speed ? `${speed}, ${duration(job.secondsLeft)} left` : "Starting…");
+  const picture = job.cells ? taskMap(job, `${done} done${failed}`) : job.trainingLoss ? lossCurve(job) : [bar(job)];
+  return keyed(`${job.id} ${job.processID}`, make("div", "card",
+    make("h3", "", title + job.name), make("p", "hush output", `${job.kind === "training" ? "Adapter" : "Results"} in ${job.output}`),
+    make("div", "figures", make("span", "", count ? done + failed : ""), make("span", "", pace)),
+    ...picture, job.state in endings ? null : cancelButton(job)));
+}
+
+function bar(job) {
+  const element = Object.assign(make("progress"), { max: job.taskCount || 1, value: job.doneCount, ariaLabel: `Progress of ${job.name}` });
+  element.style.width = "100%";
+  return element;
+}
+
+function taskMap(job, summary) {
+  if (job.state in endings) job = { ...job, cells: job.cells.replaceAll(">", ".") };
   const grid = make("div", "tasks", ...[...job.cells].map(cell => make("i", states[cell]?.[0] ?? `worker${cell}`)));
   grid.style.setProperty("--columns", job.cells.length > 256 ? 32 : 16);
   grid.setAttribute("role", "img");
-  grid.ariaLabel = `Map of ${job.module}: ${done} done${failed}`;
+  grid.ariaLabel = `Map of ${job.name}: ${summary}`;
   const key = (className, label) => make("span", "", make("i", className), label);
   const legend = make("div", "legend",
     ...job.workers.map(({ name, doneCount }, place) => key(`worker${place}`, `${isolated(name)}: ${doneCount.toLocaleString("en")}`)),
     ...Object.entries(states).filter(([cell]) => job.cells.includes(cell)).map(([, state]) => key(...state)));
-  return keyed(`${job.id} ${job.processID}`, make("div", "card",
-    make("h3", "", job.module), make("p", "hush output", `Results in ${job.output}`),
-    make("div", "figures", make("span", "", done + failed), make("span", "", pace)),
-    grid, legend, job.tasksPerCell > 1 ? make("p", "hush", `Each square stands for ${many(job.tasksPerCell, "task")}.`) : null,
-    job.state in endings ? null : cancelButton(job)));
+  return [grid, legend, job.tasksPerCell > 1 ? make("p", "hush", `Each square stands for ${many(job.tasksPerCell, "task")}.`) : null];
 }
 
-function trainingCard(run) {
-  const done = `${run.doneCount.toLocaleString("en")} of ${many(run.stepCount, "step")}`;
-  const pace = run.tokensPerSecond === null ? "Starting…" : `${Math.round(run.tokensPerSecond)} tokens/s, ${duration(run.secondsLeft)} left`;
+function lossCurve(run) {
   const series = [["training", "Training", run.trainingLoss], ["held-out", "Held-out", run.heldOutLoss]].filter(([, , points]) => points.length);
   const labels = series.map(([, name, points]) => `${name} loss: ${points.at(-1)[1].toFixed(3)}`);
   const highest = Math.max(0.01, ...series.flatMap(([, , points]) => points.map(([, loss]) => loss)));
@@ -106,10 +121,8 @@ function trainingCard(run) {
     line.setAttribute("points", [points[0], ...points].map(([step, loss]) => `${100 * step / run.stepCount},${100 - 100 * loss / highest}`).join(" "));
   }
   const workers = run.workers.map(({ name, doneCount }) => `${isolated(name)}: ${many(doneCount, "task")}`).join(", ");
-  return make("div", "card",
-    make("h3", "", `Fine-tuning ${run.model}`), make("p", "hush output", `Adapter in ${run.output}`),
-    make("div", "figures", make("span", "", done), make("span", "", pace)), curve,
+  return [curve,
     make("div", "legend", ...series.map(([className], place) => make("span", "", make("i", className), labels[place]))),
     series.length ? make("p", "hush", `The loss axis runs from 0 to ${highest.toFixed(2)}.`) : null,
-    make("p", "hush output", workers));
+    make("p", "hush output", workers)];
 }
