@@ -181,7 +181,7 @@ final class Asked: Sendable {
                 events.endedCount += 1
                 if case .stopString(let text) = end.reason { events.stopString = text }
             case .failed(let error): events.failure = error
-            case .prompt, .repaired, .notice, .encoding, .reading: break
+            case .prompt, .repaired, .chain, .notice, .encoding, .reading: break
             }
         }
     }

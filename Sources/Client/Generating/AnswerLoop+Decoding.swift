@@ -198,7 +198,7 @@ extension AnswerLoop {
             let name = others.contains(node) ? names.label(of: node) : "this computer"
             if !answer.computers.contains(name) { answer.computers.append(name) }
         }
-        request.reportNames(names)
+        request.names = names
         session.announce(others, asReadersOf: "prompt")
     }
 
@@ -209,15 +209,18 @@ extension AnswerLoop {
         let answer = request.answers[place.answer].generation.close(on: &session.loop)
         recentChains.add(
             answer.chain, of: answer.model.digest, prompt: answer.promptIDs, at: SystemClock.now())
-        request.reportEnd(of: place.answer, answer)
-        if case .generate(_, _, let watch) = request.task {
-            closing.append(ClosingAnswer(answer, request: id, watch: watch))
+        request.reportRest(of: place.answer)
+        if request.trace == nil {
+            request.reportEnd(of: place.answer, answer)
+        } else {
+            closing.append(
+                ClosingAnswer(answer, request: id) { request.reportEnd(of: place.answer, $0) })
         }
         if let matcher = request.answers[place.answer].generation.matcher {
             request.model?.grammars.keep(matcher)
         }
         guard request.answers.allSatisfy(\.hasEnded) else { return }
-        if let seconds = request.asked?.keepSeconds, request.account == nil {
+        if let seconds = request.asked.keepSeconds, request.account == nil {
             session.loop.with { $0.keep(answer.model.digest, seconds: seconds, at: $1, into: &$2) }
         }
         requests[place.request] = nil

@@ -28,7 +28,7 @@ extension AnswerLoop {
     /// images of the latest message, and gets notes in place of the others.
     mutating func wantEncoder(for request: RunningRequest, _ model: OpenedModel) {
         guard let index = model.text.manifest.visionIndex else {
-            guard request.asked?.needsVision ?? true else { return use(model, request) }
+            guard request.asked.needsVision else { return tokenize(request, model) }
             let (id, account, name) = (request.id, request.account, model.traits.name)
             return models.look(&session.loop) { [messages] view in
                 let others = view.models.filter { $0.acceptsImages && account?.mayUse($0) != false }
@@ -58,7 +58,7 @@ extension AnswerLoop {
         case .success(let encoder):
             model.vision = encoder
             request.model = model
-            use(model, request)
+            tokenize(request, model)
         }
     }
 
@@ -80,14 +80,14 @@ extension AnswerLoop {
         case .progress(let progress): request.reportProgress(progress)
         case .failure(.invalid(.image(let error, let name))) where !error.isOfThisComputer:
             // A request can have one file twice, and must fail if either use is required.
-            let images = request.asked?.images ?? []
+            let images = request.asked.images
             let digest = images.first { $0.name == name }?.digest
             guard let digest, images.allSatisfy({ $0.digest != digest || $0.isOptional }),
                 let prompt = request.unencoded.take()?.prompts.first
             else { return fail(id, .invalid(.image(error, name: name))) }
             request.damagedImages[digest] = error
             request.imageByteCount -= model.embeddingByteCount(of: prompt)
-            use(model, request)
+            tokenize(request, model)
         case .failure(let error): fail(id, error)
         case .success(let embeddings):
             guard let (unencoded, positions, residence) = request.unencoded.take() else { return }

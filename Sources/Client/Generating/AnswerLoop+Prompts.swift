@@ -59,26 +59,18 @@ extension AnswerLoop {
                 return fail(id, .refused(account.refusal))
             }
             request.model = model
-            if request.hasImages { wantEncoder(for: request, model) } else { use(model, request) }
+            if request.hasImages {
+                wantEncoder(for: request, model)
+            } else {
+                tokenize(request, model)
+            }
         }
     }
 
-    /// Continues a request whose model is ready, with its vision encoder if that is needed.
-    mutating func use(_ model: OpenedModel, _ request: RunningRequest) {
-        switch request.task {
-        case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
-        case .generate(_, let prompt, _): enqueue(request.id, .success([prompt]), model.residence)
-        case .open(_, _, let watch):
-            requests[request.id] = nil
-            watch(.modelOpened(model))
-        }
-    }
-
-    /// Hands an API request to a worker thread for tokenization.
-    private mutating func tokenize(
-        _ asked: AnswerRequest, of request: RunningRequest, _ model: OpenedModel
-    ) {
-        var completed = asked
+    /// Hands a request to a worker thread for tokenization, once its model is ready, with the
+    /// vision encoder if that is needed.
+    mutating func tokenize(_ request: RunningRequest, _ model: OpenedModel) {
+        var completed = request.asked
         completed.activations = completed.activations ?? settings.precision.activations
         completed.kvCache = completed.kvCache ?? settings.precision.cache
         completed.leaveOut(damagedImages: request.damagedImages)
@@ -142,14 +134,13 @@ extension AnswerLoop {
         for (number, prompt) in prompts.enumerated() {
             do throws(AnswerError) {
                 let added = try RunningAnswer(
-                    model, prompt, timeout: settings.session.timeout)
+                    request, model, prompt, timeout: settings.session.timeout)
                 added.generation.allowedPeers = residence?.allowedPeers
                 added.generation.localNode = residence?.localNode
                 added.generation.preferredChain = recentChains.take(
                     of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                 added.generation.customer = request.customer
                 added.generation.cacheKey = residence?.cacheKey
-                if let asked = request.asked { added.follow(asked, model, promptIDs: prompt.ids) }
                 request.answers.append(added)
             } catch {
                 return fail(id, error)

@@ -133,7 +133,7 @@ struct AnswerLoop: ~Copyable {
                 "the fleet's policy does not list this gateway, so owners are not paid for its "
                     + "customers' requests. Add it to payment.gateways")
         }
-        want(request.modelName, for: request.id)
+        want(request.asked.model, for: request.id)
     }
 
     /// Whether a name could mean a model on offer. A search for another would make its owner's

@@ -14,12 +14,9 @@ import Runtime
 /// more decode and encode images. Methods can be called from any thread. Callers choose request
 /// IDs, which must be unique among active requests.
 public final class AnswerService: Sendable {
-    /// A callback that receives the progress of an API request, such as generated text. It runs on
+    /// A callback that receives the progress of a request, such as generated text. It runs on
     /// the client's event loop, so it must be fast and must not block.
     public typealias UpdateHandler = @Sendable (AnswerUpdate<RequestError>) -> Void
-    /// A callback that receives the progress of opening a model, or of generating from a tokenized
-    /// prompt. It runs on the client's event loop, so it must be fast and must not block.
-    public typealias Watch = @Sendable (GenerationEvent) -> Void
 
     private let messages: Mailbox<AnswerLoop.Message>
     private let thread: SessionThread
@@ -48,42 +45,23 @@ public final class AnswerService: Sendable {
     /// - Parameter name: the model's name or digest, or empty for the default model.
     public func preload(_ name: String = "") { messages.require { $0.want(name, for: nil) } }
 
-    /// Opens a model for a caller that tokenizes its prompts itself. The events end with
-    /// `modelOpened` or `failed`.
-    ///
-    /// - Parameters:
-    ///   - name: the model's name or digest, or empty for the default model.
-    ///   - withVision: whether the prompts have images, so that the model must accept them.
-    public func open(
-        _ name: String, withVision: Bool = false, id: ClientRequestID, watch: @escaping Watch
-    ) {
-        begin(RunningRequest(id, .open(model: name, withVision: withVision, watch)))
-    }
-
-    /// Generates the response to a tokenized prompt. The events end with `finished` or `failed`.
-    public func generate(
-        _ prompt: TokenPrompt, with model: OpenedModel, id: ClientRequestID, watch: @escaping Watch
-    ) {
-        begin(RunningRequest(id, .generate(model: model.requestedName, prompt, watch)))
-    }
-
     /// Interrupts the opening of a model or the generation of a response. A response that has its
     /// first token is reported as finished with the text so far; otherwise the request fails as
     /// canceled.
     public func interrupt(_ id: ClientRequestID) { messages.require { $0.interrupt(id) } }
 
-    /// Starts generating the responses to an API request. The callback's events end with one
+    /// Starts generating the responses to a request. The callback's events end with one
     /// `ended` per response, or with `failed`.
     ///
     /// - Parameter account: The customer to charge, or nil for the owner.
     public func ask(
         _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,
-        onUpdate: @escaping UpdateHandler
+        trace: AnswerTrace? = nil, onUpdate: @escaping UpdateHandler
     ) {
-        begin(RunningRequest(id, .answer(request, onUpdate), account: account))
+        begin(RunningRequest(id, .answer(request, onUpdate), account: account, trace: trace))
     }
 
-    /// Counts the tokens in an API request's prompt after the chat template is applied, and passes
+    /// Counts the tokens in a request's prompt after the chat template is applied, and passes
     /// the result to the callback once. Nothing is charged.
     public func countTokens(
         _ request: AnswerRequest, id: ClientRequestID, account: (any RequestAccount)? = nil,

@@ -9,7 +9,7 @@ import TextGeneration
 struct ClosingAnswer {
     private var answer: Answer
     private let request: RequestID?
-    private let watch: AnswerService.Watch
+    private let report: (Answer) -> Void
     /// The time at which a finished response is delivered even if some of its stages' receipts are
     /// missing.
     let deadline = SystemClock.now() + AnswerSettings.receiptTime
@@ -17,8 +17,8 @@ struct ClosingAnswer {
     /// Holds back a finished response until the signed receipts of its stages arrive.
     ///
     /// - Parameter request: nil if the response was canceled, in which case no receipts arrive.
-    init(_ answer: Answer, request: RequestID?, watch: @escaping AnswerService.Watch) {
-        (self.answer, self.request, self.watch) = (answer, request, watch)
+    init(_ answer: Answer, request: RequestID?, report: @escaping (Answer) -> Void) {
+        (self.answer, self.request, self.report) = (answer, request, report)
     }
 
     /// Adds the stages' receipts and link measurements among a node's events to a finished
@@ -50,6 +50,6 @@ struct ClosingAnswer {
         answer.stats.hops.sort {
             order.firstIndex(of: $0.from) ?? -1 < order.firstIndex(of: $1.from) ?? -1
         }
-        watch(.finished(answer))
+        report(answer)
     }
 }

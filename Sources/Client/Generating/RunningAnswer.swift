@@ -39,31 +39,26 @@ final class RunningAnswer: @unchecked Sendable {
     var isUnderWay: Bool { generation.request != nil && !hasEnded }
 
     init(
-        _ model: OpenedModel, _ prompt: TokenPrompt, timeout: Interval
+        _ request: RunningRequest, _ model: OpenedModel, _ prompt: TokenPrompt, timeout: Interval
     ) throws(AnswerError) {
         let collector = Collector()
         self.collector = collector
         self.model = model.text
-        heldTokenCount = prompt.heldTokenCount
+        heldTokenCount = request.trace?.heldTokenCount
         generation = try DistributedGeneration(
             model.text, promptIDs: prompt.ids, settings: prompt.settings,
-            localLayers: model.localLayers, timeout: timeout, pace: prompt.pace,
+            localLayers: model.localLayers, timeout: timeout, pace: request.trace?.pace ?? .zero,
             onText: collector.add)
+        if let stops = model.text.stops(for: request.asked, model.traits, promptIDs: prompt.ids) {
+            generation.stops = stops
+        }
+        let end = model.text.end(ofPrompt: prompt.ids)
+        generation.forcing = ReasoningBudget(request.asked, model.traits, promptEnd: end) {
+            model.text.tokenizer.encode($0, addSpecial: false, parseSpecial: true)
+        }
     }
 
     func isCaching(upTo count: Int) -> Bool { !hasEnded && generation.isCaching(upTo: count) }
-
-    /// Applies an API request's stop strings and reasoning budget to the response to its chat.
-    func follow(_ request: AnswerRequest, _ opened: OpenedModel, promptIDs: [Int]) {
-        guard case .chat = request.prompts.first else { return }
-        let end = model.end(ofPrompt: promptIDs)
-        if !request.stopStrings.isEmpty {
-            generation.stops = ResponseStops(request.stopStrings, opened.traits, promptEnd: end)
-        }
-        generation.forcing = ReasoningBudget(request, opened.traits, promptEnd: end) {
-            model.tokenizer.encode($0, addSpecial: false, parseSpecial: true)
-        }
-    }
 
     var promptReports: [TokenReport] {
         let first = generation.answer.promptIDs.prefix(1).map { id in

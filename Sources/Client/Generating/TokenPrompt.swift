@@ -1,34 +1,23 @@
 import Chats
 import JSON
-public import Primitives
-import Templates
+import Primitives
 import TextGeneration
 import Tokenizers
-public import Transformers
+import Transformers
 import Vision
 
 /// A tokenized prompt and its generation settings.
-public struct TokenPrompt: Sendable {
-    public internal(set) var ids: [Int]
+struct TokenPrompt: Sendable {
+    var ids: [Int]
     /// The images whose tokens are in a prompt, in order. They are encoded before generation.
     var images: [PlannedImage] = []
     var settings: GenerationSettings
-    /// The minimum time between the tokens of a response, which demos use to slow down generation.
-    public var pace = Interval.zero
-    /// The number of tokens after which the response is held until `AnswerService.hold` releases
-    /// it. Tests use this to inject a fault at a chosen token.
-    public var heldTokenCount: Int?
     /// How many of the oldest messages were left out so that a chat fits in the context.
     var droppedMessageCount = 0
-
-    public init(ids: [Int], settings: GenerationSettings) {
-        self.ids = ids
-        self.settings = settings
-    }
 }
 
 extension OpenedModel {
-    /// Applies the model's chat template to an API request and tokenizes it, producing one prompt
+    /// Applies the model's chat template to a request and tokenizes it, producing one prompt
     /// for each response that the request asks for.
     func prompts(of request: AnswerRequest) throws(InvalidRequest) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
@@ -36,54 +25,20 @@ extension OpenedModel {
         for prompt in prepared.prompts {
             var images: [PlannedImage] = []
             if case .chat(let chat) = prompt { images = planned(chat) }
-            let ids = try ids(of: prompt, images, tools: prepared.tools)
-            let matcher = prepared.grammar.map {
+            let ids = try text.ids(of: prompt, tools: prepared.tools, images: markup(of: images))
+            var settings = text.settings(for: request, traits)
+            settings.grammar = prepared.grammar.map {
                 grammars.matcher(for: $0, of: request, traits, promptIDs: ids)
             }
-            for number in 0..<request.answerCount {
+            for _ in 0..<request.answerCount {
+                prompts.append(TokenPrompt(ids: ids, images: images, settings: settings))
                 // Responses to the same prompt use consecutive seeds.
-                var sampling = request.sampling(for: traits)
-                sampling.seed &+= UInt64(number)
-                var settings = GenerationSettings(
-                    sampling: sampling,
-                    // At least one token is generated. It is withheld if the client wanted none.
-                    maximumTokenCount: max(1, request.maximumTokenCount ?? Limits.positionCount),
-                    stopIDs: text.stopIDs, stopStrings: request.stopStrings,
-                    likelihoodCount: request.likelihoodCount)
-                settings.grammar = matcher
-                settings.precision = Precision(
-                    activations: request.activations ?? .f32, cache: request.kvCache ?? .f16)
-                settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
-                prompts.append(TokenPrompt(ids: ids, settings: settings))
-                prompts[prompts.count - 1].images = images
+                settings.sampling.seed &+= 1
             }
         }
         return prompts
     }
 
-    private func ids(
-        of prompt: AnswerRequest.Prompt, _ images: [PlannedImage], tools: JSONValue
-    ) throws(InvalidRequest) -> [Int] {
-        switch prompt {
-        case .tokens(let ids): return ids
-        case .text(let words):
-            // Parse control tokens, which editors use for fill-in-the-middle.
-            return text.tokenizer.encode(words, addSpecial: true, parseSpecial: true)
-        case .chat(let chat):
-            do throws(TemplateError) {
-                return try ids(of: chat, images, tools: tools)
-            } catch {
-                var message = "\(error)"
-                if case .raised(let reason) = error {
-                    message = "The model's chat template rejected the messages: \(reason)"
-                }
-                throw .template(message)
-            }
-        }
-    }
-}
-
-extension OpenedModel {
     /// Tokenizes a request's prompts, dropping old messages from an overlong chat if the request
     /// allows it.
     func readyPrompts(of request: AnswerRequest) throws(InvalidRequest) -> [TokenPrompt] {
@@ -116,7 +71,7 @@ extension OpenedModel {
         }
     }
 
-    /// Tokenizes an API request's prompts. If the response is to continue a chat's last assistant
+    /// Tokenizes a request's prompts. If the response is to continue a chat's last assistant
     /// message, that message's end-of-turn tokens are removed.
     private func continuedPrompts(
         of request: AnswerRequest

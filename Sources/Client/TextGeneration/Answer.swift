@@ -33,6 +33,8 @@ public struct Answer: Sendable {
     /// The stages that computed a response, in order. Empty if everything was computed in this
     /// process.
     public var chain: [StageAssignment] = []
+    /// The names of the user's computers, if the request was traced.
+    public var names = NodeNames()
     public var stats = AnswerStats()
 
     init(promptIDs: [Int], seed: UInt64, model: ModelManifest) {

@@ -23,9 +23,12 @@ public enum LocalGeneration {
 
     /// Generates a complete response in this process, streaming its text to a callback.
     ///
-    /// - Parameter drafter: drafts tokens for speculative decoding; nil for none.
+    /// - Parameters:
+    ///   - stops: replaces the plain search for stop strings, once those have been validated.
+    ///   - drafter: drafts tokens for speculative decoding; nil for none.
     public static func run(
         _ model: TextModel, _ local: LocalModel, promptIDs: [Int], settings: GenerationSettings,
+        stops: @autoclosure () -> (any TextStops)? = nil,
         draftedBy drafter: (any Drafter)? = PromptLookup(), kernels: Kernels,
         pool: some ParallelFor,
         onText: @escaping (String) -> Void
@@ -36,6 +39,7 @@ public enum LocalGeneration {
             originalContextLength: model.shape.rotation.originalContextLength, shape: model.shape)
         var writer = AnswerText(
             model, promptIDs: promptIDs, stopStrings: settings.stopStrings, onText: onText)
+        if let stops = stops() { writer.stops = stops }
         var answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
         var run = LocalRun(

@@ -7,7 +7,10 @@ extension ModelTraits {
     public init(_ model: TextModel) {
         self.init(model.manifest, chatTemplate: model.tokenizer.model.chatTemplate)
         advisedSampling = SamplingOverrides(model.advisedSampling)
-        guard model.template != nil else { return }
+        lacksTemplate = model.template == nil
+        ignoresTools =
+            model.tokenizer.model.toolTemplate == nil && chatTemplate?.contains("tools") != true
+        guard !lacksTemplate else { return }
         probeTemplate { try? model.render($0, tools: $1, documents: .null, others: $2) }
     }
 }

@@ -80,7 +80,7 @@ public struct ServiceMetrics: Sendable {
                 $0.acceptedCount += UInt64(end.drafts?.acceptedCount ?? 0)
             }
         case .failed: endAll(&request, 3, at: now)
-        case .prompt, .notice, .encoding, .reading: break
+        case .prompt, .chain, .notice, .encoding, .reading: break
         }
         requests[id] = request
     }

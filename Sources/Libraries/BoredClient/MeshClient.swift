@@ -1,4 +1,5 @@
 public import BoredInference
+import Chats
 import Circle
 import Discovery
 import Generating
@@ -99,32 +100,16 @@ public final class MeshClient: Sendable {
         _ prompt: Prompt, model: String? = nil, options: GenerationOptions = GenerationOptions(),
         onText: (String) -> Void = { _ in }
     ) async throws -> Response {
-        let opened = try await run({ service.open(model ?? "", id: $0, watch: $1) }) { event in
-            if case .modelOpened(let opened) = event { opened } else { nil }
-        }
-        let tokens = TokenPrompt(
-            ids: try prompt.tokenIDs(for: opened.text),
-            settings: try options.settings(for: opened.text))
-        return try await run({ service.generate(tokens, with: opened, id: $0, watch: $1) }) {
-            event in
-            if case .text(let text) = event { onText(text) }
-            guard case .finished(let answer) = event else { return nil }
-            return Response(answer)
-        }
-    }
-
-    /// Starts a request of the service, and passes its events to `take` until that returns a value.
-    private func run<Value>(
-        _ start: (ClientRequestID, @escaping AnswerService.Watch) -> Void,
-        _ take: (GenerationEvent) -> Value?
-    ) async throws -> Value {
+        let request = try options.request(for: prompt, model: model ?? "")
+        let trace = AnswerTrace()
         let id = ClientRequestID(number: requestCount.add(1, ordering: .relaxed).newValue)
         // The response's token limit bounds the stream's buffer.
-        let (events, continuation) = AsyncStream.makeStream(of: GenerationEvent.self)
-        start(id) { continuation.yield($0) }
+        let (events, continuation) = AsyncStream.makeStream(of: AnswerUpdate<RequestError>.self)
+        service.ask(request, id: id, trace: trace) { continuation.yield($0) }
         for await event in events where !Task.isCancelled {
             if case .failed(let error) = event { throw BoredError(error.description) }
-            if let value = take(event) { return value }
+            if case .text(_, let text, _) = event { onText(text) }
+            if case .ended = event, let answer = trace.answer { return Response(answer) }
         }
         service.cancel(id)
         throw CancellationError()

@@ -1,7 +1,6 @@
-import Checkpoints
+package import Chats
 import Platform
-package import TextGeneration
-package import Transformers
+import Transformers
 
 /// The length limit and sampling settings of one response. A sampling setting that is nil takes the
 /// model's recommended value, or else the default of `bored prompt`.
@@ -31,19 +30,16 @@ public struct GenerationOptions: Hashable, Sendable {
         self.stop = stop
     }
 
-    package func settings(for model: TextModel) throws(BoredError) -> GenerationSettings {
-        let advised = model.advisedSampling
+    package func request(for prompt: Prompt, model: String) throws(BoredError) -> AnswerRequest {
+        guard maximumTokenCount > 0 else { throw BoredError("The token limit must be at least 1.") }
+        var overrides = SamplingOverrides()
+        (overrides.temperature, overrides.topK, overrides.topP) = (temperature, topK, topP)
         let sampling = try BoredError.catching {
-            try SamplingSettings(
-                temperature: temperature ?? advised.temperature
-                    ?? SamplingDefaults.standardTemperature,
-                topK: topK ?? advised.topK ?? 0,
-                topP: topP ?? advised.topP ?? SamplingDefaults.standardTopP,
-                minP: advised.minP ?? 0, repetitionPenalty: advised.repetitionPenalty ?? 1,
-                seed: seed ?? SystemEntropy.seed())
+            try overrides.settings(advised: .init(), biases: [], seed: seed ?? SystemEntropy.seed())
         }
-        return GenerationSettings(
-            sampling: sampling, maximumTokenCount: maximumTokenCount, stopIDs: model.stopIDs,
-            stopStrings: stop)
+        var request = AnswerRequest(model: model, prompts: [prompt.input], sampling: sampling)
+        request.overrides = overrides
+        (request.maximumTokenCount, request.stopStrings) = (maximumTokenCount, stop)
+        return request
     }
 }

@@ -1,6 +1,5 @@
+import Chats
 import JSON
-package import TextGeneration
-import Tokenizers
 
 /// The input to a language model: a conversation, or text to continue.
 public enum Prompt: Hashable, Sendable {
@@ -11,13 +10,29 @@ public enum Prompt: Hashable, Sendable {
 
     /// One turn of a conversation with a model.
     public struct Message: Hashable, Sendable {
-        /// Who speaks in a chat message: `system`, `user` or `assistant`.
+        /// Who speaks in a chat message: `system`, `user`, `assistant` or `tool`.
         public var role: String
         public var content: String
+        /// The calls that the model made in an `assistant` message.
+        public var toolCalls: [ToolCall] = []
+        /// The ID of the call whose result a `tool` message has.
+        public var toolCallID: String?
 
         public init(role: String, content: String) {
             self.role = role
             self.content = content
+        }
+    }
+
+    /// A call of a function earlier in a conversation.
+    public struct ToolCall: Hashable, Sendable {
+        public var id: String
+        public var name: String
+        /// The text of a JSON object.
+        public var arguments: String
+
+        public init(id: String, name: String, arguments: String) {
+            (self.id, self.name, self.arguments) = (id, name, arguments)
         }
     }
 
@@ -26,14 +41,26 @@ public enum Prompt: Hashable, Sendable {
         .chat([Message(role: "user", content: text)])
     }
 
-    package func tokenIDs(for model: TextModel) throws(BoredError) -> [Int] {
-        try BoredError.catching {
-            switch self {
-            case .text(let text): try model.promptIDs(for: text, isRaw: true)
-            case .chat(let messages):
-                try model.promptIDs(
-                    forChat: messages.map { ChatMessage(role: $0.role, content: $0.content).json })
-            }
+    var input: AnswerRequest.Prompt {
+        switch self {
+        case .text(let text): .plainText(text)
+        case .chat(let messages): .chat(Chat(messages: messages.map(\.json)))
         }
+    }
+}
+
+extension Prompt.Message {
+    fileprivate var json: JSONValue {
+        var message = JSONValue.message(role, content)
+        if let toolCallID { message = message.with("tool_call_id", .string(toolCallID)) }
+        let calls = toolCalls.map { call in
+            JSONValue.members([
+                "id": .string(call.id), "type": .string("function"),
+                "function": .members([
+                    "name": .string(call.name), "arguments": .string(call.arguments),
+                ]),
+            ])
+        }
+        return calls.isEmpty ? message : message.with("tool_calls", .array(calls))
     }
 }

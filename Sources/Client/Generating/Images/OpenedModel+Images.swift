@@ -1,11 +1,9 @@
-public import Chats
+import Chats
 import Images
-public import JSON
 import Primitives
-import Templates
 import TextGeneration
 import Tokenizers
-public import Transformers
+import Transformers
 import Vision
 import Wire
 
@@ -37,39 +35,16 @@ struct OpenedEncoder: Sendable {
 }
 
 extension OpenedModel {
-    /// Tokenizes a chat for `AnswerService.generate`. If it has images, the model must have been
-    /// opened with its vision encoder.
-    public func prompt(
-        for chat: Chat, tools: JSONValue, documents: JSONValue, settings: GenerationSettings
-    ) throws -> TokenPrompt {
-        let images = planned(chat)
-        guard images.count <= Limits.imageCount else {
-            throw RequestError.invalid(.tooManyImages(images.count))
-        }
-        var prompt = TokenPrompt(
-            ids: try ids(of: chat, images, tools: tools, documents: documents), settings: settings)
-        prompt.images = images
-        return prompt
-    }
-
     /// Decides how each image of a chat is resized, which needs only its file's headers.
     func planned(_ chat: Chat) -> [PlannedImage] {
         vision.map { chat.shownImages.map($0.planned) } ?? []
     }
 
-    /// Applies the chat template to a chat and tokenizes it, with the image tokens of its images.
-    func ids(
-        of chat: Chat, _ images: [PlannedImage], tools: JSONValue, documents: JSONValue = .null
-    ) throws(TemplateError) -> [Int] {
-        guard let encoder = vision?.encoder, !images.isEmpty else {
-            return try text.promptIDs(
-                forChat: chat.messages, tools: tools, documents: documents, others: chat.variables)
-        }
-        let markup = ImageMarkup(
+    /// How a prompt spells its images, or nil if it has none.
+    func markup(of images: [PlannedImage]) -> ImageMarkup? {
+        guard let encoder = vision?.encoder, !images.isEmpty else { return nil }
+        return ImageMarkup(
             marker: encoder.marker, token: encoder.imageToken, texts: images.map(\.plan.text))
-        return try text.promptIDs(
-            forChat: chat.messages, images: markup, tools: tools, documents: documents,
-            others: chat.variables)
     }
 
     /// The memory that the embeddings of a prompt's images take.

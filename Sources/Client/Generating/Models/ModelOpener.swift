@@ -34,7 +34,6 @@ struct ModelOpener: Sendable {
             model.storedHead = StoredDrafter(in: store, warn: warn) { $0.isDraftHead(of: shape) }
         }
         model.localLayers = try localLayers(of: model)
-        model.residence = Residence(of: model.text.manifest, settings.session)
         return model
     }
 

@@ -25,8 +25,6 @@ public struct OpenedModel: Sendable {
     var storedDrafter: StoredDrafter?
     var storedHead: StoredDrafter?
     var localLayers = LocalLayers.none
-    /// The model's state on this computer when it was opened.
-    var residence: Residence?
     /// The model's vision encoder, if the model was opened for a prompt with images.
     var vision: OpenedEncoder?
 

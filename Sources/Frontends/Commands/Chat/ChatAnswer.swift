@@ -62,7 +62,7 @@ struct ChatAnswer {
             if showsWaiting { hideWaiting() }
             bar.show(progress)
             showsBar = true
-        case .prompt, .repaired: break
+        case .prompt, .repaired, .chain: break
         }
     }
 

@@ -4,6 +4,7 @@ import Mailboxes
 import Platform
 import Primitives
 import Store
+import Transformers
 
 /// What generates a chat's responses.
 protocol ChatBackend {
@@ -23,8 +24,10 @@ extension AnswerService: ChatBackend {
     /// Throws if nobody has a model, before the user has typed a message for it.
     func requireModel(_ name: String) throws {
         let (changes, id) = (Wakeup(), ClientRequestID(number: .max))
-        let events = Mailbox<GenerationEvent>(capacity: 1) { changes.signal() }
-        open(name, id: id) { events.post($0) }
+        let events = Mailbox<AnswerUpdate<RequestError>>(capacity: 1) { changes.signal() }
+        // An empty prompt is rejected as soon as its model has been found and opened.
+        let request = AnswerRequest(model: name, prompts: [.tokens([])], sampling: .greedy)
+        ask(request, id: id) { events.post($0) }
         defer { cancel(id) }
         changes.wait(until: SystemClock.now() + .seconds(10)) { events.count > 0 }
         guard case .failed(let error) = events.next(), case .unknownModel = error else { return }

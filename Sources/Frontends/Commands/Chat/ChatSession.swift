@@ -259,14 +259,8 @@ extension ChatSession {
     }
 
     private func request() throws -> AnswerRequest {
-        let drawn = SystemEntropy.bytes(6).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        var request = AnswerRequest(
-            model: model, prompts: [.chat(conversation.chat)],
-            sampling: try settings.sampling(seed: seed ?? drawn))
-        request.overrides = try settings.samplingOverrides()
-        request.maximumTokenCount = try settings.integer(.maxTokens, in: 1...Limits.positionCount)
-        request.stopStrings = settings.list(.stop)
-        request.cutsLongChats = true
+        var request = try settings.request(.chat(conversation.chat), seed: seed)
+        (request.model, request.cutsLongChats) = (model, true)
         return request
     }
 

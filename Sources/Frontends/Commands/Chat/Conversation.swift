@@ -69,6 +69,5 @@ extension Conversation {
 
     init(_ file: ChatFile) throws(CommandError) {
         chat = try file.chat()
-        if file.documents != .null { chat.variables.add(file.documents, for: "documents") }
     }
 }

@@ -1,3 +1,4 @@
+import Chats
 import Generating
 import Glibc
 import Identity
@@ -18,7 +19,7 @@ final class PromptClient {
     private let peers: BootstrapPeers?
     private let doorbell: Doorbell
     /// The current request's events. Nil stands for SIGINT or SIGTERM.
-    private let events: Mailbox<GenerationEvent?>
+    private let events: Mailbox<AnswerUpdate<RequestError>?>
     private let testHold = TestHold()
     private var requestCount: UInt64 = 0
     /// Whether a signal has arrived. If it came too late for one request, it ends the next.
@@ -50,47 +51,20 @@ final class PromptClient {
         service = try AnswerService(wanted)
     }
 
-    /// Opens a model, first downloading the pieces that this process needs.
-    ///
-    /// - Parameters:
-    ///   - name: The model's name or digest, or nil for the one that the options select.
-    ///   - withVision: Whether the prompt has images, so that the vision encoder is needed too.
-    func open(_ name: String? = nil, withVision: Bool = false) throws -> OpenedModel {
-        let name = name ?? ""
-        return try wait(for: { service.open(name, withVision: withVision, id: $0, watch: $1) }) {
-            event in
-            if case .modelOpened(let model) = event { model } else { nil }
-        }
-    }
-
-    /// Generates a response, passing each progress event to `watch` on the calling thread. An
-    /// interrupted response is returned with the text so far.
-    func generate(
-        _ prompt: TokenPrompt, with model: OpenedModel, watch: (GenerationEvent) -> Void
-    ) throws -> Answer {
-        var prompt = prompt
-        prompt.heldTokenCount = testHold?.tokenCount
-        return try wait(for: { service.generate(prompt, with: model, id: $0, watch: $1) }) {
-            event in
-            watch(event)
-            guard case .finished(let answer) = event else { return nil }
-            return answer
-        }
-    }
-
     /// Shuts the client down and tells its peers that it is leaving. The process is expected to
     /// exit soon.
     func leave() { service.finish(waitsForWorkers: false) }
 
-    /// Starts a request on the mesh client and blocks, passing each progress event to a callback
-    /// until that returns a result. Throws if the request fails.
-    private func wait<Value>(
-        for start: (ClientRequestID, @escaping AnswerService.Watch) -> Void,
-        _ take: (GenerationEvent) -> Value?
-    ) throws -> Value {
+    /// Generates a response, passing each update to `watch` on the calling thread. An interrupted
+    /// response is returned with the text so far.
+    func respond(
+        to request: AnswerRequest, pace: Interval = .zero,
+        watch: (AnswerUpdate<RequestError>) -> Void
+    ) throws -> Answer {
+        let trace = AnswerTrace(pace: pace, heldTokenCount: testHold?.tokenCount)
         requestCount += 1
         let id = ClientRequestID(number: requestCount)
-        start(id) { [events] in events.require($0) }
+        service.ask(request, id: id, trace: trace) { [events] in events.require($0) }
         if isInterrupted { service.interrupt(id) }
         var bar = ProgressBar()
         while true {
@@ -106,12 +80,13 @@ final class PromptClient {
                 default: bar.clear()
                 }
                 if case .failed(let error) = event { throw commandError(error) }
-                if case .held = event {
+                if case .chain(.held) = event {
                     testHold?.wait()
                     service.hold(id, false)
                 }
                 if case .notice(let text) = event { Console.note("(\(text))") }
-                if let value = take(event) { return value }
+                watch(event)
+                if case .ended = event, let answer = trace.answer { return answer }
             }
             var ready = pollfd(fd: doorbell.descriptor, events: Int16(POLLIN), revents: 0)
             // The pointer refers to one local structure.

@@ -1,3 +1,4 @@
+import Chats
 import Generating
 import Glibc
 import Identity
@@ -131,28 +132,16 @@ struct Reader {
             $0.draft = .none
         }
         defer { mesh.leave() }
-        let opened = try mesh.open(EmbeddedModel.name)
-        let model = opened.text
-        let local = try LocalGeneration.load(model, store: store)
-        let promptIDs = try model.promptIDs(for: prompt, isRaw: false)
+        let local = try DemoRequest.responder(in: store)
         let seed = try client.seed(.seed) ?? 7
         var answers: [(mesh: Answer, alone: Answer)] = []
         for number in 0..<UInt64(count) {
-            let generation = GenerationSettings(
-                sampling: try SamplingSettings(
-                    temperature: SamplingDefaults.standardTemperature,
-                    topP: SamplingDefaults.standardTopP, seed: seed &+ number),
-                maximumTokenCount: 250, stopIDs: model.stopIDs)
+            let request = try DemoRequest.make(prompt, seed: seed &+ number, tokenCount: 250)
             screen.line("\nreader>  \(prompt)")
             drive.begin()
-            var paced = TokenPrompt(ids: promptIDs, settings: generation)
-            paced.pace = pace
-            let answer = try mesh.generate(paced, with: opened, watch: drive.take)
+            let answer = try mesh.respond(to: request, pace: pace, watch: drive.take)
             drive.end()
-            let alone = try LocalGeneration.run(
-                model, local, promptIDs: promptIDs, settings: generation,
-                kernels: Kernels(level: .detected), pool: SerialFor(), onText: { _ in })
-            answers.append((answer, alone))
+            answers.append((answer, try local.respond(to: request, pool: SerialFor())))
             guard answer.finish != .cancelled else {
                 throw CommandError("Interrupted.", exitCode: 130)
             }
@@ -199,7 +188,7 @@ final class CommuteDrive {
 
     private let fleet: DemoNodes
     private let screen: CommuteScreen
-    private var chain: [StageAssignment] = []
+    private var chain: [ChainStatus.Stage] = []
     /// The arrival time of each token of the current response.
     private var tokens: [Instant] = []
     private var gaps: [Interval] = []
@@ -221,21 +210,21 @@ final class CommuteDrive {
         moveAt = SystemClock.now() + Self.firstMove
     }
 
-    func take(_ event: GenerationEvent) {
+    func take(_ event: AnswerUpdate<RequestError>) {
         switch event {
-        case .chainOpened(let seats):
+        case .chain(.opened(let seats)):
             chain = seats
             screen.event("Chain: " + seats.map(describe).joined(separator: ", ") + ".")
-        case .chainRepaired(let seats):
+        case .chain(.repaired(let seats)):
             chain = seats
             let layers = open?.layers
             let successors = seats.filter { layers?.overlaps($0.layers) ?? false }
             open?.successors = successors.map { fleet.member($0.node)?.number ?? 0 }
             open?.continuedAt = tokens.count
-        case .waiting(let missing, _):
+        case .chain(.waiting(let missing, _)):
             let layers = missing.map(\.inclusiveText).joined(separator: ", ")
             screen.event("No car has layers \(layers), so generation waits until one does.")
-        case .text(let text):
+        case .text(_, let text, _):
             let now = SystemClock.now()
             if let last = tokens.last { gaps.append(now.since(last)) }
             tokens.append(now)
@@ -315,7 +304,7 @@ final class CommuteDrive {
         return "Car \(car.number) parks."
     }
 
-    private func describe(_ seat: StageAssignment) -> String {
+    private func describe(_ seat: ChainStatus.Stage) -> String {
         "car \(fleet.member(seat.node)?.number ?? 0) (layers \(seat.layers.inclusiveText))"
     }
 

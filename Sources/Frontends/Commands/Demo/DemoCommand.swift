@@ -1,3 +1,4 @@
+import Chats
 import Generating
 import Glibc
 import Identity
@@ -99,30 +100,19 @@ enum DemoCommand: Command {
             ($0.session.timeout, $0.session.announcesReaders) = (.seconds(20), false)
         }
         defer { mesh.leave() }
-        let opened = try mesh.open(EmbeddedModel.name)
-        let model = opened.text
-        let prompt = try model.promptIDs(for: client.operands[0], isRaw: false)
-        let sampling = try SamplingSettings(
-            temperature: SamplingDefaults.standardTemperature, topP: SamplingDefaults.standardTopP,
-            seed: try client.seed(.seed) ?? 7)
-        let generation = GenerationSettings(
-            sampling: sampling, maximumTokenCount: 200, stopIDs: model.stopIDs)
+        let request = try DemoRequest.make(
+            client.operands[0], seed: client.seed(.seed) ?? 7, tokenCount: 200)
         say(settings, "\nprompt> \(client.operands[0])\n")
         let printer = AnswerPrinter(settings)
-        let overMesh = try mesh.generate(
-            TokenPrompt(ids: prompt, settings: generation), with: opened
-        ) { event in
-            if case .text(let text) = event { printer.tell(text) }
-            if case .chainOpened(let seats) = event { show(seats, settings) }
+        let overMesh = try mesh.respond(to: request) { update in
+            if case .text(_, let text, _) = update { printer.tell(text) }
+            if case .chain(.opened(let seats)) = update { show(seats, settings) }
         }
-        let alone = try LocalGeneration.run(
-            model, try LocalGeneration.load(model, store: store), promptIDs: prompt,
-            settings: generation, kernels: Kernels(level: .detected), pool: SerialFor(),
-            onText: { _ in })
+        let alone = try DemoRequest.responder(in: store).respond(to: request, pool: SerialFor())
         return conclude(settings, overMesh, alone, coveredSeconds: coveredSeconds)
     }
 
-    private static func show(_ seats: [StageAssignment], _ settings: Settings) {
+    private static func show(_ seats: [ChainStatus.Stage], _ settings: Settings) {
         let stages = seats.map { "\($0.node.short) runs layers \($0.layers.inclusiveText)" }
         say(settings, "(chain: \(stages.joined(separator: ", then ")))")
     }

@@ -130,14 +130,8 @@ extension Settings {
         return overrides
     }
 
-    /// Builds the sampler's settings from the command's options. Those that the user did not set
-    /// take the model's recommended values.
-    func sampling(
-        seed: UInt64, advised: SamplingDefaults = SamplingDefaults()
-    ) throws -> SamplingSettings {
-        func advice<Value>(_ name: OptionName, _ value: Value?) -> Value? {
-            isSet(name) ? nil : value
-        }
+    /// Builds the sampler's settings from the command's options.
+    func sampling(seed: UInt64) throws -> SamplingSettings {
         func number(_ name: OptionName, _ range: ClosedRange<Double>, _ standard: Float) throws
             -> Float
         {
@@ -145,14 +139,12 @@ extension Settings {
         }
         do {
             return try SamplingSettings(
-                temperature: try advice(.temperature, advised.temperature)
-                    ?? number(.temperature, 0...100, 0),
-                topK: try advice(.topK, advised.topK) ?? integer(.topK, in: 0...1_000_000) ?? 0,
-                topP: try advice(.topP, advised.topP)
-                    ?? Float(self.number(.topP, above: 0, upTo: 1) ?? 1),
-                minP: try advice(.minP, advised.minP) ?? number(.minP, 0...1, 0),
-                repetitionPenalty: try advice(.repetitionPenalty, advised.repetitionPenalty)
-                    ?? Float(self.number(.repetitionPenalty, above: 0, upTo: 100) ?? 1),
+                temperature: try number(.temperature, 0...100, 0),
+                topK: try integer(.topK, in: 0...1_000_000) ?? 0,
+                topP: try Float(self.number(.topP, above: 0, upTo: 1) ?? 1),
+                minP: try number(.minP, 0...1, 0),
+                repetitionPenalty: try Float(
+                    self.number(.repetitionPenalty, above: 0, upTo: 100) ?? 1),
                 frequencyPenalty: try number(.frequencyPenalty, -100...100, 0),
                 presencePenalty: try number(.presencePenalty, -100...100, 0),
                 biases: try list(.logitBias).map(bias), seed: seed)

@@ -6,7 +6,6 @@ import Pipelines
 import Primitives
 import Store
 import TextGeneration
-import Tokenizers
 import Transformers
 import Wire
 
@@ -29,23 +28,17 @@ final class AnswerPrinter {
         isRaw = settings.flag(.raw)
     }
 
-    /// Prepares to show a model's reasoning apart from its response, on a terminal only. Piped
-    /// output is the model's raw text.
-    func expectAnswer(of model: TextModel, to promptIDs: [Int]) {
-        guard Console.isScreen, !isRaw else { return }
-        thoughts = ReasoningParser(
-            chatTemplate: model.tokenizer.model.chatTemplate,
-            promptEnd: model.end(ofPrompt: promptIDs))
-    }
-
     /// Prints the progress of a response: its text, its chain, and what it is waiting for.
-    func show(_ event: GenerationEvent) {
-        switch event {
-        case .text(let text): tell(text)
-        case .nodesNamed(let known): names = known
-        case .chainOpened(let chain), .chainRepaired(let chain): show(chain: chain)
-        case .waiting(_, let reason): Console.note("(\(reason))")
-        case .notice, .encoding, .reading, .modelOpened, .held, .finished, .failed: break
+    func show(_ update: AnswerUpdate<RequestError>) {
+        switch update {
+        // Only a terminal shows reasoning apart. Piped output is the model's raw text.
+        case .began(_, let beginning) where Console.isScreen && !isRaw:
+            thoughts = ReasoningParser(
+                chatTemplate: beginning.model.chatTemplate, promptEnd: beginning.promptEnd)
+        case .text(_, let text, _) where !text.isEmpty: tell(text)
+        case .chain(.opened(let chain)), .chain(.repaired(let chain)): show(chain: chain)
+        case .chain(.waiting(_, let reason)): Console.note("(\(reason))")
+        default: break
         }
     }
 
@@ -61,7 +54,7 @@ final class AnswerPrinter {
     }
 
     /// With `--stats`, prints a request's chain when it opens and after each failover.
-    private func show(chain: [StageAssignment]) {
+    private func show(chain: [ChainStatus.Stage]) {
         guard wantsStats else { return }
         guard isJSON else { return Console.note("(chain: \(text(of: chain)))") }
         var line = JSONLine()
@@ -69,24 +62,25 @@ final class AnswerPrinter {
         Console.line(line.text)
     }
 
-    private func objects(of chain: [StageAssignment]) -> [JSONLine] {
+    private func objects(of chain: [ChainStatus.Stage]) -> [JSONLine] {
         chain.map { seat in
             var object = JSONLine()
             object.add("node", seat.node.description)
-            if let name = names[seat.node] { object.add("name", name) }
+            if let name = seat.name { object.add("name", name) }
             object.add("layers", [seat.layers.lower, seat.layers.upper])
             return object
         }
     }
 
-    private func text(of chain: [StageAssignment]) -> String {
+    private func text(of chain: [ChainStatus.Stage]) -> String {
         chain.map { stage in
-            "\(stage.node == own ? "this process" : names.label(of: stage.node)) layers "
+            "\(stage.node == own ? "this process" : stage.label) layers "
                 + "\(stage.layers.inclusiveText)"
         }.joined(separator: ", ")
     }
 
     func finish(_ answer: Answer) {
+        names = answer.names
         spoken.show(thoughts?.finish() ?? [])
         show(answer)
         for notice in answer.notices { Console.note("(\(notice))") }
@@ -199,7 +193,7 @@ final class AnswerPrinter {
         line.add("kvCache", answer.precision.cache.name)
         line.add("model", answer.model.name)
         line.add("modelDigest", answer.model.digest.description)
-        line.add("chain", objects(of: answer.chain))
+        line.add("chain", objects(of: names.stages(of: answer.chain)))
         let stats = answer.stats
         var object = JSONLine()
         object.add("tokensPerSecond", stats.tokensPerSecond)

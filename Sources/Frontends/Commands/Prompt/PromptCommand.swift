@@ -1,11 +1,10 @@
-import Checkpoints
+import Chats
 import Generating
 import MeshSession
 import Platform
 import Primitives
 import Store
 import TextGeneration
-import Transformers
 import Wire
 
 /// `bored prompt`: runs one prompt on the mesh or in this process.
@@ -52,21 +51,20 @@ enum PromptCommand: Command {
         if let operand = settings.operands.first, try GuestBackend(settings) != nil {
             return try ChatCommand.run(settings, model: nil, message: try PromptText.read(operand))
         }
-        let text = try PromptText(settings)
-        let sampling = try samplingSettings(settings)
+        var request = try settings.request(PromptText.prompt(settings), seed: settings.seed(.seed))
+        request.likelihoodCount = try settings.likelihoodCount()
         _ = try settings.precision()
-        let (peers, name) = try route(settings, needsVision: text.hasImages)
+        let (peers, name) = try route(settings, needsVision: !request.images.isEmpty)
+        request.model = name ?? ""
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
         let client = try PromptClient(settings, as: identity, peers: peers)
         defer { client.leave() }
-        let model = try client.open(name, withVision: text.hasImages)
-        introduce(model.text, settings)
-        let generation = try generationSettings(settings, model.text, sampling)
-        let prompt = try text.prompt(for: model, generation)
         let printer = AnswerPrinter(settings, own: client.id)
-        printer.expectAnswer(of: model.text, to: prompt.ids)
-        let answer = try client.generate(prompt, with: model, watch: printer.show)
+        let answer = try client.respond(to: request) { update in
+            if case .began(_, let beginning) = update { introduce(beginning.model, settings) }
+            printer.show(update)
+        }
         printer.finish(answer)
         return answer.finish == .cancelled ? 130 : 0
     }
@@ -88,35 +86,17 @@ enum PromptCommand: Command {
         return (try settings.bootstrapPeers(directory, for: name), name)
     }
 
-    private static func samplingSettings(_ settings: Settings) throws -> SamplingSettings {
-        let drawn = SystemEntropy.bytes(6).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
-        return try settings.sampling(seed: try settings.seed(.seed) ?? drawn)
-    }
-
-    private static func generationSettings(
-        _ settings: Settings, _ model: TextModel, _ sampling: SamplingSettings
-    ) throws -> GenerationSettings {
-        let maximum = try settings.integer(.maxTokens, in: 1...Limits.positionCount) ?? 256
-        var generation = GenerationSettings(
-            sampling: try settings.sampling(seed: sampling.seed, advised: model.advisedSampling),
-            maximumTokenCount: maximum, stopIDs: model.stopIDs,
-            stopStrings: settings.list(.stop),
-            likelihoodCount: try settings.likelihoodCount())
-        generation.precision = try settings.precision()
-        return generation
-    }
-
     /// Warns the user if a prompt runs on the tiny built-in demo model, or on a model without a
     /// chat template.
-    private static func introduce(_ model: TextModel, _ settings: Settings) {
-        if model.manifest.name == EmbeddedModel.name {
+    private static func introduce(_ model: ModelTraits, _ settings: Settings) {
+        if model.name == EmbeddedModel.name {
             Console.note(
                 "(\(EmbeddedModel.name) is a tiny demo model: expect simple language and wrong "
                     + "facts)")
         }
-        if model.template == nil, !settings.flag(.raw) {
+        if model.lacksTemplate, !settings.flag(.raw) {
             Console.note(
-                "(\(model.manifest.name) has no known chat template, so the text is continued "
+                "(\(model.name) has no known chat template, so the text is continued "
                     + "verbatim)")
         }
     }

@@ -1,20 +1,14 @@
 import Chats
 import Gateway
-import Generating
 import JSON
 import Primitives
-import TextGeneration
 import Tokenizers
-import Transformers
 
 /// The input of `bored prompt`: raw text to continue, or a chat.
 enum PromptText {
-    case raw(String)
-    case chat(Chat, tools: JSONValue, documents: JSONValue)
-
     /// Builds the input of `bored prompt` from its text operand, `--image`, `--messages`,
     /// `--system` and `--raw`.
-    init(_ settings: Settings) throws {
+    static func prompt(_ settings: Settings) throws -> AnswerRequest.Prompt {
         try Self.checkImageOptions(settings)
         let text = try settings.operands.first.map(Self.read)
         let (path, system) = (settings.string(.messages), settings.string(.system))
@@ -26,8 +20,7 @@ enum PromptText {
                 throw UsageError("--raw cannot be combined with --image, which needs the template.")
             }
             guard let text else { throw UsageError("bored prompt needs TEXT.") }
-            self = .raw(text)
-            return
+            return .plainText(text)
         }
         guard text != nil || path != nil else {
             throw UsageError("bored prompt needs TEXT or --messages FILE.")
@@ -42,7 +35,15 @@ enum PromptText {
         guard !chat.messages.isEmpty else {
             throw CommandError("There are no messages in \(path ?? "the chat").")
         }
-        self = .chat(chat, tools: file.tools, documents: file.documents)
+        let parts = file.messages.flatMap { $0["content"]?.array ?? [] }
+        guard !parts.contains(where: { $0["type"]?.string == "image" && $0["image_url"] == nil })
+        else {
+            throw CommandError(
+                "A message can have only text and image_url parts. Give its image as a data URL, "
+                    + "or with --image.")
+        }
+        chat.writtenTools = file.tools
+        return .chat(chat)
     }
 
     /// Rejects uses of `--image` that would ask something else than the user meant.
@@ -62,21 +63,6 @@ enum PromptText {
     static func read(_ operand: String) throws -> String {
         operand == "-" ? try TextFile.read(operand) : operand
     }
-
-    var hasImages: Bool {
-        if case .chat(let chat, _, _) = self { !chat.images.isEmpty } else { false }
-    }
-
-    /// Tokenizes the input of `bored prompt`, applying the model's chat template unless the text is
-    /// raw.
-    func prompt(for model: OpenedModel, _ settings: GenerationSettings) throws -> TokenPrompt {
-        switch self {
-        case .raw(let text):
-            TokenPrompt(ids: try model.text.promptIDs(for: text, isRaw: true), settings: settings)
-        case .chat(let chat, let tools, let documents):
-            try model.prompt(for: chat, tools: tools, documents: documents, settings: settings)
-        }
-    }
 }
 
 /// A chat loaded from JSON: a list of messages, or an object with `messages`, `tools` and other
@@ -94,6 +80,7 @@ struct ChatFile {
         do {
             var chat = try Chat(saved: messages)
             chat.variables = others
+            if documents != .null { chat.variables.add(documents, for: "documents") }
             return chat
         } catch {
             throw CommandError(error.message)

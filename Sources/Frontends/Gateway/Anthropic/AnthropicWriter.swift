@@ -61,7 +61,7 @@ struct AnthropicWriter: AnswerWriter {
             promptTokenCount = beginning.promptTokenCount
             contextLength = beginning.model.contextLength
             return Self.event("message_start") { $0.add("message", message(content: [])) }
-        case .prompt, .repaired, .notice, .reading: return ""
+        case .prompt, .repaired, .chain, .notice, .reading: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(_, let text, _): return add(reader?.read(text) ?? [])
         case .ended(_, let end):

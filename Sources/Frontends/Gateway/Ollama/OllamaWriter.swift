@@ -62,7 +62,7 @@ struct OllamaWriter: AnswerWriter {
             model = beginning.model.name
             promptTokenCount = beginning.promptTokenCount
             return ""
-        case .prompt, .repaired, .notice, .reading: return ""
+        case .prompt, .repaired, .chain, .notice, .reading: return ""
         case .encoding(let progress):
             // This format has no comments.
             model = progress.model

@@ -63,7 +63,7 @@ struct CompletionWriter: AnswerWriter {
             return add(text, reports, to: answer)
         case .text(let answer, let text, let reports):
             return hasAnswer ? add(text, reports, to: answer) : ""
-        case .repaired, .notice, .encoding, .reading: return ""
+        case .repaired, .chain, .notice, .encoding, .reading: return ""
         case .ended(let answer, let end):
             answers[answer].end = end
             if hasAnswer { body.answerTokenCount += end.tokenCount }

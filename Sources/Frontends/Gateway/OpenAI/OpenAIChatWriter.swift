@@ -48,7 +48,7 @@ struct OpenAIChatWriter: AnswerWriter {
     mutating func write(_ event: AnswerEvent) -> String {
         switch event {
         case .began(let answer, let beginning): return begin(answer, beginning)
-        case .prompt, .notice, .reading: return ""
+        case .prompt, .chain, .notice, .reading: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(let answer, let text, let reports):
             answers[answer].reports += reports

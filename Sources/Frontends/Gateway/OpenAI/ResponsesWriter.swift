@@ -71,7 +71,7 @@ struct ResponsesWriter: AnswerWriter {
             reader = AnswerReader(chat, request.form, beginning)
             self.beginning = beginning
             return keepalive()
-        case .prompt, .repaired, .notice, .reading: return ""
+        case .prompt, .repaired, .chain, .notice, .reading: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(_, let text, let reports):
             self.reports += reports

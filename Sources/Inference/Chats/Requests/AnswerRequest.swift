@@ -2,13 +2,15 @@ public import JSON
 public import Primitives
 public import Transformers
 
-/// A generation request, independent of the API it arrived through.
+/// A generation request, from a command, a library or any API.
 public struct AnswerRequest: Hashable, Sendable {
     /// The model's input: a chat, raw text or token IDs.
     public enum Prompt: Hashable, Sendable {
         case chat(Chat)
         /// A raw text prompt, which the model continues without a chat template.
         case text(String)
+        /// A raw prompt in which the spelling of a control token is ordinary text.
+        case plainText(String)
         case tokens([Int])
     }
 

@@ -17,6 +17,8 @@ public enum AnswerUpdate<Failure: Error>: Sendable {
     /// A failover replaced lost stages of the chain that computes a response. The output is
     /// unaffected.
     case repaired(answer: Int)
+    /// The state of a response's chain, for a caller that traces its request.
+    case chain(ChainStatus)
     /// A status line for the waiting user. It is not part of the response.
     case notice(String)
     case ended(answer: Int, AnswerEnd)
@@ -32,6 +34,7 @@ public enum AnswerUpdate<Failure: Error>: Sendable {
         case .prompt(let answer, let tokens): .prompt(answer: answer, tokens)
         case .text(let answer, let text, let tokens): .text(answer: answer, text, tokens)
         case .repaired(let answer): .repaired(answer: answer)
+        case .chain(let status): .chain(status)
         case .notice(let text): .notice(text)
         case .ended(let answer, let end): .ended(answer: answer, end)
         case .failed(let error): .failed(convert(error))

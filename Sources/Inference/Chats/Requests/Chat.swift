@@ -9,6 +9,9 @@ public struct Chat: Hashable, Sendable {
     /// The images to which the parts of a chat's messages refer by index.
     public var images: [ChatImage]
     public var tools: [Tool] = []
+    /// The tool definitions of a chat file, or null. The chat template gets them as they are
+    /// written, and no grammar constrains their calls.
+    public var writtenTools = JSONValue.null
     public var toolChoice = ToolChoice.automatic
     /// Whether the last message is a partial assistant response for the model to continue.
     public var continuesAnswer = false

@@ -32,6 +32,10 @@ public struct ModelTraits: Hashable, Sendable {
     public var byteCount: Int
     /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?
+    /// Whether an opened model has no chat template, not even the usual one of its family.
+    public var lacksTemplate = false
+    /// Whether none of an opened model's chat templates reads tool definitions.
+    public var ignoresTools = false
     /// The capabilities and restrictions of the model's chat template, cached because detecting
     /// them is slow.
     private(set) var template: ChatTemplateTraits

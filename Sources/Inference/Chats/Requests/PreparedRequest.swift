@@ -45,7 +45,7 @@ extension AnswerRequest {
                     if chat.shownImages.count > Limits.imageCount { throw .tooManyImages(count) }
                 }
                 chat.messages = chat.messagesWithNotes(for: model)
-                prepared.prompts.append(.chat(prepare(chat, traits, &prepared)))
+                prepared.prompts.append(.chat(prepare(chat, model, &prepared)))
             } else {
                 prepared.prompts.append(prompt)
             }
@@ -65,18 +65,19 @@ extension AnswerRequest {
     }
 
     private func prepare(
-        _ chat: Chat, _ traits: ChatTemplateTraits, _ prepared: inout PreparedRequest
+        _ chat: Chat, _ model: ModelTraits, _ prepared: inout PreparedRequest
     ) -> Chat {
         var chat = chat
+        let traits = model.template
         chat.messages = BillingLine.removed(from: chat.messages)
         let tools = chat.toolChoice == .never ? [] : chat.tools
-        if !tools.isEmpty {
-            if traits.toolForm == nil {
-                let text = ToolPrompt.text(for: tools)
-                chat.messages = ChatAdaptation.adding(text, to: chat.messages)
-            } else {
-                prepared.tools = .array(tools.map(\.json))
-            }
+        let definitions = tools.isEmpty ? chat.writtenTools : .array(tools.map(\.json))
+        if let list = definitions.array, !list.isEmpty,
+            tools.isEmpty ? model.ignoresTools : traits.toolForm == nil
+        {
+            chat.messages = ChatAdaptation.adding(ToolPrompt.text(for: list), to: chat.messages)
+        } else {
+            prepared.tools = definitions
         }
         if let text = ToolPrompt.text(for: form) {
             chat.messages = ChatAdaptation.adding(text, to: chat.messages)
@@ -106,11 +107,11 @@ extension Chat {
 enum ToolPrompt {
     /// System prompt text that describes a request's tools and how to call them, for chat templates
     /// without tool support.
-    static func text(for tools: [Tool]) -> String {
+    static func text(for tools: [JSONValue]) -> String {
         """
         You can call functions to help you answer. Each one is described by JSON Schema:
         <tools>
-        \(tools.map { $0.json.text }.joined(separator: "\n"))
+        \(tools.map(\.text).joined(separator: "\n"))
         </tools>
         To call a function, write its name and its arguments as JSON between these tags:
         <tool_call>
