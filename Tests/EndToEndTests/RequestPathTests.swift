@@ -80,6 +80,27 @@ import Testing
         #expect(try await client.generate(.chat(messages), options: options).text == text)
     }
 
+    @Test func `each API reports the tokens that a model spent on reasoning`() throws {
+        let file = try TinyModelFile(layerCount: 1, chatTemplate: "a<think>").write(in: mesh)
+        let data = ["--data", mesh.clientData]
+        try #require(try mesh.run(["model", "import", file, "--name", "tiny"] + data).code == 0)
+        let (server, address) = try mesh.serve(["--alone"] + data)
+        defer { server.stop() }
+        let body = #"""
+            {"model":"tiny","messages":[{"role":"user","content":"a"}],"input":"a","max_tokens":30,
+            "max_output_tokens":30,"thinking_budget":4,"logit_bias":{"100":100}}
+            """#
+        for (path, details, name) in [
+            ("/v1/chat/completions", "completion_tokens_details", "reasoning_tokens"),
+            ("/v1/responses", "output_tokens_details", "reasoning_tokens"),
+            ("/v1/messages", "output_tokens_details", "thinking_tokens"),
+        ] {
+            let reply = try HTTPExchange("POST", path, at: address, body: body).json()
+            // This vocabulary spells the forced end of reasoning byte by byte.
+            #expect(reply["usage"]?[details]?[name]?.integer == 4 + "▁\n</think>".utf8.count)
+        }
+    }
+
     @Test func `a file's tools and documents reach the template as they are written`() throws {
         var tiny = TinyModelFile(layerCount: 1)
         tiny.chatTemplate = "{{ messages[0].content }}{{ tools | tojson }}{{ documents | tojson }}"

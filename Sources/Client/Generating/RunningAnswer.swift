@@ -58,6 +58,8 @@ final class RunningAnswer: @unchecked Sendable {
         }
     }
 
+    var reasoningTokenCount: Int { (generation.forcing as? ReasoningBudget)?.tokenCount ?? 0 }
+
     func isCaching(upTo count: Int) -> Bool { !hasEnded && generation.isCaching(upTo: count) }
 
     var promptReports: [TokenReport] {

@@ -216,6 +216,7 @@ final class RunningRequest: @unchecked Sendable {
                     computers: answers[index].computers,
                     cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts,
                     isUnverified: answer.stats.isUnverified,
-                    loadMicroseconds: answer.stats.loadMicroseconds)))
+                    loadMicroseconds: answer.stats.loadMicroseconds,
+                    reasoningTokenCount: wantsText ? answers[index].reasoningTokenCount : 0)))
     }
 }

@@ -64,9 +64,10 @@ struct AnthropicWriter: AnswerWriter {
         case .prompt, .repaired, .chain, .notice, .reading: return ""
         case .encoding(let progress): return isStream ? progress.comment : ""
         case .text(_, let text, _): return add(reader?.read(text) ?? [])
-        case .ended(_, let end):
+        case .ended(_, var end):
+            let pieces = reader?.finish(&end) ?? []
             self.end = end
-            return add(reader?.finish() ?? [])
+            return add(pieces)
         case .failed(let error):
             hasFailed = true
             return "event: error\ndata: \(Anthropic.body(of: error))\n\n"
@@ -213,6 +214,9 @@ struct AnthropicWriter: AnswerWriter {
         // Clients keep an unknown field's first value, so it waits for the final one.
         if end != nil { line.add("cached_tokens", cachedCount) }
         line.add("output_tokens", end?.tokenCount ?? 0)
+        if let count = end?.reasoningTokenCount {
+            line.add("output_tokens_details", raw: #"{"thinking_tokens":\#(count)}"#)
+        }
         return line
     }
 

@@ -70,9 +70,10 @@ struct OllamaWriter: AnswerWriter {
         case .text(_, let new, let reports):
             self.reports += reports
             return add(reader?.read(new) ?? [.text(new)])
-        case .ended(_, let end):
+        case .ended(_, var end):
+            let pieces = reader?.finish(&end) ?? []
             self.end = end
-            return add(reader?.finish() ?? [])
+            return add(pieces)
         case .failed(let error):
             hasFailed = true
             return Ollama.body(of: error) + "\n"
@@ -190,7 +191,7 @@ struct OllamaWriter: AnswerWriter {
         let load = Int(end.loadMicroseconds) * 1_000
         let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000 - load)
         let answer = max(1, Int(end.decodeMicroseconds) * 1_000)
-        line.add("done_reason", end.reason == .length ? "length" : "stop")
+        line.add("done_reason", end.isTruncated ? "length" : "stop")
         line.markIfUnverified([end])
         line.add("total_duration", load + prompt + answer)
         line.add("load_duration", load)

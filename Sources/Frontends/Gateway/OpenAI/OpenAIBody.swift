@@ -19,6 +19,7 @@ struct OpenAIBody: Sendable {
     var promptTokenCount = 0
     var cachedTokenCount = 0
     var answerTokenCount = 0
+    var reasoningTokenCount = 0
     private var hasFailed = false
 
     init(
@@ -68,6 +69,8 @@ struct OpenAIBody: Sendable {
         usage.add("completion_tokens", answerTokenCount)
         usage.add("total_tokens", promptTokenCount + answerTokenCount)
         usage.add("prompt_tokens_details", raw: #"{"cached_tokens":\#(cachedTokenCount)}"#)
+        usage.add(
+            "completion_tokens_details", raw: #"{"reasoning_tokens":\#(reasoningTokenCount)}"#)
         var line = heading
         line.add("choices", choices)
         line.add("usage", usage)

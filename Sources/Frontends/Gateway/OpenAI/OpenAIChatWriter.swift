@@ -57,11 +57,12 @@ struct OpenAIChatWriter: AnswerWriter {
         case .repaired(let answer):
             answers[answer].wasRepaired = true
             return ""
-        case .ended(let answer, let end):
+        case .ended(let answer, var end):
+            let pieces = answers[answer].reader?.finish(&end) ?? []
             answers[answer].end = end
             body.answerTokenCount += end.tokenCount
+            body.reasoningTokenCount += end.reasoningTokenCount
             if answer == 0 { body.cachedTokenCount = end.cachedTokenCount }
-            let pieces = answers[answer].reader?.finish() ?? []
             let rest = write(pieces, of: answer)
             return isStream ? rest + lastChunk(of: answer) : ""
         case .failed(let error): return body.failure(error)
@@ -165,10 +166,7 @@ struct OpenAIChatWriter: AnswerWriter {
     }
 
     private func reason(of answer: Answer) -> String {
-        switch answer.end?.reason {
-        case .length, nil: "length"
-        case .stop, .stopString: answer.calls.isEmpty ? "stop" : "tool_calls"
-        }
+        answer.end?.isTruncated ?? true ? "length" : answer.calls.isEmpty ? "stop" : "tool_calls"
     }
 
     /// Serializes and clears a chat response's unsent logprobs. Returns JSON `null` if there are

@@ -37,9 +37,17 @@ struct ResponsesWriter: AnswerWriter {
         var reports: [TokenReport] = []
         var status = "in_progress"
 
-        /// The text for a custom tool. Arguments that were truncated are passed on as they are.
+        /// The text for a custom tool, as far as the model got. Malformed arguments are passed on
+        /// as they are.
         var input: String {
-            (try? JSONValue(parsingRequest: Array(text.utf8)))?["input"]?.string ?? text
+            func parsed(_ bytes: some Sequence<UInt8>) -> String? {
+                (try? JSONValue(parsingRequest: Array(bytes)))?["input"]?.string
+            }
+            if let whole = parsed(text.utf8) { return whole }
+            guard status == "incomplete" else { return text }
+            // The cut may be inside an escape, which has up to six bytes.
+            return (0..<6).compactMap { parsed(text.utf8.dropLast($0) + Array(#""}"#.utf8)) }.first
+                ?? ""
         }
     }
 
@@ -76,9 +84,10 @@ struct ResponsesWriter: AnswerWriter {
         case .text(_, let text, let reports):
             self.reports += reports
             return add(reader?.read(text) ?? [])
-        case .ended(_, let end):
+        case .ended(_, var end):
+            let pieces = reader?.finish(&end) ?? []
             self.end = end
-            return add(reader?.finish() ?? [])
+            return add(pieces)
         case .failed(let error):
             self.error = error
             return lifecycle("failed", "failed")
@@ -97,7 +106,7 @@ struct ResponsesWriter: AnswerWriter {
 
     mutating func finish() -> String {
         guard error == nil else { return "" }
-        let isCut = end?.reason == .length
+        let isCut = end?.isTruncated == true
         // Clients read the message unconditionally, even if the response is empty.
         let empty = items.allSatisfy(\.isThoughts) ? begin(Item()) : ""
         let rest = empty + endItem(isCut ? "incomplete" : "completed")
@@ -164,9 +173,9 @@ struct ResponsesWriter: AnswerWriter {
     }
 
     private mutating func endItem(_ status: String) -> String {
-        guard let item = items.last else { return "" }
-        let index = items.count - 1
+        guard let index = items.indices.last else { return "" }
         items[index].status = status
+        let item = items[index]
         var body = ""
         if item.functionName == nil {
             let name = item.isThoughts ? "reasoning_text.done" : "output_text.done"
@@ -305,7 +314,7 @@ struct ResponsesWriter: AnswerWriter {
         return line
     }
 
-    /// Token usage, available once the response ends. Reasoning tokens are always reported as zero.
+    /// Token usage, available once the response ends.
     private var usage: JSONLine? {
         guard let end, let beginning else { return nil }
         var line = JSONLine()
@@ -314,7 +323,7 @@ struct ResponsesWriter: AnswerWriter {
             "input_tokens_details",
             raw: #"{"cached_tokens":\#(end.cachedTokenCount),"cache_write_tokens":0}"#)
         line.add("output_tokens", end.tokenCount)
-        line.add("output_tokens_details", raw: #"{"reasoning_tokens":0}"#)
+        line.add("output_tokens_details", raw: #"{"reasoning_tokens":\#(end.reasoningTokenCount)}"#)
         line.add("total_tokens", beginning.promptTokenCount + end.tokenCount)
         return line
     }

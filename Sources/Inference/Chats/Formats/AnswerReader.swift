@@ -52,8 +52,16 @@ public struct AnswerReader: Sendable {
         return pieces
     }
 
-    /// Returns the model output that the parser was still holding back when the response ended.
-    public mutating func finish() -> [Piece] { tools.read(thoughts.finish()) + tools.finish() }
+    /// Returns the model output that the parser was still holding back when the response ended,
+    /// except for the markup of a tool call that was cut off. Such a call sets `isTruncated`.
+    public mutating func finish(_ end: inout AnswerEnd) -> [Piece] {
+        var stopString = ""
+        if case .stopString(let text) = end.reason { stopString = text }
+        if end.reason == .length, tools.acceptsCalls { thoughts.cut() }
+        let pieces = tools.read(thoughts.finish())
+        if end.reason != .stop { end.isInCall = tools.cut(before: stopString) }
+        return pieces + tools.finish()
+    }
 }
 
 extension ToolReader {

@@ -1,8 +1,12 @@
 public import Transformers
 
-/// Ends a model's reasoning once it has used up its budget of tokens, by forcing the closing
-/// delimiter. The model then goes on to its response, as if it had finished reasoning by itself.
+/// Counts a model's reasoning tokens, and ends its reasoning once they reach a budget, by forcing
+/// the closing delimiter. The model then goes on to its response, as if it had finished by itself.
 public struct ReasoningBudget: TokenForcing {
+    /// The tokens of reasoning so far, with those that begin and end it.
+    public private(set) var tokenCount = 0
+    /// The tokens of an unfinished header or delimiter, which may turn out to begin reasoning.
+    private var undecidedCount = 0
     private var parser: ReasoningParser
     private var leftCount: Int
     /// The tokens that end the reasoning, for the first time and for every later one.
@@ -11,18 +15,18 @@ public struct ReasoningBudget: TokenForcing {
     /// Whether the last token ended with a whole character.
     private var isAtCharacter = true
 
-    /// Returns nil if the request sets no budget, or the model does not reason.
+    /// Returns nil if the response has no reasoning to tell apart.
     ///
     /// - Parameter encode: tokenizes a text, parsing its control tokens.
     public init?(
         _ request: AnswerRequest, _ model: ModelTraits, promptEnd: String,
         encode: (String) -> [Int]
     ) {
-        guard let count = request.reasoningTokenCount, case .chat(let chat) = request.prompts.first,
+        guard case .chat(let chat) = request.prompts.first,
             !chat.continuesAnswer, let format = model.template.thoughts
         else { return nil }
         parser = AnswerReader.reasoningParser(chat, request.form, model.template, promptEnd)
-        leftCount = count
+        leftCount = request.reasoningTokenCount ?? .max
         switch format {
         case .between(let marks):
             endings = [encode(marks.end == "</think>" ? "\n</think>" : marks.end)]
@@ -40,8 +44,14 @@ public struct ReasoningBudget: TokenForcing {
     }
 
     public mutating func read(_ text: String) {
-        if parser.isInThoughts { leftCount -= 1 }
+        let wasInThoughts = parser.isInThoughts
+        if wasInThoughts { leftCount -= 1 }
         isAtCharacter = !text.isEmpty
         _ = parser.read(text)
+        if wasInThoughts || parser.isInThoughts {
+            (tokenCount, undecidedCount) = (tokenCount + undecidedCount + 1, 0)
+        } else {
+            undecidedCount = parser.isAtBeginning ? undecidedCount + 1 : 0
+        }
     }
 }

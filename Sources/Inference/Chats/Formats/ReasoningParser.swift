@@ -37,6 +37,7 @@ public struct ReasoningParser: Sendable {
 
     /// Whether the model's output so far ends inside its reasoning.
     var isInThoughts: Bool { state == .thoughts }
+    var isAtBeginning: Bool { state == .beginning }
 
     /// Creates a parser that separates reasoning in the format `form` from a model's other output.
     ///
@@ -81,6 +82,9 @@ public struct ReasoningParser: Sendable {
             _ = take(parts)
         }
     }
+
+    /// Drops a delimiter or header that the end of a response has cut off.
+    mutating func cut() { if !buffer.allSatisfy(\.isSpace) { buffer = [] } }
 
     /// Returns the model output that the parser was still holding back when the response ended.
     public mutating func finish() -> [Part] {

@@ -80,6 +80,28 @@ struct ToolReader: Sendable {
         }
     }
 
+    var acceptsCalls: Bool { if case .plain = state { false } else { true } }
+
+    /// Drops the start of a tool call that the end of a response has cut off. Returns whether the
+    /// response ended inside a call.
+    ///
+    /// - Parameter stopString: what the model wrote next, or empty if that is unknown.
+    mutating func cut(before stopString: String) -> Bool {
+        switch state {
+        case .plain, .ending, .between, .over: return false
+        case .arguments, .parameters, .parameter, .notation: return true
+        case .beginning, .text, .opened:
+            var ahead = self
+            if case .text = ahead.read(stopString).first { return false }
+            // A response may well begin with a word that also begins a tool's name.
+            let held = buffer.drop(while: \.isSpace)
+            let isWord = ahead.callCount == 0 && held.allSatisfy(\.isLetterOrDigit)
+            guard !held.isEmpty, !isWord else { return false }
+            buffer = []
+            return true
+        }
+    }
+
     /// Returns the text that the tool call parser was still holding back when the response ended.
     mutating func finish() -> [Piece] {
         defer { buffer = [] }

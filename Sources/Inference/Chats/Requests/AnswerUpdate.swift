@@ -77,6 +77,8 @@ public struct AnswerEnd: Hashable, Sendable {
 
     public var reason: Reason
     public var tokenCount: Int
+    /// How many of those tokens are reasoning or its delimiters.
+    public var reasoningTokenCount: Int
     /// The number of the prompt's tokens that came from the prefix cache.
     public var cachedTokenCount: Int
     /// A response's latency in microseconds: from the request to the first token, and from the
@@ -90,12 +92,18 @@ public struct AnswerEnd: Hashable, Sendable {
     public var drafts: DraftReport?
     /// Whether a stranger computed some step that no second chain confirmed.
     public var isUnverified: Bool
+    var isInCall = false
+
+    /// Whether the response ran out of tokens, or `AnswerReader` found that a stop string cut off a
+    /// tool call.
+    public var isTruncated: Bool { reason == .length || isInCall }
 
     public init(
         reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
         computers: [String] = [], cachedTokenCount: Int = 0, drafts: DraftReport? = nil,
-        isUnverified: Bool = false, loadMicroseconds: UInt64 = 0
+        isUnverified: Bool = false, loadMicroseconds: UInt64 = 0, reasoningTokenCount: Int = 0
     ) {
+        self.reasoningTokenCount = reasoningTokenCount
         self.isUnverified = isUnverified
         self.drafts = drafts
         self.loadMicroseconds = loadMicroseconds
