@@ -319,6 +319,8 @@ ci-tools:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored
 	nice python3 -B Tests/Scripts/test_incremental.py
 	nice python3 -B Scripts/checks/published.py $(BIN)/bored
+	nice -n 5 Scripts/checks/fail-on-skip.sh .build/python/bin/python \
+		Scripts/integration/test-batches.py $(BIN)/bored
 
 # `swift package clean` would empty .build, which also holds the key that signs releases.
 clean:

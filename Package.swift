@@ -297,7 +297,7 @@ let package = Package(
                 "Transformers", "Chats", "Mailboxes", "Platform", "Store", "Sensors", "Customers",
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
-                "Circle", "Networking", "Placement", "Downloads",
+                "Circle", "Networking", "Placement", "Downloads", "Database", "Tables", "Tasks",
             ]),
         module(
             "Frontends/Commands",

@@ -3,6 +3,7 @@ import JSON
 import Platform
 import Primitives
 import Store
+import TestFigures
 import TestProcesses
 import Testing
 
@@ -87,8 +88,8 @@ import Testing
         let run = try mesh.run(batch(input, "none.jsonl"))
         #expect(run.code == 1)
         for words in [
-            "line 2 is not valid JSON", "line 3 repeats the custom_id \"a\" from line 1",
-            "line 4 is an array of 1 values, not an object", "line 5 has no \"method\"",
+            "Line 2 of", "The custom_id 'a' is also on line 1", "must be an object, not an array",
+            "needs a \"method\"",
             "has 4 invalid lines",
         ] { #expect(run.output.contains(words), "\(run.output)") }
         #expect(try results("none.jsonl").isEmpty)
@@ -119,6 +120,104 @@ import Testing
         let onto = try mesh.run(batch(input, "changed.jsonl"))
         #expect(onto.code == 1 && onto.output.contains("is not a bored batch result"))
         #expect(try results("changed.jsonl") == [Self.line("a", "Hello")])
+    }
+
+    @Test func `shards, compressed files and arrays are one input`() throws {
+        let lines =
+            Array(Self.questions.prefix(3)) + [Self.line("7", "Hi").replacing("\"7\"", with: "7")]
+        #expect(
+            try mesh.run(batch(write(lines.joined(separator: "\r"), to: "in"), "one")).code == 0)
+        try Files.makeDirectory(folder + "/shards")
+        _ = try write("[" + lines[..<2].joined(separator: ",") + "]", to: "shards/1.json")
+        let second = try write(lines[2...].joined(separator: "\n"), to: "shards/2.jsonl")
+        try #require(TestProcess.shell(#"gzip "$0""#, [second]).code == 0)
+        for _ in 1...2 { #expect(try mesh.run(batch(folder + "/shards", "shards/two")).code == 0) }
+        #expect(try results("shards/two") == results("one") && results("one").count == 4)
+    }
+
+    @Test func `a dry run finds unknown models and invalid bodies, and writes nothing`() throws {
+        let good = Self.line("a", "Hi")
+        for (line, code, words) in [
+            (good, 0, "1 request for boredling"),
+            (good.replacing("boredling", with: "gpt-4o"), 1, "--model NAME"),
+            (good.replacing(":8", with: ":-5"), 1, "1 request would fail"),
+        ] {
+            let run = try mesh.run(batch(write(line, to: "in"), "out", ["--dry-run"]))
+            #expect(run.code == code && run.output.contains(words), "\(run.output)")
+        }
+        #expect(Files.byteCount(folder + "/out") == nil)
+    }
+
+    @Test func `only repaired and changed requests run again, even after an older release`() throws
+    {
+        var lines = Array(Self.questions.prefix(4))
+        lines[0].replace(":8", with: ":-5")
+        #expect(
+            try mesh.run(batch(write(lines.joined(separator: "\n"), to: "in"), "out")).code == 1)
+        // The mark shows which results are kept.
+        let edit = #"sed -i 's/,"fingerprint":"[0-9a-f]*"/,"old":true/' "$0""#
+        try #require(TestProcess.shell(edit, [folder + "/out"]).code == 0)
+        (lines[0], lines[1]) = (Self.questions[0], Self.line("r2", "Hi"))
+        let run = try mesh.run(batch(write(lines.joined(separator: "\n"), to: "in"), "out"))
+        #expect(run.code == 0, "\(run.output)")
+        #expect(
+            try results("out").count == 4 && results("out").count { $0.contains("\"old\"") } == 2)
+        #expect(try results("out.outdated").map { $0.contains("\"r2\"") } == [true])
+    }
+
+    @Test(.slow, arguments: UInt64(1)...3)
+    func `after any change, a resumed run equals a fresh one or refuses`(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        func newLine(_ id: Int) -> String {
+            let line = Self.line("r\(id)", "Count to \(random.next() % 50).")
+            switch random.next() % 6 {
+            case 0: return line.replacing(":8", with: ":-5")
+            case 1, 2: return line.replacing("boredling", with: "tiny")
+            default: return line
+            }
+        }
+        func importModel(layerCount: Int) throws {
+            _ = try mesh.run(["model", "remove", "tiny", "--data", folder])
+            let file = try TinyModelFile(
+                layerCount: layerCount, chatTemplate: "{{ messages[0].content }}"
+            ).write(in: mesh)
+            try #require(
+                mesh.run(["model", "import", file, "--name", "tiny", "--data", folder]).code == 0)
+        }
+        try importModel(layerCount: 1)
+        let choices = [[], ["--model", "tiny"], ["--activations", "q8"], ["--at-once", "1"]]
+        var (lines, options, resumedCount) = ((0..<8).map(newLine), choices[0], 0)
+        for step in 1...12 {
+            let index = Int.random(in: lines.indices, using: &random)
+            switch random.next() % 6 {
+            case 0: lines.append(newLine(100 + step))
+            case 1: lines[index].replace("Count", with: "Count up")
+            case 2: lines = Array(lines.shuffled(using: &random).suffix(max(4, lines.count - 1)))
+            case 3: lines = lines.map { $0.replacing(":-5", with: ":8") }
+            case 4: options = choices[index % choices.count]
+            default: try importModel(layerCount: 1 + step % 3)
+            }
+            let (input, path) = (
+                try write(lines.joined(separator: "\n"), to: "in"), folder + "/out"
+            )
+            let before = try? FileBytes.read(path)
+            let run = try mesh.run(batch(input, "out", options))
+            guard !run.output.contains("Use a different --output") else {
+                #expect(try run.code == 1 && FileBytes.read(path) == before)
+                try Files.remove(path)
+                continue
+            }
+            if run.output.contains("done before") { resumedCount += 1 }
+            #expect(try mesh.run(batch(input, "fresh\(step)", options)).code == run.code)
+            #expect(
+                try results("out") == results("fresh\(step)")
+                    && results("out").count == lines.count, "step \(step): \(run.output)")
+            // A run that is killed leaves some start of its output.
+            let size = Files.byteCount(path) ?? 0
+            #expect(
+                unsafe truncate(path, size * Int.random(in: 50...100, using: &random) / 100) == 0)
+        }
+        #expect(resumedCount > 0)
     }
 
     @Test func `two chains that share no node agree on every answer`() throws {

@@ -163,6 +163,7 @@ extension AnswerLoop {
             request.reportRepair(of: place.answer, chain)
         case .requestWaiting(let id, let missing):
             fleetWatch.waiting[request.id] = (id, nil, nil)
+            request.answers[place.answer].lacksChain = true
             guard let obstacle = session.loop.node.obstacle(to: id, at: SystemClock.now()) else {
                 return
             }
@@ -189,6 +190,9 @@ extension AnswerLoop {
         let (own, answer) = (session.loop.node.id, request.answers[place.answer])
         let others = chain.map(\.node).filter { $0 != own && $0 != request.localNode }
         answer.generation.isRemote = !others.isEmpty
+        (answer.nodes, answer.lacksChain) = (
+            others + (others.count < chain.count ? [own] : []), false
+        )
         let isHere = chain.first.map {
             $0.node == own || session.loop.node.address(of: $0.node)?.isLoopback == true
         }
@@ -207,8 +211,11 @@ extension AnswerLoop {
         let id = request.answers[place.answer].generation.request
         scheduler.end(place, releasing: id)
         let answer = request.answers[place.answer].generation.close(on: &session.loop)
-        recentChains.add(
-            answer.chain, of: answer.model.digest, prompt: answer.promptIDs, at: SystemClock.now())
+        if !request.asked.isBackground {
+            recentChains.add(
+                answer.chain, of: answer.model.digest, prompt: answer.promptIDs,
+                at: SystemClock.now())
+        }
         request.reportRest(of: place.answer)
         if request.trace == nil {
             request.reportEnd(of: place.answer, answer)

@@ -59,7 +59,10 @@ extension AnswerLoop {
                 return fail(id, .refused(account.refusal))
             }
             request.model = model
-            if request.hasImages {
+            if case .open(_, _, let completion) = request.task {
+                requests[id] = nil
+                completion(.success(model.traits))
+            } else if request.hasImages {
                 wantEncoder(for: request, model)
             } else {
                 tokenize(request, model)
@@ -137,15 +140,19 @@ extension AnswerLoop {
                     request, model, prompt, timeout: settings.session.timeout)
                 added.generation.allowedPeers = residence?.allowedPeers
                 added.generation.localNode = residence?.localNode
-                added.generation.preferredChain = recentChains.take(
-                    of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                 added.generation.customer = request.customer
-                added.generation.cacheKey = residence?.cacheKey
+                // A batch would push the user's conversations out of the caches.
+                if !request.asked.isBackground {
+                    added.generation.preferredChain = recentChains.take(
+                        of: model.digest, prompt: prompt.ids, at: SystemClock.now())
+                    added.generation.cacheKey = residence?.cacheKey
+                }
                 request.answers.append(added)
             } catch {
                 return fail(id, error)
             }
-            scheduler.add(AnswerPlace(request: id, answer: number))
+            scheduler.add(
+                AnswerPlace(request: id, answer: number), isBackground: request.asked.isBackground)
         }
     }
 }

@@ -80,6 +80,7 @@ struct AnswerLoop: ~Copyable {
             for (id, outcome) in models.advance(&session.loop) { read(id, outcome) }
             for (id, outcome) in encoders.advance(events, &session.loop) { read(id, outcome) }
             for (id, outcome) in images?.takeOutcomes() ?? [] { read(id, outcome) }
+            if scheduler.hasBackground { yieldToInteractive() }
             scheduler.startWaiting(of: requests, on: &session.loop)
             closing = closing.compactMap { answer in
                 var answer = answer
@@ -101,7 +102,7 @@ struct AnswerLoop: ~Copyable {
     private var nextDeadline: Instant {
         var deadline = min(
             models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline,
-            fleetWatch.deadline, draftDeadline, names.deadline)
+            fleetWatch.deadline, draftDeadline, names.deadline, scheduler.readmissionTime)
         for answer in closing { deadline = min(deadline, answer.deadline) }
         for place in scheduler.polled {
             let generation = requests[place.request]?.answers[place.answer].generation

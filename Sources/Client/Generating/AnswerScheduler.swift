@@ -1,3 +1,4 @@
+import Chats
 import MeshNode
 import Pipelines
 import Primitives
@@ -33,8 +34,16 @@ struct AnswerScheduler {
     /// Fewer tokens are not worth waiting for.
     private static let leastCommonCount = 256
 
-    /// The number of responses that run or wait.
-    var count: Int { running.count + waiting.count }
+    /// The most background responses that may run. It drops as they give way to interactive ones.
+    private var backgroundSlotCount = Int.max
+    /// The background responses that run or wait.
+    private var background: Set<AnswerPlace> = []
+    /// When more background responses may start.
+    private(set) var readmissionTime = Instant.never
+
+    /// The number of responses that run, or wait with someone waiting for them.
+    var count: Int { running.count + waiting.count { !background.contains($0) } }
+    var hasBackground: Bool { !background.isEmpty || readmissionTime != .never }
 
     /// Whether a request's responses fit in the queue. A customer gets places only while it holds
     /// fewer than remain free.
@@ -42,12 +51,13 @@ struct AnswerScheduler {
         for count: Int, of request: RunningRequest,
         among requests: [ClientRequestID: RunningRequest]
     ) -> Bool {
-        let free = Limits.waitingAnswerCount - waiting.count
+        let free = Limits.waitingAnswerCount / (request.asked.isBackground ? 2 : 1) - waiting.count
         guard count <= free, request.account != nil else { return count <= free }
-        return waiting.count { requests[$0.request]?.customer == request.customer } < free
+        return waiting.count { requests[$0.request]?.client == request.client } < free
     }
 
-    mutating func add(_ place: AnswerPlace) {
+    mutating func add(_ place: AnswerPlace, isBackground: Bool) {
+        if isBackground { background.insert(place) }
         waiting.append(place)
         isDue = true
     }
@@ -70,8 +80,11 @@ struct AnswerScheduler {
         let turns = waiting.map { place in
             let client = requests[place.request]?.client ?? ""
             counts[client, default: 0] += 1
-            return (place: place, rank: counts[client, default: 0])
+            return (
+                place: place, rank: (background.contains(place) ? 1 : 0, counts[client, default: 0])
+            )
         }
+        var backgroundCount = running.values.count(where: background.contains)
         for (place, _) in turns.sorted(by: { $0.rank < $1.rank }) {
             guard let request = requests[place.request], followers[place] == nil else { continue }
             let answer = request.answers[place.answer]
@@ -80,8 +93,16 @@ struct AnswerScheduler {
             guard free > AnswerSettings.reservedSlotCount || count < free,
                 !answer.generation.hasPrivateLayers || polled.count < privateSlotCount
             else { continue }
+            if request.asked.isBackground {
+                guard free > AnswerSettings.reservedSlotCount, backgroundCount < backgroundSlotCount
+                else { continue }
+                // It sends no step until its chain is known to be free.
+                (answer.generation.isHeld, backgroundCount) = (true, backgroundCount + 1)
+            }
             // Nobody waits twice, or the timeouts of leaders that fail would add up.
-            if released[place] == nil, loop.node.settings.allowsPrefixCache {
+            if released[place] == nil, !request.asked.isBackground,
+                loop.node.settings.allowsPrefixCache
+            {
                 followers[place] = leader(of: answer, among: requests)
                 if followers[place] != nil { continue }
             }
@@ -122,7 +143,26 @@ struct AnswerScheduler {
         waiting.insert(place, at: 0)
     }
 
+    /// Puts a background response that was in the way of an interactive one back in the queue.
+    mutating func displace(_ place: AnswerPlace, releasing id: RequestID, at now: Instant) {
+        end(place, releasing: id)
+        backgroundSlotCount = running.values.count(where: background.contains)
+        background.insert(place)
+        waiting.insert(place, at: 0)
+        readmissionTime = now + AnswerSettings.readmissionInterval
+    }
+
+    /// Lets more background responses look for free nodes, or all once no interactive one runs.
+    mutating func readmitBackground(isAlone: Bool, at now: Instant) {
+        guard readmissionTime <= now else { return }
+        backgroundSlotCount =
+            isAlone ? .max : min(2 * backgroundSlotCount + 1, Limits.entryRequestCount)
+        readmissionTime = isAlone ? .never : now + AnswerSettings.readmissionInterval
+        isDue = true
+    }
+
     mutating func end(_ place: AnswerPlace, releasing id: RequestID?) {
+        background.remove(place)
         release(id)
         polled.removeAll { $0 == place }
         isDue = true
@@ -132,6 +172,7 @@ struct AnswerScheduler {
     mutating func remove(_ request: ClientRequestID) {
         waiting.removeAll { $0.request == request }
         followers = followers.filter { $0.key.request != request }
+        background = background.filter { $0.request != request }
         polled.removeAll { $0.request == request }
         isDue = true
     }

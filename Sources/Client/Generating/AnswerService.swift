@@ -6,6 +6,7 @@ public import MeshSession
 public import Platform
 public import Primitives
 import Runtime
+import Transformers
 
 /// The client behind `bored prompt`, `chat`, `serve` and `batch`. It runs many generation requests
 /// concurrently, over one connection to the mesh or locally.
@@ -68,6 +69,16 @@ public final class AnswerService: Sendable {
         completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
     ) {
         begin(RunningRequest(id, .count(request, completion), account: account))
+    }
+
+    /// Opens a model as a request for it would, and passes its description to the callback once.
+    public func open(
+        _ name: String, id: ClientRequestID, account: (any RequestAccount)?,
+        onNotice: @escaping @Sendable (String) -> Void,
+        completion: @escaping @Sendable (Result<ModelTraits, RequestError>) -> Void
+    ) {
+        let request = AnswerRequest(model: name, prompts: [], sampling: .greedy)
+        begin(RunningRequest(id, .open(request, onNotice: onNotice, completion), account: account))
     }
 
     private func begin(_ request: RunningRequest) {

@@ -56,6 +56,8 @@ extension AnswerSettings {
     /// How many of a client process's slots for concurrent responses are reserved for API clients
     /// that have few responses running.
     static let reservedSlotCount = 8
+    /// How long background responses that gave way wait before they try again.
+    static let readmissionInterval = Interval.seconds(2)
     /// Rate-limits log lines about waiting requests, because many requests share the same status.
     public static let noticeRate = TokenBucket(burst: 2, each: .minutes(1), at: .origin)
     /// The time to first token from which the user gets advice, if uploading activations caused

@@ -23,6 +23,10 @@ final class RunningAnswer: @unchecked Sendable {
     private var reportedCount = 0
     /// The names of the computers that have run layers of the response, as the user sees them.
     var computers: [String] = []
+    /// The nodes of the response's current chain. This process stands for the local node too.
+    var nodes: [NodeID] = []
+    /// Whether the response has looked for a chain in vain, which other responses may be the cause of.
+    var lacksChain = false
     /// The number of a response's tokens that have been charged to its customer's quota.
     var chargedCount = 0
     /// The number of tokens after which the response is held, until that has happened.

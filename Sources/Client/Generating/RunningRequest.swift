@@ -19,6 +19,10 @@ final class RunningRequest: @unchecked Sendable {
         case answer(AnswerRequest, AnswerService.UpdateHandler)
         /// A task for the mesh client: tokenize a request and report the number of its tokens.
         case count(AnswerRequest, @Sendable (Result<Int, RequestError>) -> Void)
+        /// A task for the mesh client: open a request's model and describe it.
+        case open(
+            AnswerRequest, onNotice: @Sendable (String) -> Void,
+            @Sendable (Result<ModelTraits, RequestError>) -> Void)
     }
 
     let id: ClientRequestID
@@ -58,7 +62,7 @@ final class RunningRequest: @unchecked Sendable {
 
     var asked: AnswerRequest {
         switch task {
-        case .answer(let asked, _), .count(let asked, _): asked
+        case .answer(let asked, _), .count(let asked, _), .open(let asked, _, _): asked
         }
     }
 
@@ -81,10 +85,13 @@ final class RunningRequest: @unchecked Sendable {
         switch task {
         case .answer(_, let onUpdate): onUpdate(.failed(error))
         case .count(_, let completion): completion(.failure(error))
+        case .open(_, _, let completion): completion(.failure(error))
         }
     }
 
-    func reportNotice(_ text: String) { emit(.notice(text)) }
+    func reportNotice(_ text: String) {
+        if case .open(_, let onNotice, _) = task { onNotice(text) } else { emit(.notice(text)) }
+    }
 
     func reportProgress(_ progress: ImageProgress) { emit(.encoding(progress)) }
 
@@ -206,17 +213,16 @@ final class RunningRequest: @unchecked Sendable {
         let stopString = answers[index].generation.stopString
         let reason: AnswerEnd.Reason =
             answer.finish == .stop ? stopString.map { .stopString($0) } ?? .stop : .length
-        emit(
-            .ended(
-                answer: index,
-                AnswerEnd(
-                    reason: reason, tokenCount: wantsText ? answer.ids.count : 0,
-                    firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
-                    decodeMicroseconds: answer.stats.decodeMicroseconds,
-                    computers: answers[index].computers,
-                    cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts,
-                    isUnverified: answer.stats.isUnverified,
-                    loadMicroseconds: answer.stats.loadMicroseconds,
-                    reasoningTokenCount: wantsText ? answers[index].reasoningTokenCount : 0)))
+        var end = AnswerEnd(
+            reason: reason, tokenCount: wantsText ? answer.ids.count : 0,
+            firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
+            decodeMicroseconds: answer.stats.decodeMicroseconds,
+            computers: answers[index].computers,
+            cachedTokenCount: answer.stats.cachedTokenCount, drafts: answer.stats.drafts,
+            isUnverified: answer.stats.isUnverified,
+            loadMicroseconds: answer.stats.loadMicroseconds,
+            reasoningTokenCount: wantsText ? answers[index].reasoningTokenCount : 0)
+        end.isCutShort = answer.isCutShort
+        emit(.ended(answer: index, end))
     }
 }

@@ -12,6 +12,8 @@ struct Exchange {
     /// The customer whose API key came with an HTTP request; nil for the owner's requests.
     var customer: Customer?
     var meter: UsageMeter?
+    /// The file that is being sent as the response.
+    var download: FileDownload?
     var headers: [String: String] = [:]
     private(set) var writer: (any AnswerWriter)?
     private(set) var hasBegun = false

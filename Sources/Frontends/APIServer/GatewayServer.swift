@@ -27,6 +27,7 @@ public struct GatewayServer: ~Copyable {
     private var http: HTTPServer
     private let service: AnswerService
     private let embedder: Embedder
+    private let batches: BatchAPI
     private let reader: FairWorker
     private let actions: ModelActions
     private let hub: HubQueries
@@ -53,7 +54,9 @@ public struct GatewayServer: ~Copyable {
     /// worker threads.
     public init(_ settings: GatewaySettings) throws {
         // Everything that can throw must come before the first property is set.
-        var http = try HTTPServer(listen: settings.listen) { [settings] head in
+        var limits = HTTPSettings()
+        limits.uploadPaths = ["/v1/files", "/files"]
+        var http = try HTTPServer(listen: settings.listen, settings: limits) { [settings] head in
             // Reject unauthorized requests before their body is received.
             guard settings.customers.checkIsCurrent(),
                 case .refused(let error, let headers) = settings.verdict(for: head)
@@ -73,7 +76,11 @@ public struct GatewayServer: ~Copyable {
         let embedder = try Embedder(inner.session, copyModel: settings.copyModel)
         let reader = try FairWorker(
             jobLimit: Limits.httpConnectionCount, byteLimit: Limits.httpBodiesByteCount)
-        service = try AnswerService(inner)
+        let service = try AnswerService(inner)
+        var adjusted = settings
+        adjusted.service = inner
+        batches = try BatchAPI(adjusted, service)
+        self.service = service
         service.preload()
         actions = ModelActions(
             program: ChildProcess.ownPath, options: settings.commandOptions,
@@ -106,6 +113,7 @@ public struct GatewayServer: ~Copyable {
         let end = SystemClock.now() + GatewaySettings.flushTime
         while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
         chargeEnded()
+        batches.finish()
         actions.finish()
         reader.finish()
         embedder.finish()
@@ -151,6 +159,7 @@ public struct GatewayServer: ~Copyable {
             if exchange.isAnswered { service.cancel(id) }
             close(id, exchange, exchange.hasBegun ? .canceled : .failed)
         case .drained(let id):
+            continueDownload(id)
             guard exchanges[id]?.isHeld == true else { return }
             exchanges[id]?.isHeld = false
             service.hold(id, false)
@@ -163,6 +172,7 @@ public struct GatewayServer: ~Copyable {
         stopAt = stopAt == .never ? SystemClock.now() + GatewaySettings.stopTime : .origin
         isRestarting = false
         http.stopListening()
+        batches.stop()
         actions.cancel()
     }
 
@@ -216,6 +226,13 @@ public struct GatewayServer: ~Copyable {
 
     private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
         let (id, call) = (request.id, GatewayCall(request))
+        if let (route, name) = try Gateway.batchRoute(of: call) {
+            let customer = exchanges[id]?.customer
+            return try batches.begin(
+                .init(route: route, id: name, call: call, query: request.query, customer: customer),
+                id
+            ) { [messages] result in messages.require { $0.finish(id, result) } }
+        }
         guard let builtin = Gateway.builtin(method: call.method, path: call.path) else {
             return try read(call, id)
         }
@@ -499,6 +516,23 @@ public struct GatewayServer: ~Copyable {
         close(id, exchange, reply.status == 200 ? .delivered : .failed)
     }
 
+    private mutating func finish(
+        _ id: ClientRequestID, _ result: Result<BatchAPI.Reply, GatewayError>
+    ) {
+        switch result {
+        case .failure(let error): fail(id, error)
+        case .success(.json(let body)): finish(id, GatewayReply(body: body))
+        case .success(.file(let download)):
+            exchanges[id]?.download = download
+            continueDownload(id)
+        }
+    }
+
+    private mutating func continueDownload(_ id: ClientRequestID) {
+        guard let exchange = exchanges[id], let download = exchange.download else { return }
+        if download.send(to: id, headers: exchange.headers, on: &http) { exchanges[id] = nil }
+    }
+
     private mutating func close(
         _ id: ClientRequestID, _ exchange: Exchange, _ outcome: UsageMeter.Outcome
     ) {
@@ -515,7 +549,7 @@ public struct GatewayServer: ~Copyable {
     }
 
     private mutating func fail(_ id: ClientRequestID, _ error: GatewayError) {
-        guard let exchange = exchanges[id] else { return }
+        guard let exchange = exchanges[id], exchange.download == nil else { return }
         if case .busy = error.kind, !error.isOverQuota { metrics.refused() }
         if exchange.hasBegun {
             service.cancel(id)

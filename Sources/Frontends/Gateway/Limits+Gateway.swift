@@ -2,6 +2,11 @@ public import Primitives
 
 /// Limits on the contents of one API request.
 extension Limits {
+    /// The longest time for which the Batch API keeps a file or a batch that has ended.
+    public static let storedFileSeconds = 30 * 86_400
+    /// The size of a request that creates a batch, which has room for all metadata.
+    static let newBatchByteCount = 128 * 1_024
+
     /// The maximum number of messages or input items in one chat request. More are rejected.
     public static let messageCount = 10_000
     /// The most tokens that an image takes if its request asks for `detail: low`, as at OpenAI.

@@ -12,6 +12,15 @@ public enum Gateway {
         Route("POST", "/v2/rerank", .openAI, parse: Rerank.rerank),
         Route("GET", "/v1/models", .openAI, parse: OpenAI.models),
         Route("GET", "/v1/models/{id}", .openAI, parse: OpenAI.models),
+        Route("POST", "/v1/files", batch: .upload),
+        Route("GET", "/v1/files", batch: .listFiles),
+        Route("GET", "/v1/files/{id}/content", batch: .content),
+        Route("GET", "/v1/files/{id}", batch: .file),
+        Route("DELETE", "/v1/files/{id}", batch: .deleteFile),
+        Route("POST", "/v1/batches", batch: .create),
+        Route("GET", "/v1/batches", batch: .listBatches),
+        Route("POST", "/v1/batches/{id}/cancel", batch: .cancel),
+        Route("GET", "/v1/batches/{id}", batch: .batch),
         Route("POST", "/v1/messages", .anthropic, parse: Anthropic.messages),
         Route("POST", "/v1/messages/count_tokens", .anthropic, parse: Anthropic.countTokens),
         Route("POST", "/api/chat", .ollama, parse: Ollama.chat),
@@ -56,8 +65,7 @@ public enum Gateway {
     /// base URLs both ways. Built-in routes match exactly.
     public struct Route: Sendable {
         public let method: String
-        /// The route's URL path, as documented. A final `{id}` matches the rest of a path,
-        /// including slashes.
+        /// The route's URL path, as documented. `{id}` matches any text, including slashes.
         public let path: String
         /// Whether the route requires the API key, if the server has one.
         public let needsKey: Bool
@@ -69,6 +77,13 @@ public enum Gateway {
         /// The function that parses an API route's requests. Nil for a route that the server
         /// handles itself, such as the health check.
         fileprivate let parse: Parser?
+        /// Which route of the Batch API this is. These match as API routes do.
+        fileprivate var batch: BatchRoute?
+
+        fileprivate init(_ method: String, _ path: String, batch: BatchRoute) {
+            (self.method, self.path, self.batch) = (method, path, batch)
+            (needsKey, builtin, allowsHead, dialect, parse) = (true, nil, false, .openAI, nil)
+        }
 
         fileprivate init(
             _ method: String, _ path: String, _ dialect: Dialect, parse: @escaping Parser
@@ -179,6 +194,25 @@ public enum Gateway {
         return route.builtin
     }
 
+    /// The route of the Batch API that a request is for, and the ID in its path. Throws 405 if its
+    /// method is wrong.
+    public static func batchRoute(of call: GatewayCall) throws(GatewayError) -> (
+        route: BatchRoute, id: String
+    )? {
+        guard let (first, id) = match(call.path), first.batch != nil else { return nil }
+        let all = routes.filter { $0.path == first.path }
+        if let route = all.first(where: { $0.accepts(call.method) })?.batch {
+            return (route, id ?? "")
+        }
+        let methods = all.map(\.method).joined(separator: ", ")
+        throw GatewayError(.wrongMethod(allowed: methods), "\(call.path) only accepts \(methods).")
+    }
+
+    /// Whether two paths are spellings of one API route.
+    public static func isSameRoute(_ one: String, _ other: String) -> Bool {
+        normalized(one) == normalized(other)
+    }
+
     /// The URL path of one of the server's own endpoints, such as `/health`.
     public static func path(of builtin: BuiltinRoute) -> String {
         for route in routes where route.builtin == builtin { return route.path }
@@ -210,16 +244,19 @@ public enum Gateway {
     /// Finds the HTTP route for a URL path, regardless of method. `id` is the text that the route's
     /// `{id}` parameter matched, or nil if it has none.
     static func match(_ path: String) -> (route: Route, id: String?)? {
-        let parameter = "{id}"
+
         let apiPath = normalized(path)
         for route in routes {
             let isAPI = route.builtin == nil
             let pattern: String = isAPI ? normalized(route.path) : route.path
             let requested: String = isAPI ? apiPath : path
-            if pattern.hasSuffix(parameter) {
-                let prefix = String(pattern.dropLast(parameter.count))
-                guard requested.hasPrefix(prefix) else { continue }
-                return (route: route, id: String(requested.dropFirst(prefix.count)))
+            if let brace = pattern.utf8.firstIndex(of: UInt8(ascii: "{")) {
+                let (prefix, suffix) = (
+                    pattern[..<brace], pattern[brace...].dropFirst("{id}".count)
+                )
+                let rest = requested.dropFirst(prefix.count)
+                guard requested.hasPrefix(prefix), rest.hasSuffix(suffix) else { continue }
+                return (route: route, id: String(rest.dropLast(suffix.count)))
             }
             if requested == pattern { return (route: route, id: nil) }
         }

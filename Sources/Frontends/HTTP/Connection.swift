@@ -152,7 +152,7 @@ import Primitives
         switch next {
         case .request: timer?.stop()
         case .head: timer?.start(after: settings.headTime)
-        case .body: timer?.start(after: settings.requestTime)
+        case .body: timer?.start(after: isUpload ? Limits.httpUploadTime : settings.requestTime)
         }
     }
 
@@ -204,6 +204,7 @@ import Primitives
 
     /// The number of body bytes received so far for the HTTP request that is still arriving.
     var bodyByteCount: Int { if case .receiving = phase { scanner.bodyByteCount } else { 0 } }
+    var isUpload: Bool { scanner.isUpload }
 
     /// Whether the HTTP connection is waiting for request headers and has no unread input, which
     /// makes it eligible for eviction.

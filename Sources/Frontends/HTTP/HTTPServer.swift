@@ -91,6 +91,8 @@ public struct HTTPSettings: Hashable, Sendable {
     /// The limit on the combined size of all HTTP request bodies that are still arriving. Exceeding
     /// it rejects the largest with status 503.
     public var bodiesByteCount = Limits.httpBodiesByteCount
+    /// The paths whose bodies are files, and have the larger limits of uploads.
+    public var uploadPaths: Set<String> = []
     /// The maximum number of open HTTP connections. At the limit, the longest-idle connection is
     /// evicted. If every connection has a pending response, new ones wait.
     public var connectionCount = Limits.httpConnectionCount
@@ -152,7 +154,10 @@ public struct HTTPSettings: Hashable, Sendable {
         unsafe self.base = base
         unsafe self.http = http
         unsafe evhttp_set_max_headers_size(http, settings.headerByteCount)
-        unsafe evhttp_set_max_body_size(http, settings.bodyByteCount)
+        // Each connection's scanner applies the limit for its request's path.
+        unsafe evhttp_set_max_body_size(
+            http, settings.uploadPaths.isEmpty ? settings.bodyByteCount : Limits.httpUploadByteCount
+        )
         unsafe evhttp_set_default_content_type(http, nil)
         // Allow every method, including those that evhttp doesn't know.
         unsafe evhttp_set_allowed_methods(http, .max)
@@ -296,9 +301,15 @@ public struct HTTPSettings: Hashable, Sendable {
     /// Bounds the memory used by HTTP request bodies that are still arriving, by rejecting the
     /// largest.
     private func limitBodies() {
-        let coming = unsafe connections.values.filter { $0.bodyByteCount > 0 }
-        guard coming.reduce(0, { $0 + $1.bodyByteCount }) > settings.bodiesByteCount else { return }
-        coming.max { $0.bodyByteCount < $1.bodyByteCount }?.refuse(.tooManyBodies)
+        for (isUpload, limit) in [
+            (false, settings.bodiesByteCount), (true, Limits.httpUploadsByteCount),
+        ] {
+            let coming = unsafe connections.values.filter {
+                $0.bodyByteCount > 0 && $0.isUpload == isUpload
+            }
+            guard coming.reduce(0, { $0 + $1.bodyByteCount }) > limit else { continue }
+            coming.max { $0.bodyByteCount < $1.bodyByteCount }?.refuse(.tooManyBodies)
+        }
     }
 
     /// Forgets an HTTP connection that libevent is about to close, and reports a disconnect if a

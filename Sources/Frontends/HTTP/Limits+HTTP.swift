@@ -13,6 +13,10 @@ extension Limits {
     /// The maximum total size of all partly received HTTP request bodies, and separately of all
     /// bodies waiting to be parsed. Beyond it, the largest body is rejected.
     public static let httpBodiesByteCount = 128 * 1_024 * 1_024
+    /// The same two limits for uploads of files. OpenAI's Batch API takes 200 MB, and the form needs
+    /// a little more.
+    public static let httpUploadByteCount = 201 * 1_024 * 1_024
+    public static let httpUploadsByteCount = 2 * httpUploadByteCount
     /// The maximum number of concurrent HTTP connections. At the limit, the longest-idle one is
     /// closed. If none is idle, new clients wait in the listen backlog.
     public static let httpConnectionCount = 512
@@ -25,6 +29,8 @@ extension Limits {
     /// The timeout for receiving an HTTP request body. The largest, 64 MiB, needs two megabits
     /// per second to arrive in time.
     public static let httpRequestTime = Interval.minutes(5)
+    /// The same for an upload.
+    static let httpUploadTime = Interval.minutes(20)
     /// How long an HTTP client may go without reading any of its response.
     public static let httpStallTime = Interval.minutes(5)
     /// The maximum number of unsent bytes of a streamed HTTP response before backpressure applies

@@ -84,6 +84,8 @@ struct RequestScanner {
     private var missingByteCount = 0
     /// The number of body bytes received so far for the HTTP request that is still arriving.
     private(set) var bodyByteCount = 0
+    /// Whether that request's path is among `HTTPSettings.uploadPaths`.
+    private(set) var isUpload = false
 
     init(_ settings: HTTPSettings, from peer: PeerAddress) {
         self.settings = settings
@@ -157,6 +159,7 @@ struct RequestScanner {
             }
             let head = HTTPHead(
                 method: String(requestLine[0]), target: String(requestLine[1]), headers, peer)
+            isUpload = settings.uploadPaths.contains(head.path)
             try beginBody()
             return head
         case .chunkSize: try beginChunk(line)
@@ -222,9 +225,10 @@ struct RequestScanner {
     }
 
     private mutating func expect(_ byteCount: Int) throws(HTTPRefusal) {
-        guard byteCount <= settings.bodyByteCount - bodyByteCount else {
+        let limit = isUpload ? Limits.httpUploadByteCount : settings.bodyByteCount
+        guard byteCount <= limit - bodyByteCount else {
             throw HTTPRefusal(
-                413, "The request body exceeds the limit of \(settings.bodyByteCount) bytes.")
+                413, "The request body exceeds the limit of \(limit) bytes.")
         }
         missingByteCount = byteCount
     }

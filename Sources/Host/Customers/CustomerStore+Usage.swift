@@ -6,7 +6,7 @@ public import Wire
 /// What an API server's customers have used.
 extension CustomerStore {
     /// Saves running totals, all or nothing. A total that is not higher changes nothing.
-    func keep(_ rows: [UsageRow]) throws(DataError) {
+    public func keep(_ rows: [UsageRow]) throws(DataError) {
         try database.transaction { () throws(DataError) in
             for row in rows {
                 try database.run(

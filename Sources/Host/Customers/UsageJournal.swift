@@ -63,6 +63,15 @@ public final class UsageJournal: Sendable {
         }
     }
 
+    /// Counts a request whose caller has saved the new total itself, and restores it after a crash.
+    public func add(_ tokens: ServedTokens, reaching row: UsageRow, then: () -> Void) {
+        state.withLock { state in
+            let before = ServedTokens(counts: zip(row.tokens.counts, tokens.counts).map(-))
+            state.entries[row.key, default: Entry(saved: before, offset: 0)].total = row.tokens
+            then()
+        }
+    }
+
     /// Locks a new file before it gets the name under which `recover` looks for it.
     private func create(_ serial: UInt64) throws(SystemError) -> FileLock? {
         try Files.makeDirectory(folder, mode: 0o700)

@@ -1,74 +1,126 @@
 import Chats
-import Checkpoints
+import Glibc
 import Identity
 public import JSON
+import Platform
 import Primitives
-public import TextInput
+public import Tables
+import TextInput
+
+/// The files with a batch's requests. They are read once to check them, and again to run them.
+public struct BatchInput: Sendable {
+    public let files: [String]
+    private var isUpload = false
+
+    /// Takes files and directories in any form that a table of JSON may have.
+    ///
+    /// - Parameter outputs: The batch's own files, which may lie in one of the directories.
+    public init(paths: [String], excluding outputs: [String]) throws(TableError) {
+        let own = outputs.map(Files.realPath)
+        files = try InputPaths.files(in: paths).filter { !own.contains(Files.realPath($0)) }
+        guard !files.isEmpty else { throw TableError("The input has no file but the output.") }
+        for path in files
+        where path == "-" || Files.permissions(path) != nil && Files.byteCount(path) == nil {
+            throw TableError(
+                "\(path) is not a regular file. The input is read twice, so save it to a file "
+                    + "first.")
+        }
+    }
+
+    /// Takes a file from an API client. It is not decompressed, so its size bounds the work.
+    public init(upload path: String) { (files, isUpload) = ([path], true) }
+
+    public func open() throws(TableError) -> JoinedTable {
+        var hints = TableReader.Hints(format: .json)
+        hints.rowByteLimit = Limits.tableLineByteCount
+        hints.parse = { bytes throws(JSONError) in try JSONValue(parsingRequest: bytes) }
+        guard isUpload else { return try JoinedTable(paths: files, hints: hints) }
+        return try JoinedTable(files: files) { path throws(TableError) in
+            var offset = 0
+            return try TableReader("the input file", hints: hints) { () throws(TableError) in
+                guard let part = try? File(path, O_RDONLY).read(at: offset, count: 1 << 18) else {
+                    throw TableError("The input file is lost. Upload it again.")
+                }
+                offset += part.count
+                return part
+            }
+        }
+    }
+}
 
 /// One request of a batch: an HTTP API call without a connection.
 public struct BatchRequest: Sendable {
-    public var customID: String
-    public var method: String
-    public var url: String
-    public var body: JSONObject
-    /// A hash of a batch request's input line. Results carry it so that an edited line can be
-    /// detected.
-    public var digest: BatchDigest
+    /// A string or a whole number.
+    public let customID: JSONValue
+    public let method: String
+    public let url: String
+    public let body: JSONObject
+    /// The hash of the request as it is written. Its result carries it.
+    public let digest: BatchDigest
+    public let location: RowLocation
 
-    public init(_ line: FileLine) throws(BatchProblem) {
+    public init(_ row: TableRow) throws(BatchProblem) {
         let json: JSONValue
-        do throws(JSONError) {
-            json = try JSONValue(parsingRequest: line.bytes)
-        } catch {
-            guard String(validating: line.bytes, as: UTF8.self) != nil else {
-                throw BatchProblem(line.number, "is not valid UTF-8: save the file as UTF-8")
-            }
-            throw BatchProblem(
-                line.number,
-                "is not valid JSON: \(TextDecoding.reason(for: error, in: line.bytes))")
+        do { json = try row.value.get() } catch {
+            throw BatchProblem(row.location, "invalid_json_line", "\(error.cause) \(error.remedy)")
         }
         guard json.object != nil else {
-            throw BatchProblem(line.number, "is \(json.kind), not an object")
+            throw BatchProblem(
+                row.location, "invalid_json_line", "A request must be an object, not \(json.kind).")
+        }
+        func lacking(_ name: String, _ example: String) -> BatchProblem {
+            BatchProblem(
+                row.location, "missing_required_parameter",
+                "The request needs a \"\(name)\" such as \(example).")
         }
         func string(_ name: String, _ example: String) throws(BatchProblem) -> String {
             guard let value = json[name]?.string, !value.isEmpty else {
-                throw BatchProblem(line.number, "has no \"\(name)\", such as \"\(example)\"")
+                throw lacking(name, "\"\(example)\"")
             }
             return value
         }
-        customID = try string("custom_id", "request-\(line.number)")
+        customID =
+            if case .integer(let number) = json["custom_id"] { .integer(number) } else {
+                .string(try string("custom_id", "request-\(row.line)"))
+            }
         method = try string("method", "POST").uppercased()
         url = try string("url", "/v1/chat/completions")
-        guard var body = json["body"]?.object else {
-            throw BatchProblem(line.number, "has no \"body\" object")
+        guard let whole = json["body"]?.object else {
+            throw lacking("body", #"{"model": "NAME", "messages": […]}"#)
         }
         // Results go to a file, so streaming options are dropped.
-        body = JSONObject(body) { name, _ in name != "stream" && name != "stream_options" }
-        self.body = body
-        digest = BatchDigest(of: line.bytes)
+        body = JSONObject(whole) { name, _ in name != "stream" && name != "stream_options" }
+        (digest, location) = (BatchDigest(of: row.source), row.location)
     }
 }
 
-/// The reason that a line of a batch's input file is invalid.
+/// What is wrong with one request of a batch.
 public struct BatchProblem: Error, Hashable, CustomStringConvertible {
-    var line: Int
-    var sentence: String
+    public let location: RowLocation
+    /// The kind of problem, as the Batch API names it.
+    public let code: String
+    public let message: String
 
-    init(_ line: Int, _ sentence: String) {
-        self.line = line
-        self.sentence = sentence
+    public init(_ location: RowLocation, _ code: String, _ message: String) {
+        (self.location, self.code, self.message) = (location, code, message)
     }
 
-    public var description: String { "line \(line) \(sentence)" }
+    public var description: String { "\(location.capitalized): \(message)" }
 }
 
-/// A 64-bit content hash that identifies a batch line or a custom ID.
+/// A 64-bit content hash that identifies a request, a custom ID or a set of settings.
 public struct BatchDigest: Hashable, Sendable {
     public let value: UInt64
 
     init(value: UInt64) { self.value = value }
 
-    init(of bytes: [UInt8]) {
+    /// Sixteen hexadecimal digits.
+    public var text: String {
+        let digits = String(value, radix: 16)
+        return String(repeating: "0", count: 16 - digits.utf8.count) + digits
+    }
+
+    public init(of bytes: [UInt8]) {
         value = SHA256.hash(bytes).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 }

@@ -4,121 +4,114 @@ import Platform
 import Primitives
 import TextInput
 
-/// The outcome of one batch request: an HTTP response or an error.
-public struct BatchResult: Sendable {
-    var digest: BatchDigest
-    var customID: String
-    /// The HTTP status and body of a batch request's result, or nil if it got no response.
-    var response: (status: Int, body: String)?
-    var error: (code: String, message: String)?
-
-    /// The error code in a batch result when two chains computed different responses to the
-    /// request.
-    public static let differenceCode = "answers_differ"
-
-    public init(
-        digest: BatchDigest, customID: String, response: (status: Int, body: String)? = nil,
-        error: (code: String, message: String)? = nil
-    ) {
-        (self.digest, self.customID, self.response, self.error) = (
-            digest, customID, response, error
-        )
-    }
-
-    /// Whether a batch request succeeded: its response has a 2xx status.
-    var isGood: Bool { response.map { (200..<300).contains($0.status) } ?? false }
-
-    /// A batch request's result as a line in OpenAI's batch output format.
-    var json: String {
-        let name = BatchOutput.name(of: digest)
-        var line = JSONLine()
-        line.add("id", BatchOutput.prefix + name)
-        line.add("custom_id", customID)
-        if let response {
-            var object = JSONLine()
-            object.add("status_code", response.status)
-            object.add("request_id", name)
-            // In JSON, a raw newline is only whitespace and cannot occur inside a string.
-            object.add("body", raw: response.body.replacing("\n", with: " "))
-            line.add("response", object)
-        } else {
-            line.add("response", raw: "null")
-        }
-        if let error {
-            var object = JSONLine()
-            object.add("code", error.code)
-            object.add("message", error.message)
-            line.add("error", object)
-        } else {
-            line.add("error", raw: "null")
-        }
-        return line.text
-    }
-}
-
-/// The results file of `bored batch`, which doubles as the journal for resuming: a request is done
-/// once it has a line here. Each line carries the digest of its input line.
+/// The results file of `bored batch`, which doubles as the journal for resuming.
 public final class BatchOutput {
-    static let prefix = "batch_req_"
-    private static let start = "{\"id\":\"" + prefix
-
-    private let lock: FileLock
-    private var byteCount: Int
-    /// The digests of the input lines that earlier runs of a batch completed.
-    public private(set) var answered: Set<BatchDigest> = []
-    public private(set) var failedCount = 0
-
-    public static func name(of digest: BatchDigest) -> String {
-        let digits = String(digest.value, radix: 16)
-        return String(repeating: "0", count: 16 - digits.utf8.count) + digits
+    /// What a stored result says about how it was computed.
+    public struct Origin: Hashable {
+        /// Nil in the results of older releases.
+        public let fingerprint: String?
+        public let model: String?
+        /// The start of the model's digest, in the APIs that report it.
+        public let modelDigest: String?
     }
 
-    /// Opens or creates a batch's results file, and drops a partial last line left by a killed run.
-    /// Throws if another run is writing to the file or if it contains anything but results.
-    public init(path: String) throws {
-        let output = ResumableOutput(path: path, command: "bored batch")
-        let file = try output.open(journal: path, flags: O_APPEND)
-        guard file.isRegular else {
+    private static let start = "{\"id\":\"" + BatchResult.idPrefix
+
+    public let path: String
+    /// The requests that earlier runs completed without an error.
+    public private(set) var stored: [BatchDigest: Origin] = [:]
+    /// For each line, the request that it completes; nil for a failure or a repetition.
+    private var lines: [BatchDigest?] = []
+    private var byteCount = 0
+    private let output: ResumableOutput
+    private var lock: FileLock?
+
+    /// Where results go whose requests have changed or were removed.
+    public var outdatedPath: String { path + ".outdated" }
+
+    /// Reads a results file, up to a partial line that a killed run has left. Throws if another run
+    /// is writing to it, or if it contains anything but results.
+    ///
+    /// - Parameter isReadOnly: Whether the file is neither created nor locked.
+    public init(path: String, isReadOnly: Bool) throws {
+        (self.path, output) = (path, ResumableOutput(path: path, command: "bored batch"))
+        guard Files.permissions(path) == nil || Files.byteCount(path) != nil else {
             throw OutputError.unusable(
                 "--output must be a regular file, because it also records progress.")
         }
-        lock = try output.lock(file)
-        byteCount = 0
-        var lines = try FileLines(path: path)
-        while let line = try lines.next() {
-            guard !lines.isUTF16 else {
+        if !isReadOnly { lock = try output.lock(output.open(journal: path, flags: O_APPEND)) }
+        if Files.byteCount(path) != nil { try read() }
+    }
+
+    private func read() throws {
+        var file = try FileLines(path: path)
+        var origins: Set<Origin> = []
+        while let line = try file.next() {
+            guard !file.isUTF16 else {
                 throw OutputError.unusable(
                     "\(path) has been converted to UTF-16. Save it as UTF-8 to resume.")
             }
             // A system crash can leave zero bytes at the end of the file.
-            if lines.isCutOff ? Self.mayBegin(line.bytes) : line.bytes.first == 0 { break }
+            if file.isCutOff ? Self.mayBegin(line.bytes) : line.bytes.first == 0 { break }
             guard let digest = Self.digest(of: line.bytes) else {
                 throw OutputError.unusable(
                     "\(path) already exists, and line \(line.number) is not a bored batch result. "
                         + "Use a different --output.")
             }
-            answered.insert(digest)
-            if !Self.isGood(line.bytes) { failedCount += 1 }
-            byteCount = lines.byteCount
+            let origin = stored[digest] == nil ? Self.origin(of: line.bytes) : nil
+            if let origin { stored[digest] = origins.insert(origin).memberAfterInsert }
+            lines.append(origin == nil ? nil : digest)
+            byteCount = file.byteCount
         }
-        if try byteCount < self.lock.file.byteCount { try self.lock.file.resize(byteCount) }
     }
 
-    /// Appends a result to a batch's output file. A failed write leaves no partial line.
+    /// Leaves only these results in the file, and moves other successful ones to `outdatedPath`.
+    /// It precedes `add`.
+    public func keep(only current: Set<BatchDigest>) throws {
+        do {
+            guard current.count < lines.count else { return try lock?.file.resize(byteCount) ?? () }
+            let target = Files.realPath(path)
+            let temporary = "\(Files.parent(of: target))/.\(Files.name(of: target)).new"
+            defer { try? Files.remove(temporary) }
+            let new = try output.lock(output.open(journal: temporary, flags: O_APPEND | O_TRUNC))
+            if let mode = Files.permissions(target)?.mode { fchmod(new.file.number, mode) }
+            try copy(to: new.file, where: current.contains)
+            if current.count < stored.count {
+                try copy(to: output.open(journal: outdatedPath, flags: O_APPEND)) {
+                    !current.contains($0)
+                }
+            }
+            try Files.rename(temporary, to: target)
+            byteCount = try new.file.byteCount
+            lock = consume new
+        } catch let error as SystemError {
+            throw OutputError.cannotWrite(path, error)
+        }
+    }
+
+    private func copy(to target: borrowing File, where isWanted: (BatchDigest) -> Bool) throws {
+        var file = try FileLines(path: path)
+        for digest in lines {
+            guard let line = try file.next() else { throw OutputError.inputChanged }
+            guard let digest, isWanted(digest) else { continue }
+            try target.append(String(decoding: line.bytes, as: UTF8.self) + "\n")
+        }
+        try target.synchronize()
+    }
+
+    /// Appends a result. A failed write leaves no partial line.
     public func add(_ result: BatchResult) throws(OutputError) {
         let line = result.json + "\n"
-        do throws(SystemError) { try lock.file.append(line) } catch {
-            try? lock.file.resize(byteCount)
-            throw .cannotWrite(lock.file.path, error)
+        do throws(SystemError) { try lock?.file.append(line) } catch {
+            try? lock?.file.resize(byteCount)
+            throw .writeInterrupted(path, error)
         }
         byteCount += line.utf8.count
-        if !result.isGood { failedCount += 1 }
     }
 
-    public func synchronize() { try? lock.file.synchronize() }
+    public func synchronize() { try? lock?.file.synchronize() }
 
-    /// Whether a line of a batch's output file could be the start of a result, possibly cut short
-    /// by a crash.
+    /// Whether a line could be the start of a result, cut short by a crash.
     private static func mayBegin(_ line: [UInt8]) -> Bool {
         line.first == 0 || line.starts(with: start.utf8) || start.utf8.starts(with: line)
     }
@@ -130,10 +123,15 @@ public final class BatchOutput {
             .map { BatchDigest(value: $0) }
     }
 
-    /// Whether a line of a batch's output file has a 2xx status. Quotes inside JSON strings are
-    /// escaped, so the first `"status_code":` is the real key.
-    private static func isGood(_ line: [UInt8]) -> Bool {
-        guard let name = line.firstRange(of: Array("\"status_code\":".utf8)) else { return false }
-        return line[name.upperBound...].first == UInt8(ascii: "2")
+    /// Nil if the line is damaged, or records a failure.
+    private static func origin(of line: [UInt8]) -> Origin? {
+        guard let result = try? JSONValue(parsing: line), let response = result["response"],
+            response["status_code"]?.integer == 200
+        else { return nil }
+        return Origin(
+            fingerprint: result["fingerprint"]?.string, model: response["body"]?["model"]?.string,
+            modelDigest: response["body"]?["system_fingerprint"]?.string.map {
+                String($0.trimmingPrefix("fp_"))
+            })
     }
 }

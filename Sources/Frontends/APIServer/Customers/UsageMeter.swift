@@ -23,6 +23,7 @@ final class UsageMeter: RequestAccount {
     private struct State {
         var reservation: Quotas.Reservation?
         var hasEnded = false
+        var isExhausted = false
         var model = ""
         var cachedCount = 0
         /// What the response's `usage` reports.
@@ -64,8 +65,14 @@ final class UsageMeter: RequestAccount {
 
     func take(responseTokenCount count: Int, cachedCount: Int) -> Bool {
         state.withLock { $0.cachedCount += cachedCount }
-        return change { $0.take(responseTokenCount: count, for: &$1, on: .ofQuotas) } ?? false
+        let hasMore =
+            change { $0.take(responseTokenCount: count, for: &$1, on: .ofQuotas) } ?? false
+        if !hasMore { state.withLock { $0.isExhausted = true } }
+        return hasMore
     }
+
+    /// Whether a response was told to end, for lack of quota.
+    var isExhausted: Bool { state.withLock { $0.isExhausted } }
 
     @discardableResult
     private func change<Value: Sendable>(_ body: (inout Quotas, inout Quotas.Reservation) -> Value)
@@ -81,13 +88,33 @@ final class UsageMeter: RequestAccount {
     /// Notes tokens that the response's `usage` includes.
     func report(_ tokens: ServedTokens) { state.withLock { $0.reported += tokens } }
 
-    /// Frees the request's place and quota, and charges the customer. Called once.
-    func end(_ outcome: Outcome) {
-        let ended = state.withLock { state in
+    private func close() -> State {
+        state.withLock { state in
             defer { (state.hasEnded, state.reservation) = (true, nil) }
             return state
         }
-        let (id, today) = (customer.id, CalendarDay.ofQuotas)
+    }
+
+    /// Frees the quota that a batch's request still holds, without a charge.
+    func release() {
+        guard let held = close().reservation else { return }
+        registry.state.withLock { $0.quotas.release(held, on: .ofQuotas) }
+    }
+
+    /// Charges a batch's request, whose result has been saved with the batch's new total.
+    func charge(_ tokens: ServedTokens, reaching total: UsageRow) {
+        let held = close().reservation
+        registry.journal.add(tokens, reaching: total) {
+            guard let held else { return }
+            registry.state.withLock {
+                $0.quotas.release(held, charging: CustomerUsage(tokens), on: total.key.day)
+            }
+        }
+    }
+
+    /// Frees the request's place and quota, and charges the customer. Called once.
+    func end(_ outcome: Outcome) {
+        let (ended, id, today) = (close(), customer.id, CalendarDay.ofQuotas)
         registry.state.withLock { $0.admission.close(for: id) }
         guard let held = ended.reservation else { return }
         func release(_ billed: CustomerUsage) {

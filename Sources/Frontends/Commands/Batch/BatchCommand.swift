@@ -1,77 +1,95 @@
+import APIServer
 import Generating
+import JSON
 import MeshSession
+import Platform
 import Primitives
 import TaskRunning
 import TextInput
 import Trust
 
-/// `bored batch`: runs a file of requests.
+/// `bored batch`: runs files of requests.
 enum BatchCommand: Command {
     static let specification = CommandSpecification(
-        "batch", "run a file of requests in OpenAI's batch format", operands: "INPUT",
-        operandCount: 1...1,
+        "batch", "run a file of requests in OpenAI's batch format", operands: "INPUT...",
+        operandCount: 1...Int.max,
         options: OptionSpecification.joined(
             [
                 .init(.output, .value("FILE"), "write the results to FILE, one line per request"),
-                .init(.atOnce, .value("N"), "number of concurrent requests", standard: "16"),
+                .init(.dryRun, .flag, "check the requests and their models, and stop"), .detach,
                 .init(
-                    .model, .value("NAME"), "use this model for every request"),
+                    .atOnce, .value("N"),
+                    "number of concurrent requests (default: 16 for each chain of nodes)"),
+                .init(.model, .value("NAME"), "use this model for every request of its kind"),
                 .init(.twice, .flag, "the same as --check twice"),
             ], ServiceOptions.all.filter { $0.name != .model }, [.imageTokens]),
         notes: [
-            "Each line of INPUT is a JSON object with custom_id, method, url and body. Invalid",
-            "lines are reported before any request is sent. Results are written in order of",
-            "completion. To resume after an interruption, run the same command again.",
+            "Each INPUT is a file, or a directory of files, with JSON objects that have custom_id,",
+            "method, url and body. Invalid lines and unknown models are reported before any",
+            "request is sent. Results are written in order of completion. Run the same command",
+            "again to resume, or to run requests that have failed, changed or been added.",
             "exit codes: 0 all succeeded, 1 some failed, 64 usage error, 130 interrupted.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let input = settings.operands[0]
-        guard let path = settings.string(.output), !path.isEmpty else {
+        try ListedRun.perform(settings) { try run(settings, $0) }
+    }
+
+    private static func run(_ settings: Settings, _ listed: ListedRun) throws -> Int32 {
+        let (path, isDryRun) = (settings.string(.output) ?? "", settings.flag(.dryRun))
+        guard !path.isEmpty || isDryRun else {
             throw UsageError("bored batch needs --output FILE.")
         }
-        let choice = BatchChoice(
-            atOnce: try settings.integer(.atOnce, in: 1...Limits.batchAtOnceCount) ?? 16,
-            isOneModel: settings.string(.model) != nil, isTwice: try settings.check() == .twice)
+        let atOnce = try settings.integer(.atOnce, in: 1...Limits.batchAtOnceCount)
+        let isTwice = try settings.check() == .twice
         guard !settings.flag(.twice) || !settings.flag(.alone) else {
             throw UsageError("--twice needs a mesh and cannot be combined with --alone.")
         }
-        var lines = try FileLines(path: input)
-        let output = try BatchOutput(path: path)
-        var plan = BatchPlan(answered: output.answered)
-        while let line = try lines.next() { plan.add(line) }
-        try refuse(plan, input: input, output: path)
-        guard plan.openCount > 0 else {
-            let failed = output.failedCount
-            Console.note(BatchRunner.summary(plan.requestCount, failed: failed))
-            return failed == 0 ? 0 : 1
-        }
+        let output = try BatchOutput(path: path, isReadOnly: isDryRun)
+        let input = try BatchInput(
+            paths: settings.operands, excluding: [path, output.outdatedPath])
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
-        let service = try AnswerService(try ServiceOptions.answering(settings, as: identity))
+        let answering = try ServiceOptions.answering(settings, as: identity)
+        let plan = try BatchPlan(input, replacement: BatchModelName(chosenIn: answering))
+        try preview(plan, named: settings.operands.count == 1 ? settings.operands[0] : "The input")
+        let service = try AnswerService(answering)
         defer { service.finish(waitsForWorkers: false) }
-        var runner = try BatchRunner(
-            plan, FileLines(path: input), output, service, BatchSequences(service.session),
-            signals: SignalPipe(), choice
-        )
-        return try runner.run()
+        let watch = try BatchWatch(listed)
+        let client = try BatchClient(service, answering) { watch.reporter.note("(\($0))") }
+        let rest = try BatchRest(plan, output, answering) { name, isNeeded in
+            try client.resolve(name) { stall in
+                if let stall, isDryRun || !isNeeded { throw stall }
+                try watch.check(stall: stall)
+            }.get()
+        }
+        Console.note("(\(rest.summary))")
+        guard !isDryRun else {
+            for problem in plan.rejected.first { Console.note("\(problem)") }
+            guard plan.rejected.count > 0 else { return 0 }
+            throw CommandError("\(counted(plan.rejected.count, "request")) would fail.")
+        }
+        if let problem = plan.rejected.first.first {
+            Console.note("(\(counted(plan.rejected.count, "request")) will fail. \(problem))")
+        }
+        try output.keep(only: rest.kept)
+        let runner = try BatchRunner(plan, isDone: rest.isDone, models: rest.models, client)
+        (runner.atOnce, runner.recordsDisputes) = (atOnce, isTwice)
+        try listed.begin(.batch, name: Files.name(of: settings.operands[0]), output: path)
+        return try watch.run(runner, into: output)
     }
 
-    /// Throws if a batch's input or output file has a problem that must be fixed before any request
-    /// is sent.
-    private static func refuse(_ plan: BatchPlan, input: String, output: String) throws {
-        if plan.problemCount > 0 {
-            for problem in plan.problems { Console.note("\(input), \(problem)") }
-            let count = plan.problemCount
+    /// Shows the first request, or throws if the input has to be fixed before any is sent.
+    private static func preview(_ plan: BatchPlan, named name: String) throws {
+        for problem in plan.invalid.first { Console.note("\(problem)") }
+        guard plan.invalid.count == 0 else {
             throw CommandError(
-                "\(input) has \(count) invalid \(count == 1 ? "line" : "lines"), so no requests "
-                    + "were sent.")
+                "\(name) has \(counted(plan.invalid.count, "invalid line")), so no requests were "
+                    + "sent.")
         }
-        guard plan.unmatched.isEmpty else {
-            throw CommandError(
-                "\(output) has results (\(plan.unmatched.count)) for requests that are missing "
-                    + "from \(input) or have changed. Use a different --output.")
-        }
-        guard plan.requestCount > 0 else { throw CommandError("\(input) has no requests.") }
+        guard let first = plan.first else { throw CommandError("\(name) has no requests.") }
+        let text = JSONText.of(.object(first.body), isSpaced: true)
+        Console.note(
+            "\(ItemPreview("request", at: first.location, remark: "to \(first.url)", text: text))")
     }
 }

@@ -63,8 +63,7 @@ enum ServiceOptions {
         if let swarm = settings.curatedSwarm { _ = try settings.catalog(of: swarm) }
         let session = try session(settings, as: identity, isAlone: isAlone)
         var answering = AnswerSettings(session)
-        // A batch would push the user's conversations out of the disk cache.
-        if !settings.flag(.alone), settings.command.name != "batch" {
+        if !settings.flag(.alone) {
             let directory = try settings.dataDirectory()
             answering.session.findCacheKey = { directory.cacheKey() }
             answering.session.loop.diskCache = DiskCache(in: directory)

@@ -1,21 +1,11 @@
 public import Primitives
 
-/// Limits and timeouts of `bored batch`, `bored job run` and `bored chat`.
+/// Limits and timeouts of `bored job run` and `bored chat`.
 extension Limits {
-    /// How long `bored batch` waits for an unresponsive mesh before exiting. The job can be resumed
-    /// later.
-    public static let batchRetryTimeout = Interval.minutes(24 * 60)
-    /// The longest backoff, in seconds, before `bored batch` retries its requests.
-    public static let batchRestSeconds = 60
     /// The longest time between two lines about a command's progress in a log.
     static let progressLineInterval = Interval.minutes(1)
     /// The number of a job's failed tasks whose standard error is shown.
     static let shownJobLogCount = 3
-    /// The maximum number of requests that `bored batch` runs at once.
-    public static let batchAtOnceCount = 64
-    /// The maximum number of embedding models and rerankers whose requests `bored batch` cuts into
-    /// tasks. It computes the requests for any others one at a time.
-    public static let batchSpreadModelCount = 4
     /// The number of bytes that `bored chat` reads from the end of its input history file. A file
     /// twice this size is truncated to it.
     public static let historyByteCount = 1_024 * 1_024

@@ -1,3 +1,4 @@
+import APIServer
 import JSON
 import Platform
 import Presence

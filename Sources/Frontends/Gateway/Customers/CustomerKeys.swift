@@ -6,7 +6,7 @@ public struct CustomerKeys: Sendable {
     /// Whether requests need an API key because the server has or had customers. It never becomes
     /// false again, so that revoking the last key or losing the key file doesn't open the server.
     public private(set) var isRequired = false
-    private var isReadable = true
+    public private(set) var isReadable = true
     private var byHash: [Digest: Customer] = [:]
 
     public init() {}

@@ -93,6 +93,8 @@ public struct Quotas: Sendable {
     /// Each customer's usage since the API server started, oldest customer first.
     public var tallies: [Tally] { order.compactMap { accounts[$0]?.tally } }
 
+    public func customer(_ id: CustomerID) -> Customer? { accounts[id]?.customer }
+
     // MARK: requests
 
     /// Throws if a customer has used up a quota, so that its request need not even be tokenized.
@@ -208,6 +210,11 @@ extension GatewayError {
 
     /// Whether an API request was rejected for exceeding its key's quota, not because of load.
     public var isOverQuota: Bool { code == Self.quotaCode }
+
+    public static let quotaRanOut = GatewayError(
+        .busy(retryAfter: 3_600),
+        "The API key's quota of tokens ran out. GET /v1/usage says when it renews.", code: quotaCode
+    )
 
     static let wrongCustomerKey = GatewayError(
         .unauthorized, "Incorrect or revoked API key. Ask the server's operator for a key.",

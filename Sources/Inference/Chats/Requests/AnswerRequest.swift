@@ -48,6 +48,8 @@ public struct AnswerRequest: Hashable, Sendable {
     public var keepSeconds: Int?
     /// Identifies the client for fair scheduling. Empty if unknown.
     public var client = ""
+    /// Whether nobody waits for the response, so that it gives way to all others.
+    public var isBackground = false
     /// The size of the request's HTTP body in bytes, or 0 if it did not arrive over HTTP.
     public var byteCount = 0
 

@@ -92,6 +92,8 @@ public struct AnswerEnd: Hashable, Sendable {
     public var drafts: DraftReport?
     /// Whether a stranger computed some step that no second chain confirmed.
     public var isUnverified: Bool
+    /// Whether the response ended early because its nodes ran out of KV cache.
+    public var isCutShort = false
     var isInCall = false
 
     /// Whether the response ran out of tokens, or `AnswerReader` found that a stop string cut off a

@@ -1,0 +1,35 @@
+import Chats
+import Gateway
+
+/// One attempt at a batch's request for text, which builds the response from generation events.
+struct BatchAnswer {
+    let item: BatchItem
+    /// Whether the batch runs no other request beside it.
+    let isAlone: Bool
+    /// Whether a response ended early, for lack of KV cache or of quota.
+    private(set) var isCutShort = false
+    private let tokenLimit: Int
+    private var writer: any AnswerWriter
+    private var openCount: Int
+
+    init(_ item: BatchItem, _ asked: AnswerRequest, _ writer: any AnswerWriter, isAlone: Bool) {
+        (self.item, self.writer, self.isAlone) = (item, writer, isAlone)
+        tokenLimit = asked.maximumTokenCount ?? .max
+        openCount = asked.prompts.count * asked.answerCount
+    }
+
+    /// Handles an event. Returns the HTTP body once all responses are complete.
+    mutating func add(_ event: AnswerEvent) -> String? {
+        var event = event
+        if case .ended(let answer, var end) = event {
+            openCount -= 1
+            let isEarly = end.reason == .length && end.tokenCount < tokenLimit
+            if end.isCutShort || isEarly && item.meter?.isExhausted == true { isCutShort = true }
+            // Cache hits depend on timing, and a file must give the same responses in every run.
+            end.cachedTokenCount = 0
+            event = .ended(answer: answer, end)
+        }
+        _ = writer.write(event)
+        return openCount == 0 ? writer.finish() : nil
+    }
+}

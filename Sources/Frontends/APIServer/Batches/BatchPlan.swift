@@ -1,0 +1,92 @@
+import Chats
+import Gateway
+import JSON
+public import Primitives
+public import Tables
+public import TaskRunning
+
+/// What a first pass over a batch's input has found.
+public struct BatchPlan {
+    /// Problems of one kind: how many there are, and the first few.
+    public struct Problems {
+        public private(set) var count = 0
+        public private(set) var first: [BatchProblem] = []
+
+        mutating func add(_ problem: BatchProblem) {
+            count += 1
+            if first.count < Limits.shownProblemCount { first.append(problem) }
+        }
+    }
+
+    public let input: BatchInput
+    /// Each request in input order, with its index in `targets` if it runs a model.
+    public private(set) var items: [(digest: BatchDigest, target: Int?)] = []
+    public private(set) var targets: [BatchTarget] = []
+    /// The models in the order of their appearance, each with the first request that names it.
+    public private(set) var models: [(name: BatchModelName, request: RowLocation)] = []
+    public private(set) var first: BatchRequest?
+    /// The lines that are no requests. They keep the batch from running.
+    public private(set) var invalid = Problems()
+    /// The requests whose bodies the API rejects. Each gets its error as its result.
+    public private(set) var rejected = Problems()
+
+    /// Reads the whole input.
+    ///
+    /// - Parameters:
+    ///   - replacement: The model for all requests of its kind.
+    ///   - endpoint: The only `url` that requests may have, or nil for any.
+    ///   - check: Is called for each request, and may stop the pass.
+    public init(
+        _ input: BatchInput, replacement: BatchModelName? = nil, endpoint: String? = nil,
+        limit: Int = Limits.batchRequestCount, check: () throws -> Void = {}
+    ) throws {
+        self.input = input
+        var (table, seen) = (try input.open(), [BatchDigest: RowLocation]())
+        while let row = try table.next() {
+            try check()
+            guard items.count + invalid.count < limit, models.count <= Limits.batchModelCount else {
+                let sentence =
+                    "A batch may have \(limit) requests for \(Limits.batchModelCount) models. "
+                    + "Split the input."
+                invalid.add(BatchProblem(row.location, "too_many_tasks", sentence))
+                return
+            }
+            do throws(BatchProblem) {
+                let request = try BatchRequest(row)
+                let id = request.customID.string ?? JSONText.of(request.customID)
+                if let twin = seen.updateValue(
+                    row.location, forKey: BatchDigest(of: Array(id.utf8)))
+                {
+                    throw BatchProblem(
+                        row.location, "duplicate_custom_id",
+                        "The custom_id \(quoted(id)) is also on \(twin). Each must be unique.")
+                }
+                if let endpoint, !Gateway.isSameRoute(request.url, endpoint) {
+                    throw BatchProblem(
+                        row.location, "mismatched_url",
+                        "The url \(quoted(request.url)) is not the batch's endpoint, \(endpoint).")
+                }
+                first = first ?? request
+                items.append((request.digest, target(of: request, replacement)))
+            } catch { invalid.add(error) }
+        }
+    }
+
+    private mutating func target(of request: BatchRequest, _ replacement: BatchModelName?) -> Int? {
+        let work: BatchWork
+        do { work = try BatchWork(request) } catch {
+            rejected.add(BatchProblem(request.location, "invalid_request", error.message))
+            return nil
+        }
+        guard var target = BatchTarget(work) else { return nil }
+        if let replacement, replacement.purpose == target.model.purpose {
+            target.model = replacement
+        }
+        if let index = targets.firstIndex(of: target) { return index }
+        if !models.contains(where: { $0.name == target.model }) {
+            models.append((target.model, request.location))
+        }
+        targets.append(target)
+        return targets.count - 1
+    }
+}

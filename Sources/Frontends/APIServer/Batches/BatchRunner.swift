@@ -1,0 +1,197 @@
+import Chats
+public import Gateway
+import Generating
+import Mailboxes
+import Platform
+import Primitives
+import Tables
+public import TaskRunning
+
+/// Runs the open requests of a batch concurrently, for `bored batch` and for the Batch API. Its
+/// owner calls `turn` until it is finished, and stores the results.
+public final class BatchRunner {
+    /// A result, whose quota stays reserved until the owner has stored it.
+    public struct Outcome {
+        let item: BatchItem
+        public let result: BatchResult
+    }
+
+    /// How many requests run at once, or nil to follow the number of chains.
+    public var atOnce: Int?
+    /// Whether a disagreement between two chains is a request's result, and not retried.
+    public var recordsDisputes = false
+    /// The batch's share of the requests that a server can have open.
+    var share = Limits.batchAtOnceCount
+    public private(set) var progress: RunProgress
+    public private(set) var failures = BatchPlan.Problems()
+
+    private let client: BatchClient
+    private let plan: BatchPlan
+    private let isDone: [Bool]
+    /// Each model, or the error that all further requests for it get.
+    private var models: [BatchModelName: Result<BatchModel, GatewayError>]
+    private var table: JoinedTable
+    private var readCount = 0
+    private var sequences: BatchSequences
+    private let events: Mailbox<(id: ClientRequestID, event: AnswerEvent)>
+    private var running: [ClientRequestID: BatchAnswer] = [:]
+    private var repeated: ArraySlice<BatchItem> = []
+    private var outcomes: [Outcome] = []
+    private var backoff = BatchBackoff(at: SystemClock.now())
+    /// The computers of the latest responses.
+    private var chains: [[String]] = []
+    /// How many requests fit the KV caches and the quota. It halves when a response is cut short,
+    /// and grows back slowly.
+    private var room = Double(Limits.batchAtOnceCount)
+
+    /// - Parameter isDone: For each request of the plan, whether it already has its result.
+    public init(
+        _ plan: BatchPlan, isDone: [Bool], models: [BatchModelName: BatchModel],
+        _ client: BatchClient
+    ) throws {
+        (self.plan, self.isDone, self.client) = (plan, isDone, client)
+        self.models = models.mapValues { .success($0) }
+        table = try plan.input.open()
+        sequences = BatchSequences(client)
+        events = Mailbox(capacity: Limits.answerEventCount, doorbell: client.doorbell)
+        progress = RunProgress(
+            taskCount: isDone.count, resumedCount: isDone.count { $0 }, at: SystemClock.now())
+    }
+
+    public var isFinished: Bool { progress.doneCount + progress.failedCount == progress.taskCount }
+    /// Why requests are being retried, unless one has succeeded since.
+    public var stall: GatewayError? { backoff.cause }
+
+    /// Starts more requests, waits briefly, and returns the results that have arrived.
+    public func turn() throws -> [Outcome] {
+        let deadline = SystemClock.now() + Limits.batchTurnTime
+        while running.count < window, sequences.hasRoom, !backoff.lasts(at: SystemClock.now()),
+            SystemClock.now() < deadline, let item = try repeated.popFirst() ?? nextItem()
+        {
+            ask(item)
+        }
+        if sequences.isEmpty, outcomes.isEmpty { client.rest() }
+        for (item, reply) in sequences.take(within: TaskPools.pollInterval) { end(item, reply) }
+        for (id, event) in events.takeAll() { take(event, of: id) }
+        return exchange(&outcomes, with: [])
+    }
+
+    /// Cancels the requests that are under way. They are not charged.
+    public func close() {
+        for id in running.keys { client.service.cancel(id) }
+        for item in running.values.map(\.item) + sequences.close() + outcomes.map(\.item) {
+            item.meter?.release()
+        }
+    }
+
+    // MARK: requests
+
+    private var window: Int {
+        min(atOnce ?? Limits.batchRequestsPerChain * max(1, Set(chains).count), share, Int(room))
+    }
+
+    private func nextItem() throws -> BatchItem? {
+        while readCount < isDone.count {
+            guard let row = try table.next(), let request = try? BatchRequest(row),
+                request.digest == plan.items[readCount].digest
+            else { throw OutputError.inputChanged }
+            readCount += 1
+            if !isDone[readCount - 1] { return BatchItem(number: readCount - 1, request: request) }
+        }
+        return nil
+    }
+
+    private func target(of item: BatchItem) -> BatchTarget? {
+        plan.items[item.number].target.map { plan.targets[$0] }
+    }
+
+    private func ask(_ item: BatchItem) {
+        let item = BatchItem(number: item.number, request: item.request, meter: client.newMeter())
+        do throws(GatewayError) {
+            let name = target(of: item)?.model
+            let digest = try name.flatMap { models[$0] }?.get().digest ?? ""
+            switch try BatchWork(item.request) {
+            case .answer(var asked, let writer):
+                // Only a client that follows updates can come to mean another model by a name.
+                asked.model = client.settings.followsUpdates ? digest : name?.text ?? ""
+                asked.client = "batches of \(client.customer?.id ?? .owner)"
+                let id = BatchClient.newID()
+                running[id] = BatchAnswer(item, asked, writer, isAlone: window == 1)
+                client.service.ask(asked, id: id, account: item.meter) { [events] update in
+                    events.require((id, update.mapFailure { GatewayError($0) }))
+                }
+            case .sequence(let call):
+                let reply = try sequences.add(
+                    item, call, model: digest, remainingCount: isDone.count - readCount)
+                if let reply { end(item, .success(reply)) }
+            case .reply(let reply): end(item, .success(reply))
+            }
+        } catch { end(item, .failure(error)) }
+    }
+
+    // MARK: results
+
+    private func take(_ event: AnswerEvent, of id: ClientRequestID) {
+        switch event {
+        case .notice(let text): return client.noteOccasionally(text)
+        case .failed(let error):
+            if let answer = running.removeValue(forKey: id) { end(answer.item, .failure(error)) }
+            return
+        case .ended(_, let end): chains = chains.suffix(Limits.batchAtOnceCount) + [end.computers]
+        default: break
+        }
+        guard let body = running[id]?.add(event), let answer = running.removeValue(forKey: id)
+        else { return }
+        if answer.isCutShort, !answer.isAlone {
+            // A response must not depend on the requests that happened to run beside it.
+            room = max(1, Double(window) / 2)
+            answer.item.meter?.release()
+            repeated.append(answer.item)
+        } else if answer.isCutShort, answer.item.meter?.isExhausted == true {
+            models = models.mapValues { _ in .failure(.quotaRanOut) }
+            end(answer.item, .failure(.quotaRanOut))
+        } else {
+            room = min(room + 1 / room, Double(Limits.batchAtOnceCount))
+            end(answer.item, .success(GatewayReply(body: body)))
+        }
+    }
+
+    private func end(_ item: BatchItem, _ reply: Result<GatewayReply, GatewayError>) {
+        var result: BatchResult
+        if case .failure = reply { item.meter?.release() }
+        switch reply {
+        case .success(let reply):
+            backoff.reset()
+            result = BatchResult(item.request, response: (reply.status, reply.text))
+            // A server's batch can't be resumed with another model, and keeps to OpenAI's format.
+            if !client.settings.followsUpdates, let target = target(of: item),
+                case .success(let model) = models[target.model]
+            {
+                result.fingerprint = target.fingerprint(with: model, client.settings)
+            }
+        case .failure(let error) where error.isDisputed && recordsDisputes:
+            // Retrying would only ask the same two chains again.
+            result = BatchResult(item.request, error: ("answers_differ", error.message))
+        case .failure(let error) where error.isTemporary:
+            repeated.append(item)
+            if backoff.begin(after: error, at: SystemClock.now()) {
+                client.note("waiting: \(error.message)")
+            }
+            return
+        case .failure(let error):
+            // Each further search for a model that is gone would take seconds.
+            if error.kind == .notFound, let name = target(of: item)?.model {
+                models[name] = .failure(error)
+            }
+            let shown = client.customer?.disclosing(error) ?? error
+            if shown != error { client.noteOccasionally(error.message) }
+            let reply = Gateway.reply(to: item.request.url, shown)
+            result = BatchResult(
+                item.request, response: (reply.status, reply.text),
+                error: (shown.code ?? "", shown.message))
+        }
+        if let problem = result.problem { failures.add(problem) }
+        progress.add(succeeded: result.problem == nil, at: SystemClock.now())
+        outcomes.append(Outcome(item: item, result: result))
+    }
+}

@@ -1,0 +1,47 @@
+import Customers
+import Gateway
+import Glibc
+import Platform
+import Primitives
+import Synchronization
+import Wire
+
+/// What a batch needs, which outlasts the HTTP request that has created it. These may block.
+extension CustomerAccounts {
+    /// A customer's current terms, or nil if it has no valid key.
+    func validCustomer(_ id: CustomerID) throws(DataError) -> Customer? {
+        try wait(until: checkIsCurrent)
+        guard keys.isReadable else { throw DataError("The API keys can't be read.") }
+        let customer = registry.state.withLock { $0.quotas.customer(id) }
+        return customer?.keyHash != nil && .ofQuotas <= customer?.lastDay ?? .last ? customer : nil
+    }
+
+    func checkQuota(of customer: Customer) throws(GatewayError) {
+        try registry.state.withLock { state throws(GatewayError) in
+            try state.quotas.check(customer.id, at: SystemClock.wallSeconds())
+        }
+    }
+
+    /// Bills what a batch had saved but not billed when its server stopped.
+    func restore(_ totals: [UsageRow]) throws(DataError) {
+        if !totals.isEmpty { try CustomerStore.existing(in: registry.directory)?.keep(totals) }
+    }
+
+    /// Waits until a batch's totals are in the database, if there still is one.
+    func awaitSaved(serial: UInt64) throws(DataError) {
+        try wait {
+            registry.fileStamp.isEmpty
+                || !registry.journal.rows.contains { $0.key.serial == serial }
+        }
+    }
+
+    private func wait(until isReady: () -> Bool) throws(DataError) {
+        let deadline = SystemClock.now() + .seconds(15)
+        while !isReady() {
+            guard SystemClock.now() < deadline else {
+                throw DataError("The database of API keys is locked or not writable.")
+            }
+            usleep(10_000)
+        }
+    }
+}
