@@ -21,7 +21,10 @@ struct TinyModelFile {
     var chatTemplate = ""
     /// Overrides the architecture name. Nil uses the one that matches the tensors.
     var namedArchitecture: String?
+    /// User-defined tokens, with the IDs from 259.
+    var addedTokens: [String] = []
 
+    private var words: [String] { Self.words + addedTokens }
     private static let words =
         ["<unk>", "<s>", "</s>"]
         + (0..<256).map { byte in
@@ -36,7 +39,7 @@ struct TinyModelFile {
     private var tensors: [(name: String, shape: [Int])] {
         if isEncoder { return encoderTensors }
         var all = [
-            ("token_embd.weight", [Self.words.count, hiddenSize]),
+            ("token_embd.weight", [words.count, hiddenSize]),
             ("output_norm.weight", [hiddenSize]),
         ]
         if originalContextLength > 0 {
@@ -77,7 +80,7 @@ struct TinyModelFile {
             [(name + ".weight", shape), (name + ".bias", [shape[0]])]
         }
         var all = norm("token_embd_norm")
-        for (name, count) in [("token_embd", Self.words.count), ("position_embd", 256)] {
+        for (name, count) in [("token_embd", words.count), ("position_embd", 256)] {
             all.append((name + ".weight", [count, hiddenSize]))
         }
         all.append(("token_types.weight", [2, hiddenSize]))
@@ -173,11 +176,11 @@ struct TinyModelFile {
             Self.string(
                 "\(architecture).attention.layer_norm_" + (isEncoder ? "epsilon" : "rms_epsilon"))
                 + [6, 0, 0, 0] + [0xAC, 0xC5, 0x27, 0x37],
-            array("tokenizer.ggml.tokens", type: 8, Self.words.flatMap(Self.string)),
-            array("tokenizer.ggml.scores", type: 6, Self.words.flatMap { _ in [0, 0, 0, 0] }),
+            array("tokenizer.ggml.tokens", type: 8, words.flatMap(Self.string)),
+            array("tokenizer.ggml.scores", type: 6, words.flatMap { _ in [0, 0, 0, 0] }),
             array(
                 "tokenizer.ggml.token_type", type: 5,
-                Self.words.indices.flatMap { Self.word($0 == 0 ? 2 : $0 < 3 ? 3 : 6) }),
+                words.indices.flatMap { Self.word($0 == 0 ? 2 : $0 < 3 ? 3 : $0 < 259 ? 6 : 4) }),
         ]
         keys += integers.map { Self.string($0.0) + [4, 0, 0, 0] + Self.word($0.1) }
         if isReranker {
@@ -201,7 +204,7 @@ struct TinyModelFile {
     }
 
     private func array(_ key: String, type: UInt8, _ elements: [UInt8]) -> [UInt8] {
-        Self.string(key) + [9, 0, 0, 0, type, 0, 0, 0] + Self.word(Self.words.count)
+        Self.string(key) + [9, 0, 0, 0, type, 0, 0, 0] + Self.word(words.count)
             + [0, 0, 0, 0] + elements
     }
 

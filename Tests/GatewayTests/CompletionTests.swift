@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func whatCannotBeDoneIsRefusedByName() throws {
-        #expect(try call(#""prompt":"a","suffix":"b""#).error().parameter == "suffix")
+        #expect(try call(#""prompt":[1],"suffix":"b""#).error().parameter == "suffix")
         #expect(try call(#""prompt":"a","best_of":3"#).error().parameter == "best_of")
         #expect(try call(#""prompt":["a","b"],"n":1000"#).error().parameter == "n")
     }

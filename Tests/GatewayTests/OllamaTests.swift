@@ -172,7 +172,7 @@ import Transformers
     }
 
     @Test(arguments: [
-        (#"{"model":"small","prompt":"x","suffix":"y"}"#, "suffix"),
+        (#"{"model":"small","prompt":"x","suffix":"y","raw":true}"#, "suffix"),
         (#"{"model":"small","prompt":"x","images":["aGk="]}"#, "images"),
         (#"{"model":"small","prompt":"x","options":{"mirostat":2}}"#, "options.mirostat"),
         (#"{"prompt":"x"}"#, "model"),

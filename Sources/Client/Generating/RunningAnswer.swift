@@ -18,6 +18,7 @@ final class RunningAnswer: @unchecked Sendable {
 
     let generation: DistributedGeneration
     let collector: Collector
+    let isShortened: Bool
     private let model: TextModel
     /// The number of a response's tokens whose logprobs have been sent to the API client.
     private var reportedCount = 0
@@ -48,6 +49,7 @@ final class RunningAnswer: @unchecked Sendable {
         let collector = Collector()
         self.collector = collector
         self.model = model.text
+        isShortened = prompt.isShortened
         heldTokenCount = request.trace?.heldTokenCount
         generation = try DistributedGeneration(
             model.text, promptIDs: prompt.ids, settings: prompt.settings,

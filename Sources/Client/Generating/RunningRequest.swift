@@ -131,7 +131,8 @@ final class RunningRequest: @unchecked Sendable {
                 answer: index,
                 AnswerBeginning(
                     model: model.traits, promptTokenCount: answer.promptIDs.count,
-                    seed: answer.seed, promptEnd: model.text.end(ofPrompt: answer.promptIDs))))
+                    seed: answer.seed, promptEnd: model.text.end(ofPrompt: answer.promptIDs),
+                    isShortened: answers[index].isShortened)))
     }
 
     /// Emits the logprobs of a prompt's tokens, which are known before the first output.

@@ -14,6 +14,8 @@ struct TokenPrompt: Sendable {
     var settings: GenerationSettings
     /// How many of the oldest messages were left out so that a chat fits in the context.
     var droppedMessageCount = 0
+    /// Whether an infill lost text to fit in the context.
+    var isShortened = false
 }
 
 extension OpenedModel {
@@ -25,13 +27,22 @@ extension OpenedModel {
         for prompt in prepared.prompts {
             var images: [PlannedImage] = []
             if case .chat(let chat) = prompt { images = planned(chat) }
-            let ids = try text.ids(of: prompt, tools: prepared.tools, images: markup(of: images))
+            let (ids, isShortened): ([Int], Bool)
+            if case .infill(let infill) = prompt, request.cutsLongChats {
+                (ids, isShortened) = try text.ids(
+                    of: infill, limit: request.promptTokenLimit(for: traits))
+            } else {
+                ids = try text.ids(of: prompt, tools: prepared.tools, images: markup(of: images))
+                isShortened = false
+            }
             var settings = text.settings(for: request, traits)
             settings.grammar = prepared.grammar.map {
                 grammars.matcher(for: $0, of: request, traits, promptIDs: ids)
             }
             for _ in 0..<request.answerCount {
-                prompts.append(TokenPrompt(ids: ids, images: images, settings: settings))
+                prompts.append(
+                    TokenPrompt(
+                        ids: ids, images: images, settings: settings, isShortened: isShortened))
                 // Responses to the same prompt use consecutive seeds.
                 settings.sampling.seed &+= 1
             }
@@ -46,9 +57,7 @@ extension OpenedModel {
             return try continuedPrompts(of: request)
         }
         let messageCount = chat.messages.count
-        // Reserve a quarter of the context for the response, or its token limit if that is less.
-        let quarter = traits.contextLength / 4
-        let limit = traits.contextLength - min(request.maximumTokenCount ?? quarter, quarter)
+        let limit = request.promptTokenLimit(for: traits)
         let excess = chat.textByteCount - limit * Limits.meanTokenByteCount
         if excess > 0 { chat = chat.withoutOldest(byteCount: excess) ?? chat }
         while true {

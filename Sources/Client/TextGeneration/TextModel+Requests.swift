@@ -1,5 +1,6 @@
 public import Chats
 public import JSON
+import Platform
 import Primitives
 import Templates
 import Tokenizers
@@ -11,13 +12,13 @@ extension TextModel {
     public func ids(
         of prompt: AnswerRequest.Prompt, tools: JSONValue, images: ImageMarkup? = nil
     ) throws(InvalidRequest) -> [Int] {
-        do throws(TemplateError) {
-            switch prompt {
-            case .tokens(let ids): return ids
-            case .text(let text):
-                return tokenizer.encode(text, addSpecial: true, parseSpecial: true)
-            case .plainText(let text): return try promptIDs(for: text, isRaw: true)
-            case .chat(let chat):
+        switch prompt {
+        case .tokens(let ids): ids
+        case .text(let text): tokenizer.encode(text, addSpecial: true, parseSpecial: true)
+        case .plainText(let text): try Self.rendering { try promptIDs(for: text, isRaw: true) }
+        case .infill(let infill): try ids(of: infill).ids
+        case .chat(let chat):
+            try Self.rendering {
                 let documents = chat.variables["documents"] ?? .null
                 guard let images else {
                     return try promptIDs(
@@ -28,9 +29,16 @@ extension TextModel {
                     forChat: chat.messages, images: images, tools: tools, documents: documents,
                     others: chat.variables)
             }
-        } catch {
-            guard case .raised(let reason) = error else { throw .template("\(error)") }
+        }
+    }
+
+    private static func rendering(_ body: () throws -> [Int]) throws(InvalidRequest) -> [Int] {
+        do {
+            return try body()
+        } catch TemplateError.raised(let reason) {
             throw .template("The model's chat template rejected the messages: \(reason)")
+        } catch {
+            throw .template("\(error)")
         }
     }
 
@@ -45,6 +53,7 @@ extension TextModel {
         settings.precision = Precision(
             activations: request.activations ?? .f32, cache: request.kvCache ?? .f16)
         settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
+        if case .infill = request.prompts.first { settings.stopIDs += infillTokens?.all ?? [] }
         return settings
     }
 
@@ -52,6 +61,9 @@ extension TextModel {
     public func stops(
         for request: AnswerRequest, _ traits: ModelTraits, promptIDs: [Int]
     ) -> (any TextStops)? {
+        if case .infill(let infill) = request.prompts.first {
+            return InfillStops(infill, stopStrings: request.stopStrings) { SystemClock.now() }
+        }
         guard case .chat = request.prompts.first, !request.stopStrings.isEmpty else { return nil }
         return ResponseStops(request.stopStrings, traits, promptEnd: end(ofPrompt: promptIDs))
     }

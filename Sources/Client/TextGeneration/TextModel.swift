@@ -17,6 +17,7 @@ public final class TextModel: Sendable {
     /// or the layer is not in the store.
     public let mtpLayer: MTPLayer?
     public let tokenizer: Tokenizer
+    let infillTokens: InfillTokens?
     /// The chat template; nil if the model has none and its special tokens match no known family.
     /// Prompts are then completed as plain text.
     public let template: ChatTemplate?
@@ -42,6 +43,7 @@ public final class TextModel: Sendable {
             if let chatTemplate { (model.chatTemplate, model.toolTemplate) = (chatTemplate, nil) }
             tokenizer = try Tokenizer(model)
             template = ChatTemplate(model)
+            infillTokens = InfillTokens(model)
             needsTypedParts =
                 model.chatTemplate?.contains("image") == true && template?.needsTypedParts == true
         } catch {

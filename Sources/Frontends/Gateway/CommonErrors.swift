@@ -12,6 +12,7 @@ extension GatewayError {
         case .constrainedContinuation, .template, .tooManyImages: break
         case .invalidSchema: parameter = "response_format"
         case .invalidTool: parameter = "tools"
+        case .noInfill: (parameter, code) = ("suffix", "unsupported_parameter")
         case .acceptsNoImages: (parameter, code) = ("model", "images_not_supported")
         case .image(let error, _) where error.isOfThisComputer: (kind, parameter) = (.failed, nil)
         case .image: code = "invalid_image"

@@ -4,6 +4,7 @@ public enum Gateway {
     public static let routes: [Route] = [
         Route("POST", "/v1/chat/completions", .openAI, parse: OpenAI.chat),
         Route("POST", "/v1/completions", .openAI, parse: OpenAI.completions),
+        Route("POST", "/infill", .openAI, parse: InfillRequest.read),
         Route("POST", "/v1/responses", .openAI, parse: Responses.create),
         Route("POST", "/v1/responses/input_tokens", .openAI, parse: Responses.countTokens),
         Route("POST", "/v1/embeddings", .openAI, parse: OpenAI.embeddings),
@@ -24,7 +25,7 @@ public enum Gateway {
         Route("POST", "/v1/messages", .anthropic, parse: Anthropic.messages),
         Route("POST", "/v1/messages/count_tokens", .anthropic, parse: Anthropic.countTokens),
         Route("POST", "/api/chat", .ollama, parse: Ollama.chat),
-        Route("POST", "/api/generate", .ollama, parse: Ollama.generate),
+        Route("POST", "/api/generate", .ollama, parse: Ollama.fillOrGenerate),
         Route("POST", "/api/embed", .ollama, parse: Ollama.embed),
         Route("POST", "/api/embeddings", .ollama, parse: Ollama.embeddings),
         Route("GET", "/api/tags", .ollama, parse: Ollama.tags),

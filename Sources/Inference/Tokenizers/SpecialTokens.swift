@@ -92,12 +92,13 @@ struct SpecialTokens: Sendable {
 
     /// Escapes user input by inserting `mark` into every control token that it spells out, so that
     /// none is tokenized as a control token. Returns nil if there are none.
-    func separated(_ text: [UInt8], by mark: [UInt8]) -> [UInt8]? {
+    func separated(_ text: [UInt8], by mark: [UInt8], including ids: [Int]) -> [UInt8]? {
         var marked: [UInt8] = []
         var (start, index) = (0, 0)
         while index < text.count {
             let width = scalarByteCount(leadingByte: text[index])
-            if let (special, byteCount) = longest(text[index...]), special.isControl,
+            if let (special, byteCount) = longest(text[index...]),
+                special.isControl || ids.contains(special.id),
                 byteCount > width
             {
                 marked += text[start..<index + width] + mark

@@ -114,12 +114,14 @@ public final class Tokenizer: Sendable {
 
     /// Escapes user input by inserting `mark` into each control token that it spells out, so that
     /// the input stays plain text in a rendered chat and cannot end a message. `encode` removes the
-    /// mark.
-    public func separated(_ text: String, by mark: Unicode.Scalar) -> String {
+    /// mark. `ids` are user-defined tokens to escape as well.
+    public func separated(_ text: String, by mark: Unicode.Scalar, including ids: [Int] = [])
+        -> String
+    {
         let mark = Array(String(mark).utf8)
         var bytes = Array(text.utf8)
         for tokens in [specials, normalizedSpecials] {
-            bytes = tokens.separated(bytes, by: mark) ?? bytes
+            bytes = tokens.separated(bytes, by: mark, including: ids) ?? bytes
         }
         return String(decoding: bytes, as: UTF8.self)
     }

@@ -211,7 +211,7 @@ enum SpecialNames {
     ]
 
     /// The conventional names of each fill-in-the-middle token, with the GGUF metadata keys that
-    /// can specify it.
+    /// can specify it. `InfillTokens` relies on their order.
     static let fillings: [(keys: [String], names: [String])] = [
         (
             ["fim_pre_token_id", "prefix_token_id"],

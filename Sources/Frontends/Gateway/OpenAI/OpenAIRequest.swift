@@ -128,11 +128,7 @@ extension OpenAI {
 
     static func completions(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
-        if let suffix = try fields.string("suffix"), !suffix.isEmpty {
-            throw .unsupported(
-                "suffix", "put the suffix in 'prompt', using the model's fill-in-the-middle tokens")
-        }
-        let prompts = try prompts(fields)
+        let prompts = try withSuffix(prompts(fields), fields)
         var request = try request(fields, prompts, call)
         if let count = try fields.integer("best_of", in: 1 ... .max), count != request.answerCount {
             throw .unsupported("best_of", "request 'n' completions and choose one")
@@ -155,6 +151,22 @@ extension OpenAI {
             call, request, isStream: isStream, includesUsage: includesUsage, echoes: echoes,
             hasAnswer: count > 0, hasLikelihoods: likelihoodCount != nil)
         return .answer(request, writer)
+    }
+
+    /// Turns a text completion's prompts into gaps to fill, if the request has a `suffix`.
+    private static func withSuffix(
+        _ prompts: [AnswerRequest.Prompt], _ fields: RequestFields
+    ) throws(GatewayError) -> [AnswerRequest.Prompt] {
+        guard let suffix = try fields.string("suffix"), !suffix.isEmpty else { return prompts }
+        guard suffix.utf8.count * prompts.count <= Limits.textBodyByteCount else {
+            throw fields.wrong("suffix", "'suffix' is too long for so many prompts. Send fewer.")
+        }
+        return try prompts.map { prompt throws(GatewayError) in
+            guard case .text(let prefix) = prompt, try fields.bool("echo") != true else {
+                throw fields.wrong("suffix", "'suffix' can't be combined with token IDs or 'echo'.")
+            }
+            return .infill(Infill(prefix: prefix, suffix: suffix))
+        }
     }
 
     /// Parses a text completion request's `prompt`: a string, token IDs, or an array of either.

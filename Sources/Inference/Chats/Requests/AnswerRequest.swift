@@ -4,7 +4,7 @@ public import Transformers
 
 /// A generation request, from a command, a library or any API.
 public struct AnswerRequest: Hashable, Sendable {
-    /// The model's input: a chat, raw text or token IDs.
+    /// The model's input: a chat, raw text, token IDs or a gap to fill.
     public enum Prompt: Hashable, Sendable {
         case chat(Chat)
         /// A raw text prompt, which the model continues without a chat template.
@@ -12,6 +12,7 @@ public struct AnswerRequest: Hashable, Sendable {
         /// A raw prompt in which the spelling of a control token is ordinary text.
         case plainText(String)
         case tokens([Int])
+        case infill(Infill)
     }
 
     /// The model name that the client sent. Empty selects the default model.
@@ -42,7 +43,8 @@ public struct AnswerRequest: Hashable, Sendable {
     /// Whether to report logprobs for the prompt too.
     public var wantsPromptLikelihoods = false
     public var form = ResponseFormat.text
-    /// Whether an overlong chat drops its oldest messages instead of being rejected.
+    /// Whether an overlong chat drops its oldest messages instead of being rejected, and an
+    /// overlong infill the text farthest from its gap.
     public var cutsLongChats = false
     /// How long the model stays loaded afterward, or nil for the default.
     public var keepSeconds: Int?
@@ -58,6 +60,12 @@ public struct AnswerRequest: Hashable, Sendable {
         self.prompts = prompts
         self.sampling = sampling
         overrides = SamplingOverrides(sampling)
+    }
+
+    /// The length to which an overlong prompt is shortened. It leaves a quarter of the context for
+    /// the response, or its token limit if that is less.
+    public func promptTokenLimit(for model: ModelTraits) -> Int {
+        model.contextLength - min(max(1, maximumTokenCount ?? .max), model.contextLength / 4)
     }
 }
 

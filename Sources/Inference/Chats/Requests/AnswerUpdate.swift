@@ -52,10 +52,14 @@ public struct AnswerBeginning: Hashable, Sendable {
     /// The prompt's last tokens as text, including control tokens. Some chat templates open the
     /// reasoning block there.
     public var promptEnd: String
+    /// Whether text around the gap of an infill was left out to fit the context.
+    public var isShortened: Bool
 
     public init(
-        model: ModelTraits, promptTokenCount: Int, seed: UInt64, promptEnd: String = ""
+        model: ModelTraits, promptTokenCount: Int, seed: UInt64, promptEnd: String = "",
+        isShortened: Bool = false
     ) {
+        self.isShortened = isShortened
         self.promptEnd = promptEnd
         self.model = model
         self.promptTokenCount = promptTokenCount

@@ -20,6 +20,8 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
     case invalidTool(name: String, reason: String)
     /// The model's chat template failed on the messages, for the reason in this sentence.
     case template(String)
+    /// The request has a suffix, but its model has no fill-in-the-middle tokens.
+    case noInfill(model: String)
     /// The request has a user's image, but its model reads only text. `others` accept images.
     case acceptsNoImages(model: String, others: [String])
     case tooManyImages(Int)
@@ -61,6 +63,9 @@ public enum InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
             return "'\(name)' does not accept images. "
                 + (others.isEmpty
                     ? "Download a vision model with bored pull." : "Models that do: \(shown).")
+        case .noInfill(let name):
+            return "'\(name)' can't use a suffix, because it has no fill-in-the-middle tokens. "
+                + "Choose a code model, such as Qwen2.5-Coder or Granite 4."
         case .tooManyImages(let count):
             return "The chat has \(count) images, but a request can have at most "
                 + "\(Limits.imageCount). Remove some, or start a new chat."

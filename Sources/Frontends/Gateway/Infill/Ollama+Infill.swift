@@ -1,0 +1,19 @@
+import Chats
+
+extension Ollama {
+    /// Handles `/api/generate`, which fills in the middle if the request has a `suffix`.
+    static func fillOrGenerate(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
+        let fields = try RequestFields(call.body)
+        guard let suffix = try fields.string("suffix"), !suffix.isEmpty else {
+            return try generate(call)
+        }
+        let other = ["template", "context", "images"].first { OllamaRequest.isFilled(fields[$0]) }
+        if let name = try fields.bool("raw") == true ? "raw" : other {
+            throw fields.wrong("suffix", "'suffix' can't be combined with '\(name)'.")
+        }
+        let infill = Infill(prefix: try fields.string("prompt") ?? "", suffix: suffix)
+        let request = try OllamaRequest.read(fields, .infill(infill), call)
+        let isStream = try fields.bool("stream") ?? true
+        return .answer(request, OllamaWriter(call, nil, request, .completion, isStream: isStream))
+    }
+}
