@@ -64,7 +64,9 @@ struct TestModel {
         format: DatasetFormat? = nil
     ) throws -> Dataset {
         let options = Dataset.Options(maximumLength: maximumLength, format: format)
-        var table = try TableReader(name, hints: options.hints, bytes: bytes)
+        var table = try JoinedTable(files: [name]) { name throws(TableError) in
+            try TableReader(name, hints: options.hints, bytes: bytes)
+        }
         return try Dataset(&table, model: model, options: options)
     }
 

@@ -125,7 +125,7 @@ import Testing
 
     @Test func `a run that died resumes, and repeats only what is torn or edited`() throws {
         let input = try passages(100)
-        // The file size limit stops the command within the 37th slot of 272 bytes.
+        // The file size limit stops the command within the 36th record of 280 bytes.
         let limited = ["--fsize=10000", "--core=0", mesh.program] + embed(input, to: "out")
         let died = try TestProcess.run("/usr/bin/prlimit", limited)
         #expect(died.code != 0 && Files.byteCount(path("out")) == nil)
@@ -133,7 +133,7 @@ import Testing
         texts[3] = String(repeating: "long ", count: 100)
         _ = try mesh.clientFile("in.txt", "\u{FEFF}\r\n" + texts.joined(separator: " \r\n"))
         let resumed = try mesh.run(embed(input, to: "out")).output
-        #expect(resumed.contains("35 from an earlier run, 65 on this computer"), "\(resumed)")
+        #expect(resumed.contains("34 from an earlier run, 66 on this computer"), "\(resumed)")
         #expect(resumed.contains("truncated 1 line to 256 tokens"), "\(resumed)")
         #expect(Files.list(mesh.clientData).filter { $0.hasPrefix("out") } == ["out"])
         #expect(try mesh.run(embed(input, to: "fresh")).code == 0 && isSame("out", as: "fresh"))

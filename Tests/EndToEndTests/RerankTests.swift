@@ -55,6 +55,7 @@ import Testing
         let words = ["rerank", "ranker", "--query", "Which?", "--data", mesh.clientData]
         let file = try mesh.clientFile("d.txt", "\u{FEFF}" + documents.joined(separator: "\r\n\n"))
         let lines = try mesh.run(words + ["--file", file, "--json"]).output.split(separator: "\n")
+            .filter { $0.hasPrefix("{") }
         #expect(try lines.map { try JSONValue(parsing: Array($0.utf8))["logit"]?.number } == logits)
         let top = try mesh.run(words + documents + ["--top", "1"]).output
         #expect(top.hasPrefix("0.") && top.hasSuffix("\t\(best)\n"), "\(top)")

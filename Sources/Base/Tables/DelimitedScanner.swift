@@ -96,6 +96,30 @@ struct DelimitedScanner: RowScanner {
         return nil
     }
 
+    /// The number of rows among the first 20 that have equally many cells, or 0 if the text is more
+    /// like prose, whose commas vary in number, and are followed by a space or group digits.
+    static func rowCount(ofTableIn text: [UInt8]) -> Int {
+        var scanner = Self(start: text, isTSV: false, hints: .init())
+        var rows: [[ArraySlice<UInt8>]] = []
+        while rows.count < 20, scanner.index < text.count, let cells = try? scanner.cells(in: text)
+        {
+            if !cells.allSatisfy(\.isEmpty) { rows.append(cells) }
+        }
+        guard let first = rows.first, first.count(where: { !$0.isEmpty }) > 1 else { return 0 }
+        let regular = rows.filter { $0.count == first.count }
+        func isDigit(_ byte: UInt8?) -> Bool { (0x30...0x39).contains(byte ?? 0) }
+        let isTight = zip(first, first.dropFirst()).contains {
+            $1.first ?? 0x20 != 0x20 && !(isDigit($0.last) && isDigit($1.first))
+        }
+        let hasNamedNumbers = first.indices.contains { column in
+            regular.enumerated().allSatisfy {
+                (Double(String(decoding: trimmed($1[column]), as: UTF8.self)) == nil) == ($0 == 0)
+            }
+        }
+        return (isTight || hasNamedNumbers) && 5 * regular.count >= 4 * rows.count
+            ? regular.count : 0
+    }
+
     /// A column without a name, such as the index that pandas writes, is called by its number.
     private static func names(_ cells: [ArraySlice<UInt8>]) throws(RowProblem) -> [String] {
         let names = cells.map(trimmed).enumerated().map {

@@ -88,8 +88,14 @@ public struct ColumnProfile: Sendable {
         distinctCount > 1 && distinctCount > min(valueCount / 2, Limits.columnDistinctCount - 1)
     }
     public var meanByteCount: Int { byteCount / max(1, valueCount) }
+    /// Whether the values are longer than a title or a name.
+    public var isLong: Bool { meanByteCount >= 80 }
     public var isNumeric: Bool { 2 * numberCount > valueCount }
     public var isProse: Bool { 2 * phraseCount > valueCount }
+    /// Whether the values differ and are words or sentences. IDs have digits.
+    public var isVariedText: Bool {
+        isVaried && byteCount > 0 && (isProse || first?.text.contains(where: \.isNumber) == false)
+    }
     /// The first cell of a numeric column that is empty, missing or no number.
     public var oddCell: Cell? { isNumeric ? firstNonNumber : nil }
 

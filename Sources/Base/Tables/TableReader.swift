@@ -109,12 +109,23 @@ public struct TableReader {
         return header.contains(0x09) ? .tsv : .csv
     }
 
-    /// Whether a file that was taken for plain text has the same number of tabs in its first lines.
-    public var mayBeTSV: Bool {
-        guard format == .plain else { return false }
-        let lines = window.bytes.prefix(1 << 16).split(separator: lineFeed).prefix(20)
-        let counts = lines.dropLast(window.isComplete ? 0 : 1).map { trimmed($0).count { $0 == 9 } }
-        return counts.count > 1 && counts.allSatisfy { $0 > 0 && $0 == counts[0] }
+    /// The format that the first lines suggest for a file that was taken for plain text.
+    public var suspectedFormat: TableFormat? {
+        guard format == .plain else { return nil }
+        let start = window.bytes.prefix(1 << 16)
+        let isWhole = window.isComplete && start.count == window.bytes.count
+        let lines = start.split(separator: lineFeed).dropLast(isWhole ? 0 : 1)
+        let counts = lines.prefix(20).map { trimmed($0).count { $0 == 9 } }
+        if counts.count > 1, counts.allSatisfy({ $0 > 0 && $0 == counts[0] }) { return .tsv }
+        // A title may precede the header.
+        for (number, line) in lines.prefix(4).enumerated() {
+            let text = Array(start[line.startIndex..<lines[lines.count - 1].endIndex])
+            guard DelimitedScanner.rowCount(ofTableIn: text) >= (number == 0 ? 2 : 5) else {
+                continue
+            }
+            return line.contains(9) ? .tsv : .csv
+        }
+        return nil
     }
 
     /// Returns the next row, or nil after the last one, and after one that hides the others.

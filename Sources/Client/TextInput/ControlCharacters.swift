@@ -16,6 +16,19 @@ public enum ControlCharacters {
         return String(result)
     }
 
+    /// Joins cells by tabs. Tabs and line breaks in them become spaces, and an apostrophe goes
+    /// before what a spreadsheet would run. A list item or a negative number stays as it is.
+    public static func tabSeparated(_ cells: [String]) -> String {
+        cells.map { cell in
+            let bytes = escaped(cell).utf8.map { $0 == 0x09 || $0 == 0x0A ? 0x20 : $0 }
+            let word = bytes.drop { $0 == 0x20 }.prefix { $0 != 0x20 }
+            let isFormula =
+                word.first == UInt8(ascii: "=")
+                || "+-@".utf8.contains(word.first ?? 0) && word.contains(where: "(|".utf8.contains)
+            return (isFormula ? "'" : "") + String(decoding: bytes, as: UTF8.self)
+        }.joined(separator: "\t")
+    }
+
     private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0x09, 0x0A: false

@@ -33,6 +33,19 @@ public enum InputPaths {
         return files
     }
 
+    /// Throws if an output is inside a directory of input, where the next run would read it.
+    public static func check(output: String, isOutside paths: [String]) throws(TableError) {
+        var place = output.hasPrefix("/") ? output : "./" + output
+        while !Files.isDirectory(place), let end = place.lastIndex(of: "/") {
+            place = String(place[..<end])
+        }
+        for path in paths where (Files.realPath(place) + "/").hasPrefix(Files.realPath(path) + "/")
+        {
+            throw TableError(
+                "\(output) is inside \(path), and would become input. Use a different --output.")
+        }
+    }
+
     private static func names(in directory: String) throws(TableError) -> [String] {
         // A directory that can't be read would otherwise look empty.
         do throws(SystemError) { _ = try File(directory, O_RDONLY) } catch {

@@ -1,11 +1,17 @@
 import Glibc
 import Platform
+import Primitives
 public import Tables
 
 extension TableReader {
     /// Opens a table or plain text, which may be compressed or Parquet. `-` is standard input.
     public init(path: String, hints: Hints) throws(TableError) {
-        let file = try InputFile(path)
+        try self.init(InputFile(path), hints: hints)
+    }
+
+    init(_ file: InputFile, hints: Hints) throws(TableError) {
+        let path = file.path
+        file.rewind()
         var (start, hints) = ([UInt8](), hints)
         while start.count < 4, case let part = try file.read(), !part.isEmpty { start += part }
         let magic = Array(start.prefix(4))
@@ -31,13 +37,17 @@ extension JoinedTable {
 }
 
 /// A file or a pipe that is read from start to end.
-private final class InputFile {
+final class InputFile {
+    let path: String
     let name: String
     /// Open, but not read, if the input is the standard input.
     private let file: File
     private let descriptor: CInt
+    /// The contents of a pipe that is read more than once, and what is left of them to read.
+    private var kept: (all: [UInt8], rest: ArraySlice<UInt8>)?
 
     init(_ path: String) throws(TableError) {
+        self.path = path
         name = path == "-" ? "Standard input" : path
         guard !Files.isDirectory(path) || path == "-" else {
             throw TableError("\(path) is a directory. Give one file.")
@@ -51,7 +61,26 @@ private final class InputFile {
         descriptor = path == "-" ? STDIN_FILENO : file.number
     }
 
+    /// Reads a pipe into memory, so that it can be rewound.
+    func keep() throws(TableError) {
+        var all: [UInt8] = []
+        while case let part = try read(), !part.isEmpty {
+            guard all.count + part.count <= Limits.pipedTableByteCount else {
+                throw TableError(
+                    "\(name) has over \(Limits.pipedTableByteCount >> 20) MiB. Save it to a file.")
+            }
+            all += part
+        }
+        kept = (all, all[...])
+    }
+
+    fileprivate func rewind() { kept = kept.map { ($0.all, $0.all[...]) } }
+
     func read() throws(TableError) -> [UInt8] {
+        if let rest = kept?.rest {
+            kept?.rest = rest.dropFirst(1 << 18)
+            return Array(rest.prefix(1 << 18))
+        }
         var bytes = [UInt8](repeating: 0, count: 1 << 18)
         while true {
             // The count is the array's.

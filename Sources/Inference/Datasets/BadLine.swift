@@ -2,6 +2,8 @@ import Tables
 
 /// A record in a file of training data that can't be used.
 public struct BadLine: Hashable, Sendable, CustomStringConvertible {
+    /// The record's file, if there are several.
+    public var file: String?
     /// The line on which the record starts, counted from 1.
     public var line: Int
     /// The record's number in the file, counted from 1, or nil if it starts its line.
@@ -12,7 +14,8 @@ public struct BadLine: Hashable, Sendable, CustomStringConvertible {
     public var remedy: String
 
     public var description: String {
-        "Line \(line)\(item.map { ", example \($0)" } ?? ""): \(cause) \(remedy)"
+        "Line \(line)\(item.map { ", example \($0)" } ?? "")\(file.map { " of \($0)" } ?? ""): "
+            + "\(cause) \(remedy)"
     }
 }
 
@@ -41,6 +44,13 @@ struct Problem: Error {
         self.init(
             problem.cause,
             isProse ? "Remove it, or use --format plain if the file is prose." : problem.remedy)
+    }
+
+    init(unused field: String, beside format: DatasetFormat) {
+        self.init(
+            "\(quoted(field)) looks like content, but would not be learned.",
+            "Name the columns to use, as in --column prompt=NAME --column context=NAME --column "
+                + "response=NAME, or leave it out with --format \(format.rawValue).")
     }
 
     static let media = Problem(

@@ -9,6 +9,8 @@ public struct Dataset: Sendable {
     public var examples: [TrainingExample] = []
     /// The line on which each example starts, counted from 1.
     public var lines: [Int] = []
+    /// Where the first example is.
+    public var start: RowLocation?
     /// A number for each example, ascending from 0. The examples made from one chat share theirs.
     public var groups: [Int] = []
     /// The first `Limits.describedBadLineCount` records that gave no example.
@@ -51,23 +53,23 @@ public struct Dataset: Sendable {
         }
     }
 
-    /// Reads and tokenizes a file. Throws if it exceeds a limit, has no usable example, or has a
+    /// Reads and tokenizes a table. Throws if it exceeds a limit, has no usable example, or has a
     /// column whose meaning is unclear.
-    public init(_ table: inout TableReader, model: DatasetModel, options: Options)
+    public init(_ table: inout JoinedTable, model: DatasetModel, options: Options)
         throws(DatasetError)
     {
         guard options.maximumLength >= 2 else {
             throw DatasetError("--max-length must be at least 2.")
         }
         var builder = DatasetBuilder(name: table.name, model: model, options: options)
-        if table.format != .plain {
+        if table.reader.format != .plain {
             try builder.addRecords(in: &table)
         } else if options.format ?? .plain == .plain, options.columns.isEmpty {
-            try builder.addDocument(in: &table)
+            try builder.addDocuments(in: &table)
         } else {
             throw DatasetError(
-                "\(table.name) is plain text, which has no columns. If it is a table, end its name "
-                    + "with .jsonl, .csv or .tsv.")
+                "\(table.reader.name) is plain text, which has no columns. If it is a table, end "
+                    + "its name with .jsonl, .csv or .tsv.")
         }
         self = try builder.finish()
     }

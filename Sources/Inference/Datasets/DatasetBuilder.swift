@@ -11,8 +11,10 @@ struct DatasetBuilder {
     private var dataset = Dataset()
     private var (tokenCount, groupCount) = (0, 0)
     private var formatCounts: [DatasetFormat: Int] = [:]
-    private var remarks: [Remark: (firstLine: Int, count: Int)] = [:]
-    private var ignoredNames: [String] = []
+    private var remarks: [Remark: (first: RowLocation, count: Int)] = [:]
+    private var unused = UnusedFields()
+    /// The file that is being read, which differs from `name` if there are several.
+    private var file = ""
     /// The records that a higher maximum length would admit.
     private var overlong = (count: 0, length: 0)
 
@@ -28,49 +30,57 @@ struct DatasetBuilder {
         do { return try body() } catch { throw DatasetError(error.description) }
     }
 
-    mutating func addRecords(in table: inout TableReader) throws(DatasetError) {
+    mutating func addRecords(in table: inout JoinedTable) throws(DatasetError) {
         while let row = try reading({ () throws(TableError) in try table.next() }) {
-            var unused: String?
+            var content: String?
+            file = row.file
             do throws(Problem) {
                 let record = try row.value.mapError(Problem.init).get()
                 var reader = try RecordReader(record, columns: options.columns)
                 let (format, sample) = try reader.read(as: options.format)
                 try add(sample, format: format, line: row.line)
-                if options.format == nil { unused = reader.ignoredContentName(beside: format) }
-                for name in reader.ignoredNames
-                where ignoredNames.count < Limits.namedIgnoredFieldCount
-                    && !ignoredNames.contains(name)
-                {
-                    ignoredNames.append(name)
-                }
-                if let unused { throw Self.unclear(unused, beside: format) }
+                unused.add(reader, sample, at: row.location)
+                if options.format == nil { content = reader.ignoredContentName(beside: format) }
+                if let content { throw Problem(unused: content, beside: format) }
             } catch {
                 let bad = add(error, line: row.line, item: row.item)
-                if unused != nil { throw DatasetError("Cannot tell how to read \(name). \(bad)") }
+                if content != nil { throw DatasetError("Cannot tell how to read \(name). \(bad)") }
                 if row.hidesOthers {
-                    throw DatasetError("\(name) can't be read to its end. \(bad)")
+                    throw DatasetError("\(file) can't be read to its end. \(bad)")
                 }
             }
             try checkSize()
         }
     }
 
-    private static func unclear(_ field: String, beside format: DatasetFormat) -> Problem {
-        Problem(
-            "\(quoted(field)) looks like content, but would not be learned.",
-            "Name the columns to use, as in --column prompt=NAME --column response=NAME, or leave "
-                + "it out with --format \(format.rawValue).")
+    /// Adds each file as a document.
+    mutating func addDocuments(in table: inout JoinedTable) throws(DatasetError) {
+        repeat {
+            file = table.reader.name
+            guard table.reader.format == .plain else {
+                throw DatasetError(
+                    "\(file) is a table, but \(table.files[0]) is plain text. Give files of one "
+                        + "kind."
+                )
+            }
+            if options.format == nil, let format = table.reader.suspectedFormat {
+                throw DatasetError(
+                    "\(file) has separators as a table does. End its name with .\(format), or add "
+                        + "--format plain to learn it as one text.")
+            }
+            try addDocument(in: &table.reader)
+        } while try reading({ () throws(TableError) in try table.openNextFile() })
     }
 
     /// Adds a whole file as one document. A line with invalid UTF-8 is bad, and becomes empty.
-    mutating func addDocument(in table: inout TableReader) throws(DatasetError) {
+    private mutating func addDocument(in table: inout TableReader) throws(DatasetError) {
         let limit = min(Limits.datasetByteCount, options.byteLimit / 8)
         guard let text = try reading({ () throws(TableError) in try table.wholeText(limit: limit) })
         else {
             guard limit == Limits.datasetByteCount else { throw outOfMemory }
-            throw DatasetError("\(name) is larger than \(limit >> 20) MiB. Use a part of it.")
+            throw DatasetError("\(file) is larger than \(limit >> 20) MiB. Use a part of it.")
         }
-        guard !text.allSatisfy(isSpace) else {
+        guard !text.allSatisfy(isSpace) || file != name else {
             throw DatasetError("\(name) is empty. Add examples to it.")
         }
         var valid: [UInt8] = []
@@ -122,6 +132,7 @@ struct DatasetBuilder {
 
     private mutating func add(_ example: TrainingExample, line: Int) {
         dataset.examples.append(example)
+        dataset.start = dataset.start ?? RowLocation(file: file, line: line)
         dataset.lines.append(line)
         dataset.groups.append(groupCount)
         tokenCount += example.ids.count
@@ -129,12 +140,16 @@ struct DatasetBuilder {
 
     private mutating func count(_ format: DatasetFormat, _ found: Set<Remark>, line: Int) {
         formatCounts[format, default: 0] += 1
-        for remark in found { remarks[remark, default: (line, 0)].count += 1 }
+        for remark in found {
+            remarks[remark, default: (RowLocation(file: file, line: line), 0)].count += 1
+        }
     }
 
     @discardableResult
     private mutating func add(_ problem: Problem, line: Int, item: Int? = nil) -> BadLine {
-        let bad = BadLine(line: line, item: item, cause: problem.cause, remedy: problem.remedy)
+        let bad = BadLine(
+            file: file == name ? nil : file, line: line, item: item, cause: problem.cause,
+            remedy: problem.remedy)
         dataset.badLineCount += 1
         if dataset.badLines.count < Limits.describedBadLineCount { dataset.badLines.append(bad) }
         if let length = problem.neededLength {
@@ -174,9 +189,13 @@ struct DatasetBuilder {
                     ? "\(name) has no examples. Add some to it."
                     : (["\(name) has no usable example."] + reasons).joined(separator: "\n"))
         }
-        if options.format == nil, let (line, _) = remarks[.reasoningLeftOut] {
+        if options.format == nil, let problem = unused.problem(beside: commonest.format) {
             throw DatasetError(
-                "Line \(line) of \(name) has reasoning, which the model's chat template leaves "
+                "Cannot tell how to read \(name). \(problem.cause) \(problem.remedy)")
+        }
+        if options.format == nil, let (first, _) = remarks[.reasoningLeftOut] {
+            throw DatasetError(
+                "\(first.capitalized) has reasoning, which the model's chat template leaves "
                     + "out. Put it in the response's content between <think> and </think>, or "
                     + "train without it with --format \(commonest.format.rawValue).")
         }
@@ -190,12 +209,13 @@ struct DatasetBuilder {
             dataset.notes += templateNote
         }
         for remark in Remark.allCases {
-            guard let (line, count) = remarks[remark] else { continue }
+            guard let (first, count) = remarks[remark] else { continue }
             let others = count > 1 ? " and \(count - 1) more" : ""
-            dataset.notes.append(remark.note(at: "Line \(line)\(others)"))
+            let place = first.file == name ? "Line \(first.line)" : first.capitalized
+            dataset.notes.append(remark.note(at: place + others))
         }
-        if !ignoredNames.isEmpty {
-            let names = ignoredNames.map(quoted).joined(separator: ", ")
+        if !unused.names.isEmpty {
+            let names = unused.names.map(quoted).joined(separator: ", ")
             dataset.notes.append("These fields are ignored: \(names).")
         }
         dataset.notes += lengthNote

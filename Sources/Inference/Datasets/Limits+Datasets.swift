@@ -18,4 +18,6 @@ extension Limits {
     public static let describedBadLineCount = 40
     /// The number of ignored fields that a note names.
     public static let namedIgnoredFieldCount = 12
+    /// The number of a record's unused fields whose values are examined.
+    static let watchedFieldCount = 256
 }

@@ -4,6 +4,21 @@ import Tables
 /// Reads OpenAI's and ShareGPT's messages into the form that the server gives a chat template.
 /// Each assistant message also gets a `weight`: 1 to learn it, or 0 if it is only context.
 enum MessageReader {
+    private static let weightNames = ["weight", "train", "training", "loss", "loss_weight"]
+    private static let reasoningNames = ["reasoning_content", "reasoning", "thinking"]
+    private static let knownNames = Set(
+        weightNames + reasoningNames + [
+            "role", "from", "content", "value", "refusal", "tool_calls", "function_call", "name",
+            "tool_call_id", "images",
+        ])
+
+    /// The fields of each message in a list that are not read.
+    static func unknownFields(in list: JSONValue) -> [[(String, JSONValue)]] {
+        (parsedIfString(list).array ?? []).compactMap(\.object).map { message in
+            zip(message.keys, message.values).filter { !knownNames.contains($0) && $1 != .null }
+        }
+    }
+
     static func isMessage(_ value: JSONValue) -> Bool {
         value["role"] != nil && value["content"] != nil
             || value["from"] != nil && value["value"] != nil
@@ -91,7 +106,7 @@ enum MessageReader {
             throw Problem("has no content.", "Add its text, or remove it.")
         }
         let text = try text(content, isFromTool: role == "tool")
-        let reasoning = ["reasoning_content", "reasoning", "thinking"].lazy
+        let reasoning = reasoningNames.lazy
             .compactMap { value[$0]?.string }.first { !$0.isEmpty }
         let isLearned = role == "assistant" && isLearned ? try hasWeight(value) : false
         guard !isLearned || !text.isBlank || !calls.isEmpty else {
@@ -112,7 +127,7 @@ enum MessageReader {
 
     /// Reads OpenAI's `weight`, or the flag that other trainers use in its place.
     private static func hasWeight(_ message: JSONValue) throws(Problem) -> Bool {
-        for name in ["weight", "train", "training", "loss"] {
+        for name in weightNames {
             guard let value = message.given(name) else { continue }
             if let flag = value.bool { return flag }
             guard value.number == 0 || value.number == 1 else {

@@ -42,7 +42,9 @@ struct RecordReader {
 
     private let record: JSONValue
     /// The fields that are not null and have not been read yet.
-    private var fields: [(name: String, value: JSONValue)]
+    private(set) var fields: [(name: String, value: JSONValue)]
+    /// The unread fields of the messages that the record lists.
+    private(set) var messages: [(unknown: [(String, JSONValue)], isLearned: Bool)] = []
 
     /// Reads only the named columns of a record, if any are named.
     init(_ record: JSONValue, columns: [(field: String, column: String)]) throws(Problem) {
@@ -71,19 +73,15 @@ struct RecordReader {
             .map { ($0.lowercased(), $1) }
     }
 
-    /// The fields that `read` did not use.
-    var ignoredNames: [String] { fields.map(\.name) }
-
-    /// One of those that looks like content, by its name or as a long text. Data sets often add a
-    /// `text` or a `prompt` that repeats the other fields.
+    /// An unread field whose name shows it to be content. The values of a label or a choice can't
+    /// be told from metadata.
     func ignoredContentName(beside format: DatasetFormat) -> String? {
         fields.first { name, value in
-            guard name != "text", name != "prompt", value.string?.isBlank != true,
+            guard value.string?.isBlank != true,
                 value != .array([]), value.number?.isNaN != true
             else { return false }
             return Self.contentNames.contains(name)
                 || format == .text && Self.labelNames.contains(name)
-                || value.string?.utf8.count(where: isSpace) ?? 0 >= 15
         }?.name
     }
 
@@ -110,7 +108,7 @@ struct RecordReader {
             guard let list = take(Self.chatNames) else {
                 throw Self.missing(format == .chat ? "messages" : "conversations")
             }
-            chat = Conversation(messages: try MessageReader.messages(list.value, named: list.name))
+            chat = Conversation(messages: try read(list, areLearned: true))
         case .alpaca: chat = try alpaca()
         case .completion: chat = try completion()
         }
@@ -129,6 +127,16 @@ struct RecordReader {
     }
 
     // MARK: formats
+
+    private mutating func read(_ list: (name: String, value: JSONValue), areLearned: Bool)
+        throws(Problem) -> [JSONValue]
+    {
+        let read = try MessageReader.messages(list.value, named: list.name, areLearned: areLearned)
+        for (unknown, message) in zip(MessageReader.unknownFields(in: list.value), read) {
+            messages.append((unknown, message["weight"]?.integer == 1))
+        }
+        return read
+    }
 
     private mutating func alpaca() throws(Problem) -> Conversation {
         let instruction = try text(["instruction"])
@@ -157,8 +165,7 @@ struct RecordReader {
             let value = field(names)?.value
             let isList = value?.array != nil || areListsText && value?.string?.first == "["
             if isList, let list = take(names) {
-                messages += try MessageReader.messages(
-                    list.value, named: list.name, areLearned: role == "assistant")
+                messages += try read(list, areLearned: role == "assistant")
             } else {
                 var text = try text(names)
                 if role == "user", let context = try optionalText(["context", "input"]) {

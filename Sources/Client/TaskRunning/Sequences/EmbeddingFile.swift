@@ -2,17 +2,20 @@ import Glibc
 import JSON
 import Platform
 import Primitives
-import TextInput
 import Workloads
 
 /// Writes the output of `bored embed`, which appears only when it is complete: JSON lines, or a
 /// NumPy array with JSON lines beside it that say which row is whose.
 struct EmbeddingFile: ~Copyable {
+    static let arrayHeaderByteCount = 128
+
     private let path: String
     private let lines: File
     /// It is dropped unless the output is an array.
     private let array: File
-    private var arrayByteCount = 0
+    /// What `FinishedEmbeddings` reads.
+    private let seals: File
+    private var count = 0
 
     /// The file of JSON lines for an output.
     static func linesPath(for output: String) -> String {
@@ -32,7 +35,7 @@ struct EmbeddingFile: ~Copyable {
     init(_ path: String, rowCount: Int, dimensionCount: Int) throws(SystemError) {
         func create(_ suffix: String) throws(SystemError) -> File {
             try File(
-                EmbeddingJournal.path(for: path) + suffix, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600
+                SequenceJournal.path(for: path) + suffix, O_WRONLY | O_CREAT | O_TRUNC, mode: 0o600
             )
         }
         let array = try create(".npy")
@@ -43,37 +46,45 @@ struct EmbeddingFile: ~Copyable {
             Array(fields.utf8) + repeatElement(0x20, count: 117 - fields.utf8.count) + [0x0A]
         try array.write([0x93] + Array("NUMPY".utf8) + [1, 0, 118, 0] + header, at: 0)
         let lines = try create(".new")
-        (self.path, arrayByteCount) = (path, 128)
+        let seals = try create(".keys")
+        self.path = path
+        self.seals = seals
         self.lines = lines
         self.array = array
     }
 
     deinit {
-        for suffix in [".new", ".npy"] {
-            try? Files.remove(EmbeddingJournal.path(for: path) + suffix)
+        for suffix in [".new", ".npy", ".keys"] {
+            try? Files.remove(SequenceJournal.path(for: path) + suffix)
         }
     }
 
+    private var sealsEnd: Int { count * SequenceJournal.sealByteCount }
     private var hasArray: Bool { Self.linesPath(for: path) != path }
 
-    mutating func append(_ vector: [Float], of row: TextRows.Row) throws(SystemError) {
-        var object = JSONLine()
-        object.add("line", row.line)
-        if let item = row.item { object.add("item", item) }
-        if let id = row.id { object.add("id", raw: JSONText.of(id)) }
+    /// - Parameter row: The fields that say which row the vector is for.
+    mutating func append(_ vector: [Float], key: SequenceJournal.Key, row: JSONLine)
+        throws(SystemError)
+    {
+        var object = row
         if hasArray {
-            try array.write(SequenceTask.bytes(of: vector), at: arrayByteCount)
-            arrayByteCount += 4 * vector.count
+            let start = Self.arrayHeaderByteCount + count * 4 * vector.count
+            try array.write(SequenceTask.bytes(of: vector), at: start)
         } else {
             object.add("embedding", vector)
         }
         try lines.append(object.text + "\n")
+        try seals.write(SequenceJournal.seal(of: vector, for: key), at: sealsEnd)
+        count += 1
     }
 
     func finish() throws(SystemError) {
+        try seals.write(FinishedEmbeddings.trailer(linesByteCount: lines.byteCount), at: sealsEnd)
+        try seals.synchronize()
         try lines.synchronize()
         try array.synchronize()
         try Files.rename(lines.path, to: Self.linesPath(for: path))
-        if hasArray { try Files.rename(EmbeddingJournal.path(for: path) + ".npy", to: path) }
+        if hasArray { try Files.rename(SequenceJournal.path(for: path) + ".npy", to: path) }
+        try Files.rename(seals.path, to: FinishedEmbeddings.sealsPath(for: path))
     }
 }

@@ -1,4 +1,5 @@
 import Identity
+import JSON
 import Platform
 public import Primitives
 public import Tasks
@@ -6,38 +7,21 @@ import Tables
 public import TextInput
 import Workloads
 
-/// Embeds every line or row of a file of any size.
+/// Embeds every line or row of files that may be larger than memory.
 ///
-/// It reads the input three times: to check it and count what is left, to compute the missing
-/// embeddings into an `EmbeddingJournal`, and to write the output file in order.
+/// It reads the input three times: to count what is left, to compute the missing embeddings into a
+/// `SequenceJournal`, and to write the output file in order.
 public struct FileEmbedding {
-    /// A file of texts to embed.
-    public struct Input {
-        public let path: String
-        public var layout: TextRows.Layout
-        /// What is put before each text, as some models require.
-        public let prefix: String
-
-        public init(path: String, layout: TextRows.Layout, prefix: String) {
-            (self.path, self.layout, self.prefix) = (path, layout, prefix)
-        }
-
-        fileprivate func rows() throws -> TextRows { try TextRows(path: path, layout: layout) }
-    }
-
     private struct Line {
-        /// The position among the texts to embed, starting at 0.
-        var index: Int
         var row: TextRows.Row
         var text: String
         var hash: [UInt8]
+        var key: SequenceJournal.Key
     }
 
     /// What a run is doing. It is reported often enough for the caller to interrupt it by throwing.
     public enum Phase {
         case reading
-        /// The whole input has been checked. These are its columns, and this many rows are bad.
-        case checked(TextRows.Layout, skippedCount: Int)
         case computing(RunProgress)
         /// The output file is being written, and this fraction of it is complete.
         case writing(Double)
@@ -45,31 +29,33 @@ public struct FileEmbedding {
 
     public typealias Observer = (Phase) throws -> Void
 
-    public private(set) var lineCount = 0
+    public var lineCount: Int { rows.count }
     /// The number of lines that an earlier run finished.
     public private(set) var resumedCount = 0
     public private(set) var truncatedCount = 0
     /// The number of lines that each worker computed.
     public private(set) var shares: [String: Int] = [:]
-    private let input: Input
+    private let rows: TextRows
+    private let prefix: String
     private let output: String
     private let model: OpenedSequenceModel
-    private let journal: EmbeddingJournal
+    private let journal: SequenceJournal
 
-    /// Throws if the input has no text, or if the output exists and is not being resumed. Unlike
-    /// the initializer, this needs no model.
-    public static func check(_ input: Input, output: String) throws {
+    /// Throws if the input can't be read again, or if the output exists and is not from an earlier
+    /// run. Unlike the initializer, this needs no model.
+    public static func check(_ paths: [String], output: String) throws {
         try EmbeddingFile.check(name: output)
-        guard Files.byteCount(input.path) != nil || Files.owner(of: input.path) == nil else {
+        try InputPaths.check(output: output, isOutside: paths)
+        for path in try InputPaths.files(in: paths)
+        where Files.byteCount(path) == nil && Files.owner(of: path) != nil {
             throw DataError(
-                "\(input.path) is not a regular file. The input is read twice, so save it to a "
-                    + "file first.")
+                "\(path) is not a regular file. The input is read twice, so save it to a file "
+                    + "first."
+            )
         }
-        var rows = try input.rows()
-        guard try rows.next() != nil else {
-            throw DataError("\(input.path) has no text. Give one text per line, or a table.")
-        }
-        guard Files.byteCount(EmbeddingJournal.path(for: output)) == nil else { return }
+        guard Files.byteCount(SequenceJournal.path(for: output)) == nil,
+            FinishedEmbeddings(output) == nil
+        else { return }
         for path in [output, EmbeddingFile.linesPath(for: output)]
         where Files.byteCount(path) != nil {
             throw OutputError.unusable(
@@ -77,11 +63,27 @@ public struct FileEmbedding {
         }
     }
 
-    /// Opens and locks the progress file of `output`.
-    public init(_ input: Input, output: String, model: OpenedSequenceModel) throws {
-        (self.input, self.output, self.model) = (input, output, model)
-        journal = try EmbeddingJournal(
-            for: output, model: model.program.digest, dimensionCount: model.weights.outputCount)
+    /// Opens and locks the progress file of `output`, and takes over the vectors of a finished run.
+    ///
+    /// - Parameter prefix: What is put before each text, as some models require.
+    public init(_ rows: TextRows, prefix: String, output: String, model: OpenedSequenceModel) throws
+    {
+        guard rows.count <= Limits.embeddedTextCount else {
+            throw DataError(
+                "\(rows.name) has over \(Limits.embeddedTextCount) texts. Embed it in parts.")
+        }
+        (self.rows, self.prefix, self.output, self.model) = (rows, prefix, output, model)
+        journal = try SequenceJournal(for: output, model: model)
+        guard let finished = FinishedEmbeddings(output) else { return }
+        var (lines, unwanted) = (try rows.reader(), try finished.keys())
+        let count = unwanted.count
+        while let line = try next(of: &lines, at: 0, { _ in }) { unwanted.remove(line.key) }
+        guard 2 * unwanted.count <= count else {
+            throw OutputError.unusable(
+                "\(output) already exists, and most of it is for other texts, another model or "
+                    + "another --prefix. Delete it, or use a different --output.")
+        }
+        try finished.copy(to: journal, dimensionCount: model.weights.outputCount)
     }
 
     /// Computes the missing embeddings and writes the output file.
@@ -92,8 +94,9 @@ public struct FileEmbedding {
         computesLocally: Bool, now: () -> Instant, openPool: (Bool) throws -> any TaskPool,
         observer: Observer
     ) throws {
-        defer { journal.removeIfEmpty() }
         let isLarge = try survey(observer)
+        try observer(
+            .computing(RunProgress(taskCount: lineCount, resumedCount: resumedCount, at: now())))
         if resumedCount < lineCount {
             let pool = try openPool(isLarge)
             try compute(
@@ -103,44 +106,50 @@ public struct FileEmbedding {
         try writeOutput(observer)
     }
 
-    /// Counts the lines of a file to embed, and those that an earlier run finished. Returns whether
+    /// Counts the lines that an earlier run finished. Returns whether
     /// the others amount to more than one task.
     private mutating func survey(_ observer: Observer) throws -> Bool {
-        var lines = try input.rows()
+        var lines = try rows.reader()
         var size = 0.0
-        while let line = try next(of: &lines, at: lineCount, observer) {
-            lineCount += 1
-            if try journal.vector(at: line.index, text: line.hash) != nil {
+        for index in 0..<lineCount where size <= 1 || journal.recordCount > 0 {
+            guard let line = try next(of: &lines, at: index, observer) else { break }
+            if try journal.vector(for: line.key) != nil
+                || journal.adoptSlot(at: index, input: line.hash)
+            {
                 resumedCount += 1
             } else if size <= 1 {
                 size += model.size(of: model.input(truncating: model.ids(ofStartOf: line.text)))
             }
         }
-        try observer(.checked(lines.layout, skippedCount: lines.skippedCount))
         return size > 1
     }
 
     /// Computes the embeddings that the progress file lacks.
     private mutating func compute(
-        _ feed: SequenceFeed<(index: Int, hash: [UInt8])>, now: () -> Instant, _ observer: Observer
+        _ feed: SequenceFeed<SequenceJournal.Key>, now: () -> Instant, _ observer: Observer
     ) throws {
-        var lines = try input.rows()
+        var lines = try rows.reader()
         var progress = RunProgress(taskCount: lineCount, resumedCount: resumedCount, at: now())
         var (readCount, remainingCount) = (0, lineCount - resumedCount)
+        let earlierCount = journal.recordCount
         while readCount < lineCount || !feed.isEmpty {
             while readCount < lineCount, feed.hasRoom {
                 guard let line = try next(of: &lines, at: readCount, observer) else {
                     throw OutputError.inputChanged
                 }
                 readCount += 1
-                guard try journal.vector(at: line.index, text: line.hash) == nil else { continue }
+                let isDone = try journal.vector(for: line.key) != nil
+                if isDone, journal.records[line.key] ?? 0 < earlierCount { continue }
                 remainingCount = max(0, remainingCount - 1)
-                feed.add(
-                    try tokens(of: line), tag: (line.index, line.hash),
-                    remainingCount: remainingCount)
+                if isDone {
+                    // The text repeats one that this run has computed.
+                    progress.add(succeeded: true, at: now())
+                } else {
+                    feed.add(try tokens(of: line), tag: line.key, remainingCount: remainingCount)
+                }
             }
-            for (tag, vector) in feed.next(within: TaskPools.pollInterval) {
-                try journal.save(try vector.get(), at: tag.index, text: tag.hash)
+            for (key, vector) in feed.next(within: TaskPools.pollInterval) {
+                try journal.save(try vector.get(), for: key)
                 progress.add(succeeded: true, at: now())
             }
             try observer(.computing(progress))
@@ -151,7 +160,7 @@ public struct FileEmbedding {
     private mutating func tokens(of line: Line) throws -> TokenSequence {
         let ids = model.ids(ofStartOf: line.text)
         guard !ids.isEmpty else {
-            throw DataError("Line \(line.row.line) of \(input.path) has no tokens. Remove it.")
+            throw DataError("\(line.row.location.capitalized) has no tokens. Remove it.")
         }
         let sequence = model.input(truncating: ids)
         if sequence.ids.count < ids.count { truncatedCount += 1 }
@@ -163,13 +172,15 @@ public struct FileEmbedding {
         do {
             var file = try EmbeddingFile(
                 output, rowCount: lineCount, dimensionCount: model.weights.outputCount)
-            var lines = try input.rows()
+            var lines = try rows.reader()
             var count = 0
             while let line = try next(of: &lines, at: count, observer) {
-                guard let vector = try journal.vector(at: line.index, text: line.hash) else {
+                guard let vector = try journal.vector(for: line.key) else {
                     throw OutputError.inputChanged
                 }
-                try file.append(vector, of: line.row)
+                var fields = JSONLine()
+                rows.identify(line.row, in: &fields)
+                try file.append(vector, key: line.key, row: fields)
                 count += 1
                 if count % 1_024 == 0 { try observer(.writing(Double(count) / Double(lineCount))) }
             }
@@ -181,11 +192,13 @@ public struct FileEmbedding {
         }
     }
 
-    private func next(of lines: inout TextRows, at index: Int, _ observer: Observer) throws -> Line?
+    private func next(of lines: inout TextRows.Reader, at index: Int, _ observer: Observer) throws
+        -> Line?
     {
         if index % 1_024 == 0 { try observer(.reading) }
         guard let row = try lines.next() else { return nil }
-        let text = input.prefix + row.text
-        return Line(index: index, row: row, text: text, hash: SHA256.hash(Array(text.utf8)))
+        let text = prefix + row.text
+        let hash = SHA256.hash(Array(text.utf8))
+        return Line(row: row, text: text, hash: hash, key: journal.key(of: hash))
     }
 }

@@ -143,15 +143,19 @@ extension OpenedSequenceModel {
     ///   - pool: runs the inputs as tasks, and is then closed. Nil to use this process's threads.
     ///   - begin: called with an input's index when its computation starts.
     ///   - check: called often, with the number of finished inputs. It throws to cancel the rest.
+    ///   - finished: called with each input's index and output.
     public func outputs(
         for inputs: [TokenSequence], pool: (any TaskPool)?, begin: (Int) -> Void = { _ in },
-        check: (Int) throws(SequenceError) -> Void = { _ in }
+        check: (Int) throws(SequenceError) -> Void = { _ in },
+        finished: (Int, [Float]) -> Void = { _, _ in }
     ) throws(SequenceError) -> [[Float]] {
         guard let pool else {
-            return try compute(inputs) { batch throws(SequenceError) in
+            let outputs = try compute(inputs) { batch throws(SequenceError) in
                 try check(batch.lowerBound)
                 for index in batch { begin(index) }
             }
+            for (index, output) in outputs.enumerated() { finished(index, output) }
+            return outputs
         }
         var outputs = [[Float]](repeating: [], count: inputs.count)
         let feed = SequenceFeed<Int>(self, pool: pool)
@@ -167,6 +171,7 @@ extension OpenedSequenceModel {
             }
             for (index, output) in feed.next(within: TaskPools.pollInterval) {
                 outputs[index] = try output.get()
+                finished(index, outputs[index])
                 doneCount += 1
             }
         }

@@ -74,8 +74,9 @@ public final class TrainingDirectory: TrainingStorage {
     }
 
     public func saveCheckpoint(_ state: TrainingState) throws(OutputError) {
-        try write(format.encode(state), as: "checkpoint")
+        // A run that resumes from its last checkpoint writes only the adapter again.
         try save(state.history)
+        try write(format.encode(state), as: "checkpoint")
         try save(state.adapter)
     }
 
@@ -85,6 +86,15 @@ public final class TrainingDirectory: TrainingStorage {
     public func saveBest(_ state: TrainingState) throws(OutputError) {
         try ResumableOutput(path: bestPath, command: "bored train").makeDirectory()
         try save(state.adapter, in: "best/")
+    }
+
+    /// Deletes the best adapter of a run that left no checkpoint, so that it does not pass for this
+    /// run's. It stays if this run starts from it.
+    public func discardBest(unlessAt start: String?) {
+        let folder = Files.realPath(bestPath)
+        if let start, (Files.realPath(start) + "/").hasPrefix(folder + "/") { return }
+        for name in Self.adapterNames { try? Files.remove(file("best/" + name)) }
+        if Files.isDirectory(bestPath), Files.list(bestPath).isEmpty { Files.removeAll(bestPath) }
     }
 
     /// Frees the directory for a run with other settings.

@@ -1,3 +1,4 @@
+import JSON
 import Tables
 import TextInput
 
@@ -11,6 +12,7 @@ extension TextRows.Layout {
             .format, .value("NAME"),
             "format of --file: plain, json, csv or tsv (default: detected)"),
         .init(.skipBadLines, .flag, "leave out the rows that are damaged or have no text"),
+        .init(.dryRun, .flag, "check the input, show the first text, and stop"),
     ]
 
     init(_ settings: Settings) throws(UsageError) {
@@ -25,12 +27,28 @@ extension TextRows.Layout {
         (textColumns, idColumn) = (settings.list(.column), settings.string(.idColumn))
         skipsBadRows = settings.flag(.skipBadLines)
     }
+}
 
-    /// Tells the user which columns were read, and how many rows were not.
-    func report(skippedCount: Int) {
+extension TextRows {
+    /// Tells the user which columns are read, how many rows are not, and what the first text is.
+    func report(_ noun: String, prefix: String = "") {
         if skippedCount > 0 { Console.note("(skipping \(counted(skippedCount, "row")))") }
-        guard !textColumns.isEmpty else { return }
-        let id = idColumn.map { ", with the ID in \(quoted($0))" } ?? ""
-        Console.note("(reading the column \(quoted(columns: textColumns))\(id))")
+        if !layout.textColumns.isEmpty {
+            let id = layout.idColumn.map { ", with the ID in \(quoted($0))" } ?? ""
+            Console.note("(reading the column \(quoted(columns: layout.textColumns))\(id))")
+        }
+        guard let first else { return }
+        Console.note(ItemPreview(noun, at: first.location, text: prefix + first.text).description)
+    }
+}
+
+extension Settings {
+    /// Prints the result of a dry run of `bored embed` or `bored rerank`.
+    func reportDryRun(textCount: Int, first: String) {
+        var line = JSONLine()
+        line.add("textCount", textCount)
+        line.add("text", first)
+        let sentence = "Would \(command.name) \(counted(textCount, "text")). Nothing was computed."
+        Console.line(wantsJSON ? line.text : sentence)
     }
 }

@@ -42,13 +42,14 @@ struct ExampleReader {
         }
     }
 
-    func plan(_ wanted: TrainingSettings, examples path: String) throws -> TrainingPlan {
-        let dataset = try read(path)
+    func plan(_ wanted: TrainingSettings, examples paths: [String]) throws -> TrainingPlan {
+        for path in paths where Files.isDirectory(path) { try Self.checkSplits(in: path) }
+        let (dataset, path) = try read(paths)
         preview(dataset)
-        guard let other = settings.string(.validation) else {
+        guard !settings.list(.validation).isEmpty else {
             return TrainingPlan(wanted, examples: dataset.examples, groups: dataset.groups)
         }
-        let validation = try read(other)
+        let (validation, other) = try read(settings.list(.validation))
         let (heldOut, trained) = (validation.examples, Set(dataset.examples))
         let repeatedCount = heldOut.count(where: trained.contains)
         guard 2 * repeatedCount <= heldOut.count else {
@@ -69,10 +70,28 @@ struct ExampleReader {
         return TrainingPlan(wanted, training: dataset.examples, heldOut: heldOut)
     }
 
-    private func read(_ path: String) throws -> Dataset {
-        let dataset: Dataset
+    /// Throws if a directory holds a published data set's test split beside its training split.
+    private static func checkSplits(in directory: String) throws {
+        let files = try InputPaths.files(in: [directory])
+        func file(of splits: Substring...) -> String? {
+            files.first {
+                $0.dropFirst(directory.count).lowercased().split { !$0.isLetter }
+                    .contains(where: splits.contains)
+            }
+        }
+        guard let training = file(of: "train"),
+            let other = file(of: "test", "validation", "valid", "val", "dev", "eval"),
+            other != training
+        else { return }
+        throw CommandError(
+            "\(other) would be trained on together with \(training). Name the files to learn.")
+    }
+
+    private func read(_ paths: [String]) throws -> (Dataset, name: String) {
+        let (dataset, path): (Dataset, String)
         do {
-            var table = try TableReader(path: path, hints: options.hints)
+            var table = try JoinedTable(paths: paths, hints: options.hints)
+            path = table.name
             dataset = try Dataset(&table, model: model, options: options)
         } catch {
             throw CommandError(TerminalText.shown("\(error)"))
@@ -86,26 +105,22 @@ struct ExampleReader {
         if dataset.badLineCount > 0 { Console.note("(skipping \(bad))") }
         for note in dataset.notes { Console.note(TerminalText.shown(note)) }
         Console.note("(read \(counted(dataset.examples.count, "example")): \(dataset.format))")
-        return dataset
+        return (dataset, path)
     }
 
     /// Shows the first example. In a dry run it is the output, and is never shortened.
     private func preview(_ dataset: Dataset) {
         let text = model.text(of: dataset.examples[0])
-        let heading =
-            "The example on line \(dataset.lines[0]), with what is learned between « and »:"
-        guard settings.flag(.dryRun) else {
-            let shown =
-                text.count > 2_000 ? text.prefix(1_000) + " […] " + text.suffix(1_000) : text
-            let lines = TerminalText.shown(shown).split(
-                separator: "\n", omittingEmptySubsequences: false)
-            return Console.note(([heading] + lines.map { "  | " + $0 }).joined(separator: "\n"))
-        }
+        let preview = ItemPreview(
+            "example", at: dataset.start, remark: "with what is learned between « and »", text: text
+        )
+        guard settings.flag(.dryRun) else { return Console.note(preview.description) }
         var line = JSONLine()
         line.add("exampleCount", dataset.examples.count)
         line.add("tokenCount", dataset.examples.tokenCount)
         line.add("learnedTokenCount", dataset.examples.targetCount)
         line.add("example", text)
-        Console.line(settings.wantsJSON ? line.text : heading + "\n" + TerminalText.shown(text))
+        Console.line(
+            settings.wantsJSON ? line.text : preview.heading + "\n" + TerminalText.shown(text))
     }
 }

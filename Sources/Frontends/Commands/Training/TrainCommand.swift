@@ -8,6 +8,7 @@ import Runtime
 import Store
 import TaskRunning
 import Tasks
+import TextInput
 import Training
 import Wire
 
@@ -16,12 +17,12 @@ enum TrainCommand: Command {
     private static let usual = TrainingSettings()
 
     private static let dataOptions: [OptionSpecification] = [
-        .init(
-            .examples, .value("FILE"),
+        .files(
+            .examples,
             "chats, instructions or texts to learn, as JSON lines, JSON, CSV, TSV, Parquet or "
-                + "plain text"),
-        .init(
-            .validation, .value("FILE"),
+                + "plain text; one or more files or directories"),
+        .files(
+            .validation,
             "examples that only measure progress, instead of --held-out"),
         .init(
             .column, .list("FIELD=NAME"),
@@ -71,7 +72,7 @@ enum TrainCommand: Command {
         "train", "fine-tune a model on your examples, with LoRA", operands: "MODEL",
         operandCount: 1...1,
         options: OptionSpecification.joined(
-            dataOptions, runOptions, SequenceClient.options, [.json]),
+            dataOptions, runOptions, SequenceClient.options, [.detach, .json]),
         notes: [
             "MODEL is a stored model, a GGUF file or a safetensors directory. The nodes of your",
             "mesh share the work, and can read the examples. The adapter is the same whichever",
@@ -82,14 +83,19 @@ enum TrainCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try settings.reportingErrorsAsJSON { try train(settings) }
+        try ListedRun.perform(settings) { listed in
+            try settings.reportingErrorsAsJSON { try train(settings, listed) }
+        }
     }
 
-    private static func train(_ settings: Settings) throws -> Int32 {
+    private static func train(_ settings: Settings, _ listed: ListedRun) throws -> Int32 {
         let (output, isDryRun) = (settings.string(.output) ?? "", settings.flag(.dryRun))
-        guard let examples = settings.string(.examples), !examples.isEmpty,
-            !output.isEmpty || isDryRun
+        let examples = settings.list(.examples)
+        guard !examples.isEmpty, !examples.contains(""), !output.isEmpty || isDryRun
         else { throw UsageError("bored train needs --examples FILE and --output DIR.") }
+        if !output.isEmpty {
+            try InputPaths.check(output: output, isOutside: examples + settings.list(.validation))
+        }
         let wanted = try settings.training()
         _ = try settings.check()
         let local = try ServiceOptions.session(settings)
@@ -101,17 +107,20 @@ enum TrainCommand: Command {
             return 0
         }
         let directory = try TrainingDirectory(output, for: job)
-        let status = JobStatusFile(in: try settings.dataDirectory())
-        var run = TrainingRun(job, resuming: try directory.savedState())
+        var saved = try directory.savedState()
+        if saved == nil { directory.discardBest(unlessAt: settings.string(.adapter)) }
+        var run = TrainingRun(job, resuming: saved.take())
+        try listed.begin(.training, name: job.manifest.name, output: output)
         var printer = TrainingPrinter(
-            job, run.state, output: directory.path, wantsJSON: settings.wantsJSON, status: status)
+            job, run.state, output: directory.path, wantsJSON: settings.wantsJSON,
+            status: listed.status)
         if !run.isComplete {
             let workers = try workers(for: job, pools, settings)
             defer {
                 workers.close()
                 pools.leave()
             }
-            do { try follow(&run, on: workers, directory, &printer) } catch let error
+            do { try follow(&run, on: workers, directory, listed, &printer) } catch let error
                 as TrainingError
             {
                 throw CommandError(error, of: job, run.state, usedPeers: printer.hasUsedPeers)
@@ -140,14 +149,14 @@ enum TrainCommand: Command {
     /// Runs the remaining rounds and shows their progress, until a signal arrives.
     private static func follow(
         _ run: inout TrainingRun, on workers: TrainingWorkers, _ directory: TrainingDirectory,
-        _ printer: inout TrainingPrinter
+        _ listed: ListedRun, _ printer: inout TrainingPrinter
     ) throws {
         let signals = try SignalPipe()
         defer { printer.clear() }
         try run.run(on: workers, storage: directory, now: SystemClock.now) { event, state in
             switch event {
             case .waiting:
-                guard signals.take() == nil else {
+                guard signals.take() == nil, !listed.isCanceled else {
                     throw CommandError(
                         "Interrupted after step \(state.step). Run the same command to resume.",
                         exitCode: 130)

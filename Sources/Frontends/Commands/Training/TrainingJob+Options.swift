@@ -17,7 +17,9 @@ import Workloads
 /// Checks the model, the examples and the options of `bored train` before any work starts.
 extension TrainingJob {
     /// Opens the model that the command names, and reads the examples. A path is imported first.
-    init(_ settings: Settings, _ wanted: TrainingSettings, examples: String, local: ClientSettings)
+    init(
+        _ settings: Settings, _ wanted: TrainingSettings, examples: [String], local: ClientSettings
+    )
         throws
     {
         let word = settings.operands[0]

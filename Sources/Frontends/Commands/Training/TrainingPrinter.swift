@@ -19,8 +19,6 @@ struct TrainingPrinter {
     private let start = SystemClock.now()
     private var progress: RunProgress
     private var reporter = ProgressReporter(.growing)
-    /// When the status file is next written.
-    private var statusTime = Instant.origin
     /// The tokens that this process has trained on, and when it finished the last of them.
     private var trained = (tokenCount: 0, until: SystemClock.now())
     /// The number of tasks that each worker has computed.
@@ -45,6 +43,7 @@ struct TrainingPrinter {
                 + "\(state.adapter.parameters.count) parameters)")
         if state.step > 0 { Console.note("(resuming after step \(state.step))") }
         Console.flush()
+        status?.update(progress) { report(state.history) }
     }
 
     var hasUsedPeers: Bool { shares.keys.contains { $0 != FinishedTask.thisComputer } }
@@ -60,15 +59,10 @@ struct TrainingPrinter {
 
     /// Redraws the progress bar or, without a terminal, writes lines at growing intervals.
     mutating func show(_ state: TrainingState, isStalled: Bool) {
-        if isStalled, !wasStalled {
-            reporter.note("(waiting, because every node is busy or is downloading the model)")
-        }
+        let stall = isStalled ? "every node is busy or is downloading the model" : nil
+        if let stall, !wasStalled { reporter.note("(waiting, because \(stall))") }
         wasStalled = isStalled
-        let now = SystemClock.now()
-        if now >= statusTime {
-            status?.write(report(state.history, at: now))
-            statusTime = now + .seconds(1)
-        }
+        status?.update(progress, stall: stall) { report(state.history) }
         var parts = ["step \(state.step) of \(progress.taskCount)"]
         if let loss = state.history.recentLoss { parts.append("recent loss \(lossText(loss))") }
         if let seconds = secondsLeft, seconds > 0 {
@@ -119,6 +113,7 @@ struct TrainingPrinter {
     ///
     /// - Parameter hash: The SHA-256 of the adapter's safetensors file.
     mutating func finish(_ state: TrainingState, hash: String, bestPath: String) {
+        status?.update(progress, isLast: true) { report(state.history) }
         let heldOut = state.history.heldOut
         if let rate = tokensPerSecond {
             let seconds = Int(SystemClock.now().since(start).seconds.rounded(.up))
@@ -159,16 +154,13 @@ struct TrainingPrinter {
     }
 
     /// A run's entry in `GET /mesh/jobs`.
-    private func report(_ history: LossHistory, at now: Instant) -> JSONLine {
+    private func report(_ history: LossHistory) -> JSONLine {
         func pairs(_ points: some Sequence<LossHistory.Point>) -> String {
             "[" + points.map { "[\($0.step),\($0.loss)]" }.joined(separator: ",") + "]"
         }
         var line = JSONLine()
-        line.add("kind", "training")
         line.add("model", model)
-        line.add("output", output)
         line.add("stepCount", progress.taskCount)
-        line.add("doneCount", progress.doneCount)
         line.add("tokensPerSecond", raw: tokensPerSecond.map { decimal($0, 1) } ?? "null")
         line.add("secondsLeft", raw: secondsLeft.map { String($0) } ?? "null")
         line.add("trainingLoss", raw: pairs(history.smoothed(to: LossCurve.pointCount)))
