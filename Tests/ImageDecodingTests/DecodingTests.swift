@@ -35,14 +35,27 @@ import Testing
     }
 
     @Test(arguments: [
-        "JPEG, progressive", "JPEG, a thumbnail in EXIF", "PNG, no end chunk",
+        "JPEG, progressive", "JPEG, restart markers", "JPEG, a thumbnail in EXIF",
+        "PNG, no end chunk",
         "WebP, animated", "GIF, no trailer", "BMP, 8 bits",
     ])
     func `a file that is cut anywhere is reported as truncated`(name: String) throws {
         let bytes = try vectors.file(name)
         let format = try ImageFormat(sniffing: bytes)
-        for count in 18..<bytes.count {
-            #expect(throws: ImageError.truncated(format)) { try ImageFile(Array(bytes[..<count])) }
+        // A JPEG file's last two bytes are its end marker.
+        for count in 18..<bytes.count - (format == .jpeg ? 2 : 0) {
+            #expect(failure(bytes[..<count]) == .truncated(format), "\(count) bytes")
+        }
+    }
+
+    @Test(arguments: ["JPEG, 4:4:4", "JPEG, progressive", "JPEG, restart markers"])
+    func `padding does not stand in for missing data`(name: String) throws {
+        let bytes = try vectors.file(name)
+        for count in bytes.count / 2..<bytes.count - 8 {
+            for filler: UInt8 in [0, 0x55, 0xFF] {
+                let padded = bytes[..<count] + repeatElement(filler, count: 1_000)
+                #expect(failure(padded) != nil, "\(count) bytes, then \(filler)")
+            }
         }
     }
 

@@ -174,6 +174,31 @@ def bmp_files() -> Iterator[tuple[str, bytes]]:
     yield "alpha", bmp(32, (0xFF0000, 0xFF00, 0xFF, 0xFF000000))
 
 
+def flawed_files() -> Iterator[tuple[str, bytes, bytes]]:
+    """Files that break their standard but have all their pixels, each with its intact form."""
+    endings = {"nothing": b"", "half a marker": b"\xff", "zeros": bytes(99),
+               "a trailer": b"\0\0\1\nPanorama\xff\xc0\0\2\xff\x5a\xff\xd9",
+               "the next frame": bytes(9) + jpeg("L")}
+    for kind, file in ("sequential", jpeg()), ("progressive", jpeg(progressive=True)):
+        for name, ending in endings.items():
+            yield f"JPEG, {kind}, {name} for an end marker", file[:-2] + ending, file
+    flat = (saved(Image.new("RGB", (8, 8), (level,) * 3), "JPEG") for level in range(256))
+    file = next(each for each in flat if each[-3] == 0)
+    yield "JPEG, a zero before the padding", file[:-2] + bytes(99), file
+    file = saved(noise("RGB"), "JPEG")
+    tables, scan = file.index(b"\xff\xc4"), file.index(b"\xff\xda")
+    yield "JPEG, a video frame without tables", file[:tables] + file[scan:-2], file
+    yield "JPEG, zeros in the scan header", patched(file, b"\xff\xda", 11, bytes(3))[:-2], file
+    yield "JPEG, a segment of length 0", file[:2] + b"\xff\xe1\0\0" + file[2:], file
+    file = png(0, 8)
+    comment = chunk(b"tEXt", b"Title\0Noise")[:-4] + bytes(4)
+    yield "PNG, a comment with a wrong checksum", png(0, 8, before=comment), file
+    yield "PNG, zeros for an end chunk", file[:-12] + bytes(99), file
+    file = saved(Image.frombytes("L", (20, 60), noise("L", 20, 20).tobytes() * 3), "PNG")
+    narrow = chunk(b"IDAT", b"\x08\x1d" + file[43:-16])
+    yield "PNG, a window that is too small", file[:33] + narrow + file[-12:], file
+
+
 def decoded(name: str, file: bytes, like: bytes | None = None) -> dict[str, Any]:
     """Converts a file to RGB as transformers does, except that Pillow would clip 16-bit gray."""
     image = ImageOps.exif_transpose(Image.open(io.BytesIO(like or file)))
@@ -211,8 +236,8 @@ def refused() -> Iterator[tuple[str, bytes]]:
     yield "16383 x 16383 pixels", patched(saved(noise("RGB"), "WEBP"), b"VP8 ", 14, b"\xff\x3f" * 2)
     yield "width or height is 0", png(0, 1, claimed=(0, 1))
     progressive = jpeg("L", progressive=True)
-    empty_scan = progressive[progressive.rindex(b"\xff\xda"):][:10]
-    yield "more than 100 scans", progressive[:-2] + empty_scan * 100 + b"\xff\xd9"
+    empty_scan = progressive[progressive.index(b"\xff\xda"):][:10]
+    yield "more than 100 scans", progressive.replace(empty_scan, empty_scan * 101)
     yield "premature end of data segment", jpeg()[:-30] + b"\xff\xd9"
     gray = jpeg("L")
     start = gray.index(frame)
@@ -221,6 +246,7 @@ def refused() -> Iterator[tuple[str, bytes]]:
         + gray[start + 13:])
     yield "Not enough image data", png(0, 8, claimed=(WIDTH, 2 * HEIGHT))
     yield "CRC error", patched(png(3, 4), b"PLTE", 4, b"abc")
+    yield "tRNS: CRC error", patched(png(3, 4, before=chunk(b"tRNS", b"abc")), b"tRNS", 4, b"x")
     yield "WebP image is corrupt", patched(saved(noise("RGB"), "WEBP", exif=exif(1)), b"VP8X", 12,
                                            b"\5")
 
@@ -234,6 +260,7 @@ def main() -> None:
     bomb = b"name\0\0" + zlib.compress(bytes(9_000_000), 9)[:200]
     metadata = chunk(b"iCCP", bomb) + chunk(b"zTXt", bomb) + chunk(b"eXIf", b"MM\0*\xff\xff\xff\0")
     files.append(decoded("PNG, malformed metadata", png(0, 8, before=metadata), like=png(0, 8)))
+    files += [decoded(*each) for each in flawed_files()]
     resized = []
     for width, height, *target in RESIZINGS:
         image = Image.frombytes("RGB", (width, height), pattern(3 * width * height))

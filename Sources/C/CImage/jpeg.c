@@ -17,6 +17,7 @@ struct decoder {
     struct jpeg_error_mgr errors;
     jmp_buf on_error;
     const uint8_t *bytes;
+    bool is_exhausted;
 };
 
 static void fail(j_common_ptr common) { longjmp(((struct decoder *)common)->on_error, 1); }
@@ -25,6 +26,8 @@ static void fail(j_common_ptr common) { longjmp(((struct decoder *)common)->on_e
 static void warn(j_common_ptr common, int level) {
     if (level >= 0) return;
     switch (common->err->msg_code) {
+    // The library supplies an end marker, and warns again if it needed more data.
+    case JWRN_JPEG_EOF: ((struct decoder *)common)->is_exhausted = true; return;
     case JWRN_JFIF_MAJOR:
     case JWRN_ADOBE_XFORM:
     case JWRN_NOT_SEQUENTIAL:
@@ -71,6 +74,7 @@ static int decode_or_catch(
     struct bored_image_output *output, char *reason) {
     if (setjmp(decoder->on_error)) {
         if (decoder->errors.msg_code == JERR_OUT_OF_MEMORY) return bored_image_out_of_memory;
+        if (decoder->is_exhausted) return bored_image_truncated;
         char text[JMSG_LENGTH_MAX];
         decoder->errors.format_message((j_common_ptr)&decoder->info, text);
         return bored_image_reject(reason, text);

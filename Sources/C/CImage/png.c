@@ -22,8 +22,10 @@ static void fail(png_structp reader, const char *text) {
     longjmp(decoder->on_error, 1);
 }
 
-// libpng's warnings leave the pixels intact.
-static void ignore(png_structp reader, const char *text) {}
+// libpng's warnings leave the pixels intact, unless it has dropped their transparency.
+static void warn(png_structp reader, const char *text) {
+    if (strcmp(text, "tRNS: CRC error") == 0) fail(reader, text);
+}
 
 static void read_bytes(png_structp reader, png_bytep bytes, size_t count) {
     struct decoder *decoder = png_get_error_ptr(reader);
@@ -70,13 +72,15 @@ static void read_passes(
 static int decode(
     struct decoder *decoder, struct bored_image_layout layout, struct bored_image_output *output) {
     if (setjmp(decoder->on_error)) return bored_image_corrupt;
-    png_structp reader = png_create_read_struct(PNG_LIBPNG_VER_STRING, decoder, fail, ignore);
+    png_structp reader = png_create_read_struct(PNG_LIBPNG_VER_STRING, decoder, fail, warn);
     decoder->reader = reader;
     decoder->info = png_create_info_struct(reader);
     decoder->row = malloc(4 * layout.width);
     if (!decoder->info || !decoder->row) return bored_image_out_of_memory;
     png_set_read_fn(reader, decoder, read_bytes);
-    png_set_crc_action(reader, PNG_CRC_ERROR_QUIT, PNG_CRC_ERROR_QUIT);
+    png_set_crc_action(reader, PNG_CRC_ERROR_QUIT, PNG_CRC_WARN_DISCARD);
+    // Some encoders declare a smaller window than they use.
+    png_set_option(reader, PNG_MAXIMUM_INFLATE_WINDOW, PNG_OPTION_ON);
     // Skips all chunks but IHDR, PLTE, tRNS and IDAT, so text and color profiles are never inflated
     // or stored, and may have any size.
     png_set_keep_unknown_chunks(reader, PNG_HANDLE_CHUNK_NEVER, NULL, -1);

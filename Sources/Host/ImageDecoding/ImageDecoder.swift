@@ -27,6 +27,7 @@ public enum ImageDecoder {
         switch status {
         case bored_image_decoded: return Bitmap(size: file.size, pixels: pixels)
         case bored_image_out_of_memory: throw .outOfMemory(file.size)
+        case bored_image_truncated: throw .truncated(file.format)
         default:
             let text = reason.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }
             let prefix = "Corrupt JPEG data: ".utf8

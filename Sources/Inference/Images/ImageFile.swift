@@ -1,7 +1,7 @@
 import Primitives
 
-/// An image file that is complete and within the limits, and whose pixels are not yet decoded.
-/// Decoding can still find that they are corrupt.
+/// An image file that is well-formed and within the limits, and whose pixels are not yet decoded.
+/// Decoding can still find that they are corrupt or truncated.
 public struct ImageFile: Hashable, Sendable {
     public let bytes: [UInt8]
     public let format: ImageFormat
@@ -41,7 +41,8 @@ public struct ImageLayout: Hashable, Sendable {
     public let storedSize: ImageSize
     /// The image's EXIF orientation, from 1 (upright) to 8. Those from 5 swap width and height.
     public internal(set) var orientation = 1
-    /// The first frame of a GIF or an animated WebP file; nil for any other image.
+    /// The first frame of a GIF or an animated WebP file, or the data of a JPEG file that no end
+    /// marker follows; nil for any other image.
     public internal(set) var firstFrame: Frame?
 
     /// Checks an image's dimensions against the limits.

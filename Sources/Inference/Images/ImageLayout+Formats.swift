@@ -3,20 +3,21 @@ import Primitives
 // MARK: JPEG (ITU-T T.81, annex B)
 
 extension ImageLayout {
-    /// Walks the markers of a JPEG file up to the end of its first image. Whatever follows, such as
-    /// a phone's depth map or video, is ignored.
+    /// Walks the markers of a JPEG file up to the end of its first image's data. Whatever follows,
+    /// such as a phone's depth map or video, is ignored, and the end marker may be missing.
     init(jpeg bytes: [UInt8]) throws(ImageError) {
         var layout: ImageLayout?
         var orientation: Int?
-        var scanCount = 0
+        var scans = JPEGScans()
         var offset = 2
-        while true {
+        while !scans.isComplete {
             guard let marker = Self.nextMarker(in: bytes, &offset) else { throw .truncated(.jpeg) }
             if marker == 0xD9 { break }
-            guard let length = bytes.bigEndian(2, at: offset), offset + length <= bytes.count else {
-                throw .truncated(.jpeg)
-            }
-            guard length >= 2 else { throw .corrupt(.jpeg, "a segment is too short") }
+            if marker == 0xD8 { throw .corrupt(.jpeg, "another image starts inside it") }
+            // The length includes its own two bytes, but some writers give an empty segment 0.
+            guard let length = bytes.bigEndian(2, at: offset).map({ max($0, 2) }),
+                offset + length <= bytes.count
+            else { throw .truncated(.jpeg) }
             switch marker {
             case 0xC0...0xC2 where layout == nil:
                 guard length >= 8, let height = bytes.bigEndian(2, at: offset + 3),
@@ -24,25 +25,41 @@ extension ImageLayout {
                 else { throw .corrupt(.jpeg, "its frame header is too short") }
                 guard bytes[offset + 2] != 12 else { throw .unsupported("12-bit JPEG") }
                 layout = try ImageLayout(.jpeg, width: width, height: height)
+                (scans.isProgressive, scans.channelCount) = (marker == 0xC2, Int(bytes[offset + 7]))
             case 0xC3 where layout == nil: throw .unsupported("Lossless JPEG")
             case 0xC9...0xCB where layout == nil: throw .unsupported("Arithmetic-coded JPEG")
             case 0xDE where layout == nil: throw .unsupported("Hierarchical JPEG")
             case 0xF7 where layout == nil: throw .unsupported("JPEG-LS")
             case 0xDA:
-                scanCount += 1
-                guard scanCount <= Limits.jpegScanCount else { throw .tooManyScans }
+                scans.add(header: Array(bytes[offset + 2..<offset + length]))
+                guard scans.count <= Limits.jpegScanCount else { throw .tooManyScans }
             case 0xE1 where orientation == nil && bytes.has("Exif\0\0", at: offset + 2):
                 orientation = Self.orientation(exif: bytes[offset + 2..<offset + length])
             default: break
             }
             offset += length
         }
-        guard let layout, scanCount > 0 else { throw .corrupt(.jpeg, "it has no image data") }
+        guard let layout, scans.count > 0 else { throw .corrupt(.jpeg, "it has no image data") }
         self = layout
         self.orientation = orientation ?? 1
+        if scans.isComplete, let end = Self.unmarkedEnd(ofScanAt: offset, in: bytes) {
+            firstFrame = Frame(byteRange: 0..<end, left: 0, top: 0, size: storedSize)
+        }
     }
 
-    /// Moves `offset` past the next JPEG marker that starts a segment or ends the image, and
+    /// Where the data of a JPEG file's last scan ends, or nil if the end marker follows it.
+    private static func unmarkedEnd(ofScanAt start: Int, in bytes: [UInt8]) -> Int? {
+        var offset = start
+        let marker = nextMarker(in: bytes, &offset)
+        if let marker, marker >= 0xD9 { return marker == 0xD9 ? nil : offset - 2 }
+        // Frame buffers and unfinished downloads are padded, and padding would decode to made-up
+        // pixels. One zero stays, because complete data often ends with one.
+        let end = marker == nil ? bytes.count : offset - 2
+        let paddingCount = bytes[start..<end].reversed().prefix { $0 == bytes[end - 1] }.count
+        return paddingCount > 2 ? end - paddingCount + (bytes[end - 1] == 0 ? 1 : 0) : end
+    }
+
+    /// Moves `offset` past the next JPEG marker that starts a segment or delimits an image, and
     /// returns its code. Skips compressed data, restart markers and fill bytes.
     private static func nextMarker(in bytes: [UInt8], _ offset: inout Int) -> UInt8? {
         let last = bytes.count - 1
@@ -50,12 +67,41 @@ extension ImageLayout {
             offset += 1
             guard bytes[offset - 1] == 0xFF else { continue }
             let code = bytes[offset]
-            if code > 1, code < 0xFF, code < 0xD0 || code > 0xD8 {
+            if code > 1, code < 0xFF, code < 0xD0 || code > 0xD7 {
                 offset += 1
                 return code
             }
         }
         return nil
+    }
+}
+
+/// Tells from the headers of a JPEG file's scans which of them is the last.
+private struct JPEGScans {
+    var isProgressive = false
+    var channelCount = 0
+    private(set) var count = 0
+    /// The DCT coefficients that have all their bits, each as 64 times its channel plus its index.
+    private var finished = Set<Int>()
+
+    var isComplete: Bool { channelCount > 0 && finished.count >= 64 * channelCount }
+
+    mutating func add(header: [UInt8]) {
+        count += 1
+        // The decoder refuses a malformed header.
+        guard let listed = header.first, listed <= 4, header.count == 4 + 2 * Int(listed) else {
+            return
+        }
+        let tail = header.count - 3
+        for place in stride(from: 1, to: tail, by: 2) {
+            if !isProgressive {
+                // Cameras write wrong channel IDs and ranges here, which decoders ignore.
+                finished.formUnion(finished.count..<finished.count + 64)
+            } else if header[tail + 2] & 15 == 0 {
+                let band = stride(from: Int(header[tail]), through: Int(header[tail + 1]), by: 1)
+                finished.formUnion(band.map { 64 * Int(header[place]) + $0 })
+            }
+        }
     }
 }
 

@@ -13,6 +13,7 @@ enum {
     bored_image_decoded,
     bored_image_corrupt,
     bored_image_out_of_memory,
+    bored_image_truncated,
 };
 
 // The size of the buffer that receives the reason why a file is corrupt, as a C string.
