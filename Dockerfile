@@ -35,9 +35,10 @@ LABEL org.opencontainers.image.title="BoredMesh" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
 # `--device` needs the OpenCL loader. NVIDIA's container toolkit mounts its driver, but older
-# versions omit the file that points the loader to it.
+# versions omit the file that points the loader to it. Poppler reads the web UI's PDF files.
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates ocl-icd-libopencl1 \
+    poppler-utils poppler-data \
  && rm -rf /var/lib/apt/lists/* \
  && mkdir -p /etc/OpenCL/vendors \
  && echo libnvidia-opencl.so.1 > /etc/OpenCL/vendors/nvidia.icd \

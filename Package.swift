@@ -298,6 +298,7 @@ let package = Package(
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
                 "Circle", "Networking", "Placement", "Downloads", "Database", "Tables", "Tasks",
+                "ImageDecoding",
             ]),
         module(
             "Frontends/Commands",

@@ -32,6 +32,8 @@ install_package() {
     SUDO_UID=$(id -u "$owner")
     export SUDO_UID
     apt_install --reinstall --allow-downgrades "./$1"
+    command -v pdftotext > /dev/null || apt_install poppler-utils poppler-data \
+        || echo "The web UI can't read PDF files until poppler-utils is installed." >&2
     for unit in bored-node bored-serve; do
         ! systemctl --quiet is-enabled $unit || systemctl --quiet is-active $unit \
             || fail "$unit did not start: $(journalctl --unit $unit --lines 10 --output cat)"

@@ -75,12 +75,12 @@ struct CustomerAccessTests {
 
     @Test
     func
-        `a customer's key opens none of the server's own routes but the mesh status and its usage`()
+        `a customer's key opens none of the server's own routes but status, usage and PDF files`()
     {
         let routes = Gateway.routes.filter {
             $0.needsKey && Gateway.builtin(method: $0.method, path: $0.path) != nil
         }
-        for route in routes where route.path != "/mesh" && route.path != "/v1/usage" {
+        for route in routes where !["/mesh", "/mesh/pdf", "/v1/usage"].contains(route.path) {
             #expect(verdict(keys(customer()), ["x-api-key": "theirs"], path: route.path) == "403")
         }
         let both = ["x-api-key": "theirs", "X-Owner-Token": "token"]

@@ -31,6 +31,7 @@ public struct GatewayServer: ~Copyable {
     private let reader: FairWorker
     private let actions: ModelActions
     private let hub: HubQueries
+    private let pdfs: PDFReader
     private let messages: Mailbox<Message>
     private let settings: GatewaySettings
     private var exchanges: [ClientRequestID: Exchange] = [:]
@@ -73,6 +74,7 @@ public struct GatewayServer: ~Copyable {
         inner.waitsForDownloads = node.circle.isHome && node.outagePatience > .zero
         inner.followsUpdates = true
         inner.session.onSignal = { messages.require { $0.stop() } }
+        let pdfs = try PDFReader()
         let embedder = try Embedder(inner.session, copyModel: settings.copyModel)
         let reader = try FairWorker(
             jobLimit: Limits.httpConnectionCount, byteLimit: Limits.httpBodiesByteCount)
@@ -90,6 +92,7 @@ public struct GatewayServer: ~Copyable {
             program: ChildProcess.ownPath, environment: actions.environment,
             isAlone: inner.session.isAlone)
         self.reader = reader
+        self.pdfs = pdfs
         self.embedder = embedder
         self.messages = messages
         self.http = http
@@ -116,6 +119,7 @@ public struct GatewayServer: ~Copyable {
         batches.finish()
         actions.finish()
         reader.finish()
+        pdfs.finish()
         embedder.finish()
         service.finish()
         return isRestarting
@@ -155,6 +159,7 @@ public struct GatewayServer: ~Copyable {
             unchecked.removeAll { $0.id == id }
             guard let exchange = exchanges.removeValue(forKey: id) else { return }
             reader.forget(id)
+            pdfs.cancel(id)
             embedder.cancel(id)
             if exchange.isAnswered { service.cancel(id) }
             close(id, exchange, exchange.hasBegun ? .canceled : .failed)
@@ -226,6 +231,7 @@ public struct GatewayServer: ~Copyable {
 
     private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
         let (id, call) = (request.id, GatewayCall(request))
+
         if let (route, name) = try Gateway.batchRoute(of: call) {
             let customer = exchanges[id]?.customer
             return try batches.begin(
@@ -259,6 +265,7 @@ public struct GatewayServer: ~Copyable {
                 complete(
                     .success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }
+        case .pdf: try pdfs.begin(call.body, id, of: exchanges[id], complete: completion(for: id))
         case .usage:
             guard let customer = exchanges[id]?.customer else {
                 throw GatewayError(
@@ -289,7 +296,7 @@ public struct GatewayServer: ~Copyable {
         of client: String
     ) throws(GatewayError) {
         switch builtin {
-        case .home, .asset, .health, .metrics, .usage, .mesh:
+        case .home, .asset, .health, .metrics, .usage, .mesh, .pdf:
             preconditionFailure("open to all clients")
         case .pause, .resume:
             let request = try PauseRequest(call.body, isPaused: builtin == .pause)

@@ -41,6 +41,7 @@ public enum Gateway {
         Route("GET", "/metrics", builtin: .metrics, needsKey: true, allowsHead: false),
         Route("GET", "/v1/usage", builtin: .usage, needsKey: true, allowsHead: false),
         Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/pdf", builtin: .pdf, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/earnings", builtin: .earnings, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/jobs", builtin: .jobs, needsKey: true, allowsHead: false),
@@ -130,6 +131,8 @@ public enum Gateway {
         case usage
         /// The route that serves the mesh status, as JSON, for the web UI to display.
         case mesh
+        /// The route that extracts the text of a PDF file for the web UI.
+        case pdf
         /// The route that reports the progress of the latest model download, load or unload.
         case action
         case fetch, load, unload, cancel, delete
@@ -150,13 +153,13 @@ public enum Gateway {
 
         /// Whether a built-in route accepts a customer's API key. The mesh status does because the
         /// web UI polls it, but tells customers nothing.
-        var isOpenToCustomers: Bool { self == .mesh || self == .usage }
+        var isOpenToCustomers: Bool { self == .mesh || self == .usage || self == .pdf }
 
         /// Whether a built-in route changes anything or shows earnings or jobs, and so needs the
         /// owner token.
         var needsOwner: Bool {
             switch self {
-            case .home, .asset, .health, .metrics, .usage, .mesh: false
+            case .home, .asset, .health, .metrics, .usage, .mesh, .pdf: false
             case .action, .fetch, .load, .unload, .cancel, .delete, .ollamaDelete, .pause, .resume,
                 .revoke,
                 .share, .unshare, .earnings, .jobs, .cancelJob, .search, .plan:

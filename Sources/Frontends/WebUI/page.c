@@ -53,6 +53,9 @@ static const unsigned char computers_js[] = {
 static const unsigned char conversation_js[] = {
 #embed "page/conversation.js"
 };
+static const unsigned char documents_js[] = {
+#embed "page/documents.js"
+};
 static const unsigned char earnings_js[] = {
 #embed "page/earnings.js"
 };
@@ -137,6 +140,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("composer.js", composer_js),
     SCRIPT("computers.js", computers_js),
     SCRIPT("conversation.js", conversation_js),
+    SCRIPT("documents.js", documents_js),
     SCRIPT("earnings.js", earnings_js),
     SCRIPT("files.js", files_js),
     SCRIPT("gateway.js", gateway_js),

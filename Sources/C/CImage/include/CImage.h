@@ -1,5 +1,5 @@
 // Decodes image files to upright, opaque 8-bit RGB with libjpeg-turbo, libpng, libwebp and
-// giflib. docs/specs/model-format.md specifies the pixels.
+// giflib. docs/specs/model-format.md specifies the pixels. PDF files go to a child process.
 //
 // The functions print nothing, and may be called from any thread.
 #ifndef BORED_CIMAGE_H
@@ -50,5 +50,15 @@ bored_image_decoder bored_decode_jpeg, bored_decode_png, bored_decode_webp, bore
 
 // Whether `malloc` can supply this many bytes at the moment. Swift traps when it can't.
 bool bored_can_allocate(size_t count);
+
+// Starts Poppler's `pdftotext` with three descriptors as its standard streams, and with limits in
+// bytes. Returns its process ID, or -1. It exits with 127 if it can't run, and ends with the
+// calling thread. If `bored_can_confine`, it can open no socket, and only installed software.
+int bored_start_pdftotext(
+    const char *program, const int *streams, size_t memory_size, size_t output_size);
+bool bored_can_confine(void);
+
+// Returns the descriptor of a new file in memory, or -1.
+int bored_anonymous_file(void);
 
 #endif

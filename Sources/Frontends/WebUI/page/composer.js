@@ -2,6 +2,7 @@
 
 import { $, button, icon, iconButton, isolated, make, many, tell, toast } from "./nodes.js";
 import { fit, isSending } from "./log.js";
+import { isPDF, readPDF } from "./documents.js";
 import { readText } from "./files.js";
 import { imageType, mostBytes, readImage, thumbnailOf } from "./images.js";
 import { beginningOf, lengthOf, roomOf } from "./memory.js";
@@ -10,6 +11,7 @@ import { recall, remember } from "./remember.js";
 
 const field = $("prompt");
 /// The attached files: `name`, `text`, and `excess`, the number of tokens over the model's limit.
+/// A PDF file also has what `readPDF` returns, and `reading`, which can abort that.
 let files = [];
 /// The attached images, as `readImage` returns them.
 let images = [];
@@ -173,16 +175,19 @@ async function add(list) {
   // Focus now, because the user may be typing elsewhere by the time a large image is read.
   field.focus();
   readingCount++;
+  const problems = [];
   for (const file of [...list]) {
     try {
       const type = await imageType(file);
       if (type) { await addImage(file, type); continue; }
+      if (await isPDF(file)) { await addPDF(file); continue; }
       const entry = { name: file.name, text: await readText(file) };
       files.push(entry);
       drawFiles();
       measure(entry);
     } catch (error) {
-      toast(error.message);
+      problems.push(error.message);
+      toast(problems.slice(0, 3).join(" ") + (problems.length > 3 ? ` In all, ${problems.length} files were not attached.` : ""));
       isSubmitWaiting = false;
     }
   }
@@ -190,12 +195,28 @@ async function add(list) {
   if (isSubmitWaiting) submit();
 }
 
+async function addPDF(file) {
+  const entry = { name: file.name, summary: "reading…", reading: new AbortController() };
+  files.push(entry);
+  drawFiles();
+  try {
+    Object.assign(entry, await readPDF(file, entry.reading.signal));
+    tell(`Attached ${file.name}. ${entry.warning}`);
+    measure(entry);
+  } catch (error) {
+    files = files.filter(each => each !== entry);
+    if (!entry.reading.signal.aborted) throw error;
+  } finally { drawFiles(); }
+  // The user has to see what is missing before the message goes.
+  if (entry.warning || entry.reading.signal.aborted) isSubmitWaiting = false;
+}
+
 const measureAll = () => { for (const file of files) measure(file); };
 
 /// Checks whether a file fits in the context. If the check fails, the request reports any overflow.
 async function measure(file) {
   const model = chosenModel();
-  if (!model?.context_length) return;
+  if (!model?.context_length || !file.text) return;
   try { file.excess = await lengthOf(file.text, model) - roomOf(model); } catch { file.excess = 0; }
   drawFiles();
 }
@@ -218,11 +239,14 @@ function drawFiles() {
       node.append(make("span", "hush", `too long by ${many(file.excess, "token")}`),
         button("Truncate", () => shorten(file), "plain"));
     } else if (file.isCut) node.append(make("span", "hush", "truncated"));
+    else if (file.summary) node.append(make("span", "hush", file.summary));
     node.append(iconButton("close", `Remove ${file.name}`, () => {
+      file.reading?.abort();
       files = files.filter(each => each !== file);
       drawFiles();
       field.focus();
     }));
+    if (file.warning) node.append(make("span", "gaps", file.warning));
     return node;
   }));
 }

@@ -24,7 +24,7 @@ function decoded(bytes) {
   if (mark === 0xFEFF) return new TextDecoder("utf-16be").decode(bytes);
   // The only control characters in text are tabs, line and page breaks, and terminal escapes.
   const isControl = byte => byte < 32 && !(byte >= 9 && byte <= 13) && byte !== 27;
-  if (bytes.some(isControl) || String.fromCharCode(...bytes.subarray(0, 5)) === "%PDF-") return null;
+  if (bytes.some(isControl)) return null;
   try { return new TextDecoder("utf-8", { fatal: true }).decode(bytes); } catch { /* Not UTF-8. */ }
   return new TextDecoder("windows-1252").decode(bytes);
 }

@@ -68,7 +68,7 @@ export async function call(path, options = {}) {
 }
 
 /// The server's limit on a request's body.
-const largestBody = 64 * 1024 * 1024;
+export const largestBody = 64 * 1024 * 1024;
 
 function post(path, text, signal) {
   // A browser reports an upload that the server cuts off as a lost connection, which is retried.

@@ -118,7 +118,7 @@ export function toast(text, label, action) {
   const end = () => { clearTimeout(timer); note.remove(); };
   if (label) note.append(button(label, () => { end(); action(); }, "plain"));
   note.append(iconButton("close", "Dismiss", end));
-  const timer = setTimeout(end, label ? 15000 : 6000);
+  const timer = setTimeout(end, Math.max(label ? 15000 : 6000, 80 * text.length));
   $("notes").replaceChildren(note);
   return note;
 }
