@@ -30,10 +30,10 @@ from lab.waiting import until
 PEER = "127.0.0.1:7801"
 
 
-def requests(count: int, model: str = "boredling") -> bytes:
+def requests(count: int, model: str, choice_count: int = 1) -> bytes:
     return b"".join(json.dumps({
         "custom_id": f"r{number}", "method": "POST", "url": "/v1/chat/completions",
-        "body": {"model": model, "max_tokens": 8, "messages": [
+        "body": {"model": model, "max_tokens": 8, "n": choice_count, "messages": [
             {"role": "user", "content": f"Tell me about {number} parked cars."}]},
     }).encode() + b"\n" for number in range(count))
 
@@ -144,6 +144,7 @@ def check_crashes(site: Site, count: int) -> dict[str, JSON]:
     site.nodes[2].kill()
     for share in (0.2, 0.5):
         await_results(client, batch, int(count * share))
+        print(f"killing the server at {client.batches.retrieve(batch.id).request_counts}")
         site.crash()
     batch = ended(client, batch, "completed")
     seconds, results = time.monotonic() - began, lines(client, batch.output_file_id)
@@ -176,7 +177,7 @@ def check_early_ends(site: Site) -> None:
 
     for end in (lose_bill_and_cancel, cancel_job, expire):
         client, status = site.customer(end.__name__), "expired" if end is expire else "cancelled"
-        batch = create(client, requests(count, site.model))
+        batch = create(client, requests(count, site.model, choice_count=8))
         await_results(client, batch, 1)
         end(client, batch)
         batch = ended(client, batch, status)

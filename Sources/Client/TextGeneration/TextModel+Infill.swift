@@ -16,7 +16,7 @@ extension TextModel {
                 tokenizer.separated(text, by: mark, including: tokens.all), addSpecial: false,
                 parseSpecial: false, without: mark)
         }
-        // The placeholder names and the separator are llama.cpp's, so that completions match.
+        // The default names and the separator are llama.cpp's, so that completions match.
         func heading(_ token: Int?, _ name: String) -> [Int]? {
             infill.snippets == nil ? nil : token.map { [$0] + encode(name + "\n") }
         }

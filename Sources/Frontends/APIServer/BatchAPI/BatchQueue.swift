@@ -75,7 +75,7 @@ final class BatchQueue: @unchecked Sendable {
         }
         let open = try store.openBatches()
         failures = failures.filter { id, _ in open.contains { $0.id == id } }
-        // Every key gets one place before any gets a second.
+        // A key gets a second place only while half of them are free.
         for place in 1...Limits.runningBatchCountPerKey {
             for batch in open
             where running[batch.id] == nil && failures[batch.id]?.retryAt ?? now <= now {
@@ -89,7 +89,7 @@ final class BatchQueue: @unchecked Sendable {
                 // One that only has to end need not wait for its turn.
                 let isEnding = batch.status == .cancelling || seconds >= batch.expiresAt
                 let isDue = isEnding || running.count { $1.customer == batch.customer } < place
-                if isDue, running.count < Limits.runningBatchCount * (isEnding ? 2 : 1) {
+                if isDue, running.count < Limits.runningBatchCount * (isEnding ? 2 : 1) / place {
                     try start(batch)
                 }
             }

@@ -89,6 +89,9 @@ final class BatchStore {
         try database.run(
             "DELETE FROM batches WHERE ended < ?", [SQLValue(now - Limits.storedFileSeconds)])
         for name in Files.list(folder) where name.hasPrefix("file-") || name.hasPrefix("batch_") {
+            // The index may have been lost, and may yet be restored.
+            guard Files.stamp(path(of: name))?.seconds ?? now < now - Limits.storedFileSeconds
+            else { continue }
             let owners = try database.rows(
                 """
                 SELECT 1 FROM files WHERE id = ?1

@@ -33,7 +33,11 @@ struct BatchRest {
             do { models[name] = try resolve(name, needed.contains(name)) } catch let error
                 as GatewayError
             {
-                guard needed.contains(name) else { continue }
+                guard needed.contains(name) else {
+                    Console.note(
+                        "(\(name.text) is not available, so its results are kept unchecked)")
+                    continue
+                }
                 throw CommandError(
                     name == chosen || error.kind != .notFound
                         ? error.message

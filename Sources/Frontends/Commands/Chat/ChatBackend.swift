@@ -24,13 +24,14 @@ extension AnswerService: ChatBackend {
     /// Throws if nobody has a model, before the user has typed a message for it.
     func requireModel(_ name: String) throws {
         let (changes, id) = (Wakeup(), ClientRequestID(number: .max))
-        let events = Mailbox<AnswerUpdate<RequestError>>(capacity: 1) { changes.signal() }
-        // An empty prompt is rejected as soon as its model has been found and opened.
-        let request = AnswerRequest(model: name, prompts: [.tokens([])], sampling: .greedy)
-        ask(request, id: id) { events.post($0) }
+        // Nil once the model is known to exist.
+        let events = Mailbox<RequestError?>(capacity: 1) { changes.signal() }
+        open(name, id: id, account: nil, onNotice: { _ in events.post(nil) }) {
+            if case .failure(let error) = $0 { events.post(error) } else { events.post(nil) }
+        }
         defer { cancel(id) }
         changes.wait(until: SystemClock.now() + .seconds(10)) { events.count > 0 }
-        guard case .failed(let error) = events.next(), case .unknownModel = error else { return }
+        guard case let error?? = events.next(), case .unknownModel = error else { return }
         throw CommandError(
             "\(error) To look for it on Hugging Face, run: bored pull "
                 + TargetDirectory.quoted(name)
