@@ -14,8 +14,11 @@ public enum Console {
     public static func out(_ text: String) { queue.write(text, to: STDOUT_FILENO) }
     public static func line(_ text: String) { out(text + "\n") }
 
-    /// Writes a line to standard error, word-wrapped on a terminal.
-    public static func note(_ text: String) {
+    /// Writes a line to standard error, word-wrapped on a terminal. Messages quote files and peers,
+    /// so their control characters are made visible.
+    public static func note(_ text: String) { writeNote(TerminalText.shown(text)) }
+
+    private static func writeNote(_ text: String) {
         let lostCount = queue.takeLostCount()
         if lostCount > 0 { queue.write(lossNote(lostCount, like: text) + "\n", to: STDERR_FILENO) }
         var text = text
@@ -34,7 +37,8 @@ public enum Console {
 
     /// Prints the error that ends a CLI command to standard error, prefixed with `bored:`.
     static func fail(_ error: any Error) {
-        note(Terminal.styled("bored:", .fault, on: STDERR_FILENO) + " \(error)")
+        writeNote(
+            Terminal.styled("bored:", .fault, on: STDERR_FILENO) + TerminalText.shown(" \(error)"))
     }
 
     /// Waits until everything queued for standard output and standard error has been written.
