@@ -53,7 +53,10 @@ public final class TaskPools {
         let pool = session?.openPool(
             for: job.program, localWorker: .localNode, signedBy: settings.storeKeys)
         if let pool { return pool }
-        return try openLocal()
+        let workload = WebAssemblyWorkload.local()
+        return try LocalTaskPool(threadCount: settings.loop.threadCount) {
+            workload.run($0, control: $1)
+        }
     }
 
     /// Opens the pool for an embedding or reranking job. On this computer, it uses the weights that

@@ -96,8 +96,14 @@ public struct WebAssemblyResult: Sendable {
     /// The end of a program's standard error, without characters that would control a terminal.
     public var standardError: String { isOfUnusableModule ? "" : printableLog }
 
-    private var printableLog: String {
-        let end = errorOutput.suffix(Limits.taskLogByteCount)
+    /// The standard output of a program that has failed in a local pool, and its printable end.
+    public var failedOutput: [UInt8] { succeeded ? [] : result.output }
+    public var failedOutputText: String { Self.printable(failedOutput[...]) }
+
+    private var printableLog: String { Self.printable(errorOutput) }
+
+    private static func printable(_ bytes: ArraySlice<UInt8>) -> String {
+        let end = bytes.suffix(Limits.taskLogByteCount)
         let text = String(decoding: end, as: UTF8.self).unicodeScalars.filter { $0 != "\r" }
         let safe = text.map { scalar -> Unicode.Scalar in
             let isControl =

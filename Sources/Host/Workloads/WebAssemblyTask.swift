@@ -17,6 +17,17 @@ public struct WebAssemblyLimits: Hashable, Sendable {
         self.outputByteCount = outputByteCount
     }
 
+    /// Limits under which the sandbox gives up, with `denialReason`, on a program that exits with 0
+    /// after it was denied memory. Their mark is a memory limit of whole pages and one byte, which
+    /// a program can't notice and an older sandbox ignores.
+    public var strict: WebAssemblyLimits {
+        var limits = self
+        let pageCount = min(memoryByteCount, Self.maximum.memoryByteCount - 1) / 65_536
+        limits.memoryByteCount = pageCount * 65_536 + 1
+        return limits
+    }
+
+    public static let denialReason = "the program was denied memory"
     public static let standard = WebAssemblyLimits(
         fuel: 500_000_000_000, memoryByteCount: 256 << 20, outputByteCount: Limits.blobByteCount)
     /// The highest limits that any worker accepts for a WebAssembly task.

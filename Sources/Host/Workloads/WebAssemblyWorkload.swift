@@ -25,6 +25,8 @@ public final class WebAssemblyWorkload: Workload {
     }
 
     private let jobs: JobPermission
+    /// Whether a failed task's result has its standard output, which no signed result may.
+    private let keepsFailedOutput: Bool
     /// Locates the sandbox anew for each task, so that installing it needs no restart.
     private let findRuntime: @Sendable () -> SandboxRuntime?
     private let selfTest = Mutex(SelfTest.pending)
@@ -37,8 +39,16 @@ public final class WebAssemblyWorkload: Workload {
         self.init(jobs: context.jobs) { SandboxRuntime.find() }
     }
 
-    public init(jobs: JobPermission, findRuntime: @escaping @Sendable () -> SandboxRuntime?) {
-        self.jobs = jobs
+    /// A workload for the user's own tasks, whose results stay in this process.
+    public static func local() -> WebAssemblyWorkload {
+        WebAssemblyWorkload(jobs: .nobody, keepsFailedOutput: true) { SandboxRuntime.find() }
+    }
+
+    public init(
+        jobs: JobPermission, keepsFailedOutput: Bool = false,
+        findRuntime: @escaping @Sendable () -> SandboxRuntime?
+    ) {
+        (self.jobs, self.keepsFailedOutput) = (jobs, keepsFailedOutput)
         self.findRuntime = findRuntime
     }
 
@@ -57,9 +67,11 @@ public final class WebAssemblyWorkload: Workload {
         guard let runtime = findRuntime() else { return .gaveUp(Self.advice) }
         do {
             try testOnce(runtime, control)
-            try reserve(task.limits.memoryByteCount, of: runtime.memoryByteCount, control)
+            // Memory grows by pages of 64 KiB.
+            let byteCount = task.limits.memoryByteCount & ~0xFFFF
+            try reserve(byteCount, of: runtime.memoryByteCount, control)
             defer {
-                reservedByteCount.withLock { $0 -= task.limits.memoryByteCount }
+                reservedByteCount.withLock { $0 -= byteCount }
                 releases.signal()
             }
             return .finished(try execute(task, runtime, control))
@@ -128,7 +140,8 @@ public final class WebAssemblyWorkload: Workload {
             () throws(SandboxFailure) in
             try runtime.compile(task.module.bytes, profile: task.profile.rawValue, order: order)
         }
-        if reply.status == 0 {
+        let isCompiled = reply.status == 0
+        if isCompiled {
             do { reply = try runtime.run(task.request(code: reply.output), order: order) } catch {
                 if error.isOfStaleCode { modules.removeAll() }
                 throw error
@@ -136,6 +149,6 @@ public final class WebAssemblyWorkload: Workload {
         }
         return TaskResult(
             status: reply.status, work: reply.fuel * WebAssemblyResult.workPerFuel, log: reply.log,
-            output: reply.status == 0 ? reply.output : [])
+            output: reply.status == 0 || isCompiled && keepsFailedOutput ? reply.output : [])
     }
 }

@@ -12,6 +12,8 @@ const char out_of_memory[] = "the computer is out of memory";
 // The guest's standard error.
 static uint8_t *errors;
 static size_t errors_size;
+// Where the standard output ends in the output, once files follow it.
+static size_t standard_output_end = SIZE_MAX;
 
 void *reallocate(void *old, size_t size) {
     void *memory = realloc(old, size ?: 1);
@@ -49,7 +51,8 @@ static void pack_outputs(bool has_succeeded) {
     // The sizes of the standard output, of the files and of the whole standard error.
     uint32_t sizes[3] = {0, 0, (uint32_t)errors_size};
     if (has_succeeded) {
-        sizes[0] = (uint32_t)task.result->output_size;
+        standard_output_end = task.result->output_size;
+        sizes[0] = (uint32_t)standard_output_end;
         export_files();
         sizes[1] = (uint32_t)task.result->output_size - sizes[0];
         size_t kept = smaller(errors_size, blob_size_maximum - task.result->output_size);
@@ -67,7 +70,11 @@ static _Noreturn void end_with(uint32_t status) {
 }
 
 void finish(uint32_t status) {
-    if (status != 0) task.result->output_size = 0;
+    // A failed task's standard output is no part of its result, but may help its owner.
+    task.result->output_size = smaller(task.result->output_size, standard_output_end);
+    // No status tells of a denial that a program has ignored. See WebAssemblyLimits.strict.
+    if (status == 0 && (task.denied & denied_memory) && task.request.memory_size % 65536 == 1)
+        give_up("the program was denied memory");
     if (status == 0 && task.request.is_compilation) end_with(0);
     if (task.request.profile > 1) pack_outputs(status == 0);
     size_t kept = smaller(errors_size, log_size - task.result->log_size);
