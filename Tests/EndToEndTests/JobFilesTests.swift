@@ -13,12 +13,14 @@ import Testing
     .enabled(if: Guests.areAvailable, "needs the job sandbox and wasi-libc: make jobs"))
 struct JobFilesTests {
     /// A guest that prints each argument, or for `<PATH` that file. `>PATH` appends to a file, `$`
-    /// prints a variable, `!` writes a warning, `?N` fails below N, and `~` loops forever.
+    /// prints a variable, `!` writes a warning, `?N` fails below N, and `~` loops forever. `*`
+    /// prints a random number and the time, and `+N` whether it got N MiB.
     private static let guest = Result {
         try Guests.compile(
             """
             #include <stdio.h>
             #include <stdlib.h>
+            #include <time.h>
             int main(int count, char **words) {
                 for (int index = 1; index < count; index++) {
                     char kind = words[index][0], *rest = words[index] + 1;
@@ -27,6 +29,9 @@ struct JobFilesTests {
                     for (int c; kind == '<' && file && (c = getc(file)) != EOF;) putchar(c);
                     if (kind == '>' && file) fputs("+", file), fclose(file);
                     if (kind == '$') printf("%s", getenv(rest));
+                    if (kind == '*') printf("%u %lld", arc4random(), time(0));
+                    void *volatile block = kind == '+' ? malloc(atoi(rest) << 20) : 0;
+                    if (kind == '+') printf(block ? "got" : "denied");
                     if (kind == '!') fputs(rest, stderr);
                     if (kind == '?' && atoi(words[count - 1]) < atoi(rest)) return 2;
                     for (volatile int loops = kind == '~'; loops;) {}
@@ -36,8 +41,8 @@ struct JobFilesTests {
             """)
     }
 
-    private let mesh: ProcessMesh
-    private let folder: String
+    let mesh: ProcessMesh
+    let folder: String
 
     init() throws {
         mesh = try ProcessMesh(named: "job-files")
@@ -47,14 +52,14 @@ struct JobFilesTests {
         for name in ["a", "b"] { try write(name.uppercased(), to: "data/\(name).txt") }
     }
 
-    private func write(_ text: String, to name: String) throws {
+    func write(_ text: String, to name: String) throws {
         try Files.write(Array(text.utf8), to: folder + "/" + name, isDurable: false)
     }
 
-    private func text(_ name: String) -> String? { Files.text(folder + "/" + name) }
+    func text(_ name: String) -> String? { Files.text(folder + "/" + name) }
 
     /// Runs a line of shell in the job's directory, in which `run` starts a job there.
-    private func shell(_ line: String) throws -> TestProcess.Outcome {
+    func shell(_ line: String) throws -> TestProcess.Outcome {
         let functions = """
             export BORED_DATA="$1"; cd "$1/work"; job() { "$0" job "$@"; }
             run() { job run guest.wasm --alone --threads 1 "$@"; }
@@ -63,7 +68,7 @@ struct JobFilesTests {
         return try TestProcess.shell(functions + line, [mesh.program, Files.parent(of: folder)])
     }
 
-    private func results(_ line: String, in output: String = "out") throws -> [String] {
+    func results(_ line: String, in output: String = "out") throws -> [String] {
         let run = try shell("run --output \(output) " + line)
         try #require(run.code == 0, "\(run.output)")
         return Files.list(folder + "/" + output).filter { Int($0) != nil }.compactMap {
@@ -136,6 +141,8 @@ struct JobFilesTests {
         #expect(try results(line) == ["AB", "BB"])
         #expect(text("out/2.files/b.txt") == "+" && text("out/.stderr/2") == "hm")
         try write("changed", to: "data/a.txt")
+        #expect(try results(line) == ["changedB", "BB"])
+        try write("shared", to: "data/b.txt")
         #expect(try shell("run --output out " + line).output.contains("(different files)"))
     }
 
@@ -176,7 +183,9 @@ struct JobFilesTests {
         defer { _ = try? shell("job cancel 1") }
         try eventually(within: .minutes(5)) { try shell("job list").output.contains("1 of 2") }
         #expect(try shell("job list --json").field("state") == #""running""#)
-        #expect(try shell("job cancel 1").code == 0 && text("out/1") == "[fine]")
+        #expect(
+            try shell("job cancel 1 --json").field("state") == #""canceled""#
+                && text("out/1") == "[fine]")
         let followed = try shell("job follow 1")
         #expect(
             followed.code == 130 && followed.output.contains("1 of 2 tasks done"),
@@ -188,5 +197,8 @@ struct JobFilesTests {
             $0.split(separator: " ")[1]
         }
         #expect(states == ["state", "canceled", "failed"])
+        let json = try shell("job follow 2 --json")
+        #expect(json.code == 1 && json.output.contains(#"{"message":"task 1 exited with code 2"}"#))
+        #expect(json.field("kind") == #""program""# && json.field("state") == #""failed""#)
     }
 }

@@ -1,55 +1,105 @@
 import Glibc
 import JSON
 import Platform
-import Primitives
+public import Primitives
 public import Workloads
 
 /// The output directory of `bored job run`, which doubles as the journal for resuming: a task is
 /// done once a file has its number as name.
 ///
-/// The hidden file `.bored-job` records whose results these are, and a running job locks it.
+/// A running job locks its `JobRecord`. Where that does not determine a result, `.keys` has a line
+/// with the result's number and key. A result that no task has is kept under its key in `.earlier`.
 public final class JobDirectory {
-    private static let recordName = ".bored-job"
+    static let keysName = "/.keys"
+    private static let tableName = "/.tasks.jsonl"
 
     public let path: String
+    /// The number of results that were set aside when the directory was opened.
+    public let staleCount: Int
+    private let job: JobPlan
     private let record: FileLock
 
-    /// Opens or creates a job's output directory. Throws if another run is using it, or if it has
-    /// numbered files that are not this job's results.
-    ///
-    /// - Parameter identity: What determines the job's results.
-    public init(_ path: String, identity: [(field: String, value: String)]) throws(OutputError) {
-        self.path = path
-        let foreign = OutputError.unusable(
-            "\(path) has files with numbers as names that are not a job's results. Use a "
-                + "different --output.")
+    /// Opens or creates a job's output directory, and gives each result the number that its task
+    /// has now. Throws if another run is using the directory, or if it is another job's.
+    public init(_ path: String, for job: JobPlan) throws {
         let output = ResumableOutput(path: path, command: "bored job run")
         try output.makeDirectory()
-        let isRecorded = Files.byteCount(path + "/" + Self.recordName) != nil
-        if !isRecorded, try Self.hasResults(in: path) { throw foreign }
-        record = try output.lockDirectory(through: Self.recordName)
-        let saved = try? JSONValue(parsing: record.file.read(at: 0, count: 4_096))
-        let changed = identity.filter { saved?[$0.field]?.string != $0.value }.map(\.field)
-        guard !changed.isEmpty else { return }
-        guard try !Self.hasResults(in: path) else {
-            guard saved != nil else { throw foreign }
-            throw OutputError.unusable(
-                "\(path) holds the results of another job (different "
-                    + "\(changed.joined(separator: ", "))). Use a different --output, or delete "
-                    + "those results.")
-        }
-        for name in ["/.stderr", "/.tasks.jsonl"] where isRecorded { Files.removeAll(path + name) }
-        // A record that a crash cuts short does no harm, because there are no results yet.
-        var line = JSONLine()
-        for (field, value) in identity { line.add(field, value) }
+        let isRecorded = Files.byteCount(path + "/" + JobRecord.name) != nil
+        if !isRecorded { try JobRecord(in: path).check(job) }
+        let lock = try output.lockDirectory(through: JobRecord.name)
+        let resumption = try JobResumption(job, in: path)
+        (self.path, self.job, staleCount) = (path, job, resumption.staleCount)
+        record = lock
+        let isNew = !JobRecord(in: path).differences(from: job.identity).isEmpty
         do throws(SystemError) {
-            try record.file.resize(0)
-            try record.file.append(line.text + "\n")
+            if isRecorded { try setAside(resumption, dropsFailures: isNew || job.hasLists) }
+            if isNew { try JobRecord.write(job.identity, to: record.file) }
+            for (index, key) in resumption.restored {
+                try move(places(of: "\(key)"), to: places(of: index))
+            }
         } catch {
             throw OutputError(error, inDirectory: path)
         }
-        try? record.file.synchronize()
     }
+
+    /// Frees the numbers whose tasks have changed, and only then records their new keys.
+    private func setAside(_ resumption: JobResumption, dropsFailures: Bool) throws(SystemError) {
+        for (index, key) in resumption.displaced {
+            let name = key?.description ?? "\(index)-\(SystemClock.wallSeconds())"
+            try move(places(of: index), to: places(of: name))
+        }
+        for folder in [errorDirectory, failedDirectory] where dropsFailures {
+            try? Self.forEachResult(in: folder) {
+                if !hasResult($0) { Files.removeAll("\(folder)/\($0)") }
+            }
+        }
+        var (keys, table) = ([UInt8](), [UInt8]())
+        for (index, key) in resumption.keys.sorted(by: { $0.key < $1.key }) {
+            keys += "\(index) \(key)\n".utf8
+            table += tableLine(of: index).utf8
+        }
+        for (name, bytes) in [(Self.keysName, keys), (Self.tableName, table)] {
+            if bytes.isEmpty {
+                Files.removeAll(path + name)
+            } else {
+                try Files.write(bytes, to: path + name)
+            }
+        }
+    }
+
+    /// The paths of a result's standard output, files and standard error.
+    private func places(of index: Int) -> [String] {
+        [file(index), files(index), "\(errorDirectory)/\(index)"]
+    }
+
+    private func places(of key: String) -> [String] {
+        ["", ".files", ".stderr"].map { Self.earlier(in: path) + "/" + key + $0 }
+    }
+
+    /// Moves a result. Its standard output leaves first and arrives last, so that a crash leaves no
+    /// task done without its files.
+    private func move(_ sources: [String], to targets: [String]) throws(SystemError) {
+        let moving = Self.earlier(in: path) + "/moving"
+        for (source, target) in zip(
+            sources + [moving], [moving] + targets.dropFirst() + [targets[0]])
+        {
+            Files.removeAll(target)
+            guard Files.owner(of: source) != nil else { continue }
+            try Files.makeDirectory(Files.parent(of: target))
+            try Files.rename(source, to: target, isDurable: false)
+        }
+    }
+
+    private func tableLine(of index: Int) -> String {
+        let values = job.listedValues(of: index)
+        var line = JSONLine()
+        line.add("index", index)
+        line.add("values", values)
+        return values.isEmpty ? "" : line.text + "\n"
+    }
+
+    /// The directory with the results that no task has at present.
+    public static func earlier(in path: String) -> String { path + "/.earlier" }
 
     public func file(_ index: Int) -> String { "\(path)/\(index)" }
 
@@ -59,13 +109,8 @@ public final class JobDirectory {
     /// The directory with the tasks' standard error. It is hidden, so that `DIR/*` is only results.
     public var errorDirectory: String { path + "/.stderr" }
 
-    /// Whether a directory has results of a job that a release before the wasm-2 profile began.
-    public static func isOfOlderRelease(_ path: String) -> Bool {
-        let record = try? JSONValue(
-            parsing: Files.read(path + "/" + recordName, limit: 4_096) ?? [])
-        return ["each", "steps"].contains(record?["mode"]?.string)
-            && (try? hasResults(in: path)) == true
-    }
+    /// The directory with the standard output of the tasks that have failed.
+    public var failedDirectory: String { path + "/.failed" }
 
     public func hasResult(_ index: Int) -> Bool { Files.owner(of: file(index)) != nil }
 
@@ -76,12 +121,8 @@ public final class JobDirectory {
 
     /// Writes a task's result under its number. Its standard output comes last, so that a crash
     /// leaves either the whole result or a task that is not done.
-    ///
-    /// - Parameter values: The task's values, for the table of tasks. Empty to leave it out.
-    public func save(_ result: WebAssemblyResult, as index: Int, values: [String])
-        throws(OutputError)
-    {
-        try saveErrorOutput(of: result, as: index)
+    public func save(_ result: WebAssemblyResult, as index: Int, key: Digest) throws(OutputError) {
+        try saveMessages(of: result, as: index)
         Files.removeAll(files(index))
         if !result.files.entries.isEmpty {
             try create(files(index)) { temporary throws(SystemError) in
@@ -96,16 +137,24 @@ public final class JobDirectory {
         }
         try create(file(index)) { temporary throws(SystemError) in
             try Self.write(result.output, to: temporary)
-            guard !values.isEmpty else { return }
-            var line = JSONLine()
-            line.add("index", index)
-            line.add("values", values)
-            try File(path + "/.tasks.jsonl", O_WRONLY | O_CREAT | O_APPEND).append(line.text + "\n")
+            let lines = [
+                (Self.keysName, "\(index) \(key)\n"), (Self.tableName, tableLine(of: index)),
+            ]
+            for (name, line) in lines where job.needsKeys && !line.isEmpty {
+                try File(path + name, O_WRONLY | O_CREAT | O_APPEND).append(line)
+            }
         }
     }
 
-    /// Keeps the standard error of a task's latest run.
-    public func saveErrorOutput(of result: WebAssemblyResult, as index: Int) throws(OutputError) {
+    /// Keeps the standard error of a task's latest run and, if that failed, its standard output.
+    public func saveMessages(of result: WebAssemblyResult, as index: Int) throws(OutputError) {
+        Files.removeAll("\(failedDirectory)/\(index)")
+        if !result.failedOutput.isEmpty {
+            try create("\(failedDirectory)/\(index)") { temporary throws(SystemError) in
+                try Files.makeDirectory(failedDirectory)
+                try Self.write(result.failedOutput[...], to: temporary)
+            }
+        }
         let (target, lostCount) = ("\(errorDirectory)/\(index)", result.lostErrorByteCount)
         guard !result.errorOutput.isEmpty || lostCount > 0 else { return Files.removeAll(target) }
         let note = lostCount > 0 ? "(the first \(lostCount) bytes are left out)\n" : ""
@@ -136,14 +185,8 @@ public final class JobDirectory {
         try new.synchronize()
     }
 
-    private static func hasResults(in path: String) throws(OutputError) -> Bool {
-        var isFound = false
-        try forEachResult(in: path) { _ in isFound = true }
-        return isFound
-    }
-
     /// Reads a job's output directory one name at a time, because it may hold millions of results.
-    private static func forEachResult(in path: String, _ body: (Int) -> Void) throws(OutputError) {
+    static func forEachResult(in path: String, _ body: (Int) -> Void) throws(OutputError) {
         guard let directory = unsafe opendir(path) else {
             let reason = SystemError(code: errno, call: "opendir").reason
             throw OutputError.unusable("Cannot read the directory \(path): \(reason).")

@@ -2,6 +2,7 @@ import JSON
 public import Platform
 import Primitives
 import Tables
+import Tasks
 import TextInput
 
 /// The values that a job's tasks get, as GNU parallel takes them: every combination of one row from
@@ -16,6 +17,10 @@ public struct JobParameters: Sendable {
         var hasHeader = false
         /// Where a file of lines has a blank one between two values.
         var gap: String?
+        /// For each row that repeats the used values of earlier ones, how many there are of those.
+        var repeats: [Int: Int] = [:]
+        /// What is odd about each column.
+        var findings: [OddCells.Finding?] = [nil]
     }
 
     /// The words that start a list of values or of files. Those with a plus link it to the last.
@@ -25,9 +30,11 @@ public struct JobParameters: Sendable {
     public private(set) var count = 1
     /// The first row of each CSV or TSV file.
     private(set) var headers: [[String]] = []
+    /// The positions of the values that reach a task, in the order of their use.
+    private var usedColumns: [Int] = []
 
     /// Reads the words of a command line from its first separator on.
-    public init(_ words: ArraySlice<String>) throws(DataError) {
+    public init(_ words: ArraySlice<String>, literals: [String]) throws(DataError) {
         var rest = words
         while let separator = rest.popFirst() {
             let items = rest.prefix { !Self.separators.contains($0) }
@@ -35,7 +42,8 @@ public struct JobParameters: Sendable {
             guard !items.isEmpty else { throw DataError("\(separator) needs something after it.") }
             let added =
                 separator.hasPrefix("::::")
-                ? try items.map(Self.read) : [Self.list(items)]
+                ? try items.map { path throws(DataError) in try Self.read(path, literals: literals)
+                } : [Self.list(items)]
             headers += added.filter(\.hasHeader).map { $0.names.compactMap(\.self) }
             for source in added { try add(source, isLinked: separator.hasSuffix("+")) }
         }
@@ -60,7 +68,9 @@ public struct JobParameters: Sendable {
                     + "\(source.rows.count) values.")
         }
         sources.append(
-            Source(names: last.names + source.names, rows: zip(last.rows, source.rows).map(+)))
+            Source(
+                names: last.names + source.names, rows: zip(last.rows, source.rows).map(+),
+                findings: last.findings + source.findings))
     }
 
     /// A word with line breaks, as from `"$(seq 3)"`, is a value for each line.
@@ -69,16 +79,23 @@ public struct JobParameters: Sendable {
         return Source(names: [nil], rows: lines.map { [String($0)] })
     }
 
-    private static func read(_ path: String) throws(DataError) -> Source {
+    private static func read(_ path: String, literals: [String]) throws(DataError) -> Source {
         var (source, byteCount) = (Source(names: [nil], rows: []), 0)
+        var oddCells = OddCells(literals: literals)
         do throws(TableError) {
             // A line that looks like JSON may be just a value, so only the name makes a table.
-            let hints = TableReader.Hints(format: TableFormat(fileName: path) ?? .plain)
-            var table = try TableReader(path: path, hints: hints)
-            source.hasHeader = [.csv, .tsv].contains(table.format)
+            var table = try JoinedTable(files: try InputPaths.files(in: [path])) {
+                file throws(TableError) in
+                try TableReader(
+                    path: file, hints: .init(format: TableFormat(fileName: file) ?? .plain))
+            }
+            source.hasHeader = [.csv, .tsv].contains(table.reader.format)
+            var previous: RowLocation?
             while let row = try table.next() {
-                if table.format == .plain, source.gap == nil, row.line > source.rows.count + 1 {
-                    source.gap = "Line \(source.rows.count + 1) of \(path)"
+                let line = 1 + (previous?.file == row.file ? previous?.line ?? 0 : 0)
+                previous = row.location
+                if table.reader.format == .plain, source.gap == nil, row.line > line {
+                    source.gap = "Line \(line) of \(row.file)"
                 }
                 if source.rows.isEmpty, let first = try? row.value.get().object {
                     source.names = first.keys
@@ -86,8 +103,9 @@ public struct JobParameters: Sendable {
                 do throws(RowProblem) {
                     source.rows.append(try values(of: row.value.get(), named: source.names))
                 } catch {
-                    throw TableError("\(row.place) of \(path): \(error.cause) \(error.remedy)")
+                    throw TableError("\(row.location.capitalized): \(error.cause) \(error.remedy)")
                 }
+                oddCells.add(source.rows[source.rows.count - 1], at: row.location)
                 byteCount += source.rows[source.rows.count - 1].reduce(0) {
                     $0 + 16 + $1.utf8.count
                 }
@@ -104,11 +122,13 @@ public struct JobParameters: Sendable {
         if source.names.count > 1, source.names.last == String(source.names.count),
             source.rows.allSatisfy({ $0.last == "" })
         {
-            source = Source(names: source.names.dropLast(), rows: source.rows.map { $0.dropLast() })
+            source.names.removeLast()
+            source.rows = source.rows.map { $0.dropLast() }
         }
         if source.hasHeader, let doubt = SpreadsheetHabits.doubt(about: source.rows) {
             throw DataError("\(path) \(doubt) To pass it as it is, write the table as JSON Lines.")
         }
+        source.findings = source.names.enumerated().map { oddCells.finding(in: $0, named: $1) }
         return source
     }
 
@@ -137,13 +157,73 @@ public struct JobParameters: Sendable {
     /// The name of each of a task's values, if it has one.
     public var names: [String?] { sources.flatMap(\.names) }
 
-    /// The values of a task, counted from 1. The last source varies fastest.
-    public func values(ofTask number: Int) -> [String] {
+    /// Notes which values reach the tasks, and checks those. Returns warnings.
+    ///
+    /// - Parameter named: The columns that are referred to by name.
+    mutating func use(_ columns: [Int], named: Set<String>) throws(DataError) -> [String] {
+        if let name = named.sorted().first(where: isAmbiguous) {
+            throw DataError(
+                "Several tables have the column \(quoted(name)), and each row of one would be "
+                    + "combined with rows of the others. To run them as one table, put them in a "
+                    + "directory and name that. Otherwise rename the column.")
+        }
+        let findings = sources.flatMap(\.findings).enumerated().compactMap {
+            columns.contains($0) || $1?.isComment == true ? $1 : nil
+        }
+        if let mistake = findings.first(where: { !$0.mayBeMeant }) {
+            throw DataError(mistake.sentence)
+        }
+        usedColumns = columns
+        var start = 0
+        for (place, source) in sources.enumerated() {
+            let own = columns.map { $0 - start }.filter(source.names.indices.contains)
+            var counts: [Int: Int] = [:]
+            for (number, row) in source.rows.enumerated() {
+                let hash = own.map { row[$0] }.hashValue
+                sources[place].repeats[number] = counts[hash]
+                counts[hash, default: 0] += 1
+            }
+            start += source.names.count
+        }
+        return findings.map(\.sentence)
+    }
+
+    /// Linked tables may share a column on which they agree, such as an ID.
+    private func isAmbiguous(_ name: String) -> Bool {
+        let owners = sources.filter { $0.names.contains(name) }
+        guard owners.count == 1, let source = owners.first else { return owners.count > 1 }
+        let columns = source.names.indices.filter { source.names[$0] == name }
+        return columns.dropFirst().contains { other in
+            source.rows.contains { $0[other] != $0[columns[0]] }
+        }
+    }
+
+    /// A task's row in each source. Tasks are counted from 1, and the last source varies fastest.
+    private func rows(ofTask number: Int) -> [Int] {
         var rest = number - 1
         return sources.reversed().map { source in
             defer { rest /= source.rows.count }
-            return source.rows[rest % source.rows.count]
-        }.reversed().flatMap { $0 }
+            return rest % source.rows.count
+        }.reversed()
+    }
+
+    public func values(ofTask number: Int) -> [String] {
+        zip(sources, rows(ofTask: number)).flatMap { $0.rows[$1] }
+    }
+
+    /// What gives a task its random numbers and its clock. It follows from the task's values, so it
+    /// stays the same when others are added or removed. Tasks with equal values get different ones.
+    func seed(ofTask number: Int) -> UInt64 {
+        guard !sources.isEmpty else { return 1 }
+        let values = values(ofTask: number)
+        var writer = ByteWriter()
+        for column in usedColumns { writer.writeString(values[column]) }
+        for (source, row) in zip(sources, rows(ofTask: number)) {
+            writer.writeVarint(source.repeats[row] ?? 0)
+        }
+        return Blob(writer.bytes).reference.digest.bytes.prefix(8).reduce(0) {
+            $0 << 8 | UInt64($1)
+        }
     }
 
     /// All names and values, as bytes that differ if they do.

@@ -1,7 +1,7 @@
 import Identity
 import JSON
 public import Platform
-import Primitives
+public import Primitives
 public import Tasks
 public import Workloads
 
@@ -23,17 +23,29 @@ public struct JobPlan {
         public var input: String?
         public var files: [String] = []
         public var variables: [String] = []
+        /// Texts in braces that are not to be replaced.
+        public var literals: [String] = []
 
         public init() {}
     }
 
-    public let mode: Mode
+    public private(set) var mode: Mode
     public let indexes: JobIndexes
     /// What all tasks share.
     public private(set) var base: WebAssemblyTask
-    /// What determines the results, as the fields of the record in the output directory. The
-    /// indexes and limits are left out, so that a later run can extend or raise them.
-    public private(set) var identity: [(field: String, value: String)] = []
+    /// Whether a task may succeed after it was denied memory.
+    public var allowsDeniedMemory = false
+    /// What may be a mistake in the values.
+    public private(set) var warnings: [String] = []
+    /// What all results depend on, as the fields of the record in the output directory. The values,
+    /// indexes and limits are left out, so that a later run can change them.
+    private(set) var identity: JobRecord.Fields = []
+    /// The same as releases without keys have recorded it, with all values and inputs.
+    private(set) var olderIdentity: JobRecord.Fields = []
+    /// Whether the tasks' numbers are their seeds even if they have values, as in those releases.
+    private let seedsByNumber: Bool
+    /// The digests of some tasks' own inputs, by their paths.
+    private var ownDigests: [[String]: [UInt8]] = [:]
     private let output: String
     private var arguments: [JobTemplate] = []
     private var variables: [JobTemplate] = []
@@ -52,6 +64,7 @@ public struct JobPlan {
         pipe: () throws -> Blob
     ) throws {
         (self.base, self.mode, self.output) = (base, mode, output)
+        seedsByNumber = JobRecord(in: output).seedsByNumber
         let names: [String?]
         switch mode {
         case .each(let each): (indexes, names) = (each, [nil])
@@ -59,7 +72,7 @@ public struct JobPlan {
         case .values(let all): (indexes, names) = (JobIndexes([1...all.count]), all.names)
         }
         func template(_ word: String) -> JobTemplate {
-            JobTemplate(word, names: base.profile == .wasm1 ? nil : names)
+            JobTemplate(word, names: base.profile == .wasm1 ? nil : names, literals: words.literals)
         }
         (arguments, variables) = (words.arguments.map(template), words.variables.map(template))
         ownFiles = words.files.map(template).filter { !$0.isConstant }
@@ -71,29 +84,44 @@ public struct JobPlan {
         self.base.sharedFiles = try JobFiles.archive(
             of: words.files.filter { template($0).isConstant }, except: output)
         self.base.keepsOwnFiles = isSequence
-        identity = try identity(of: words)
+        // The record has the words as they were typed, and so needs whatever changes their meaning.
+        let isEscaped = (arguments + variables).contains(where: \.isEscaped)
+        try identify(words, escapes: isEscaped ? words.literals.map { "\0" + $0 } : [])
     }
 
     public var isSequence: Bool { if case .steps = mode { true } else { false } }
+    /// Whether the tasks have values from lists, so that a task's number may change.
+    var hasLists: Bool { if case .values = mode { true } else { false } }
+    private var hasOwnInputs: Bool { ownInput != nil || !ownFiles.isEmpty }
 
     private mutating func placeValues(_ names: [String?]) throws(DataError) {
         let users = arguments + variables + (ownInput.map { [$0] } ?? [])
         appendsValues = !users.contains { $0.usesValues }
+        let columns = names.compactMap { $0.map { "{\($0)}" } }.prefix(12).joined(separator: " ")
+        let doubts = hasLists && !names.isEmpty ? (users + ownFiles).flatMap(\.doubtfulNames) : []
+        if let name = ((users + ownFiles).flatMap(\.unknownNames) + doubts).first {
+            let unnamed =
+                names.count > 1 ? "{1} to {\(names.count)}" : names.isEmpty ? "only {#}" : "only {}"
+            let isTable = columns.isEmpty && values(of: 1).contains { $0.contains(name) }
+            throw DataError(
+                "The tasks have no value {\(name)}. They have "
+                    + "\(columns.isEmpty ? unnamed : columns). "
+                    + (isTable
+                        ? "A table needs a file name that ends in .csv, .tsv or .jsonl. " : "")
+                    + "To pass the braces as they are, add --literal '{\(name)}'.")
+        }
         switch mode {
         case .each: appendsValues = users.allSatisfy(\.isConstant)
         case .steps:
-            guard ownInput != nil || !ownFiles.isEmpty else { return }
+            guard hasOwnInputs else { return }
             throw DataError(
                 "With --steps, --input and --file are the same for all steps. Remove {#}.")
-        case .values(let all):
-            let columns = names.compactMap { $0.map { "{\($0)}" } }.prefix(12).joined(
-                separator: " ")
-            if let name = (users + ownFiles).flatMap(\.unknownNames).first {
-                let known = columns.isEmpty ? "{1} to {\(names.count)}" : columns
-                throw DataError("The tasks have no value {\(name)}. They have \(known).")
-            }
-            // The first row of a table without a header would be lost.
+        case .values(var all):
             let named = Set((users + ownFiles).flatMap(\.usedNames).filter { Int($0) == nil })
+            let used = (users + ownFiles).flatMap { $0.usedColumns(of: names.count) }
+            warnings = try all.use(appendsValues ? Array(names.indices) : used, named: named)
+            mode = .values(all)
+            // The first row of a table without a header would be lost.
             guard !columns.isEmpty,
                 appendsValues || all.headers.contains(where: named.isDisjoint)
                     || names.contains(where: { Double($0 ?? "") ?? 1 != 1 })
@@ -104,7 +132,7 @@ public struct JobPlan {
         }
     }
 
-    private func identity(of words: Words) throws -> [(field: String, value: String)] {
+    private mutating func identify(_ words: Words, escapes: [String]) throws {
         func digest(_ blob: Blob?) -> String { (blob ?? Blob([])).reference.digest.description }
         func digest(_ name: String, _ words: [String]) -> String {
             var line = JSONLine()
@@ -116,38 +144,76 @@ public struct JobPlan {
         let first = [
             // Older releases must not resume this job with their profile.
             ("mode", base.profile == .wasm1 ? name : "\(name) \(base.profile.rawValue)"),
-            ("module", digest(base.module)), ("arguments", digest("arguments", words.arguments)),
+            ("module", digest(base.module)),
+            ("arguments", digest("arguments", words.arguments + escapes)),
             ("input", digest(base.input)),
         ]
-        var own = try [digest(base.sharedFiles)] + [survey()]
-        if ownInput != nil || !ownFiles.isEmpty { own += words.files + [words.input ?? ""] }
-        let second = [
-            ("values", digest(values)), ("variables", digest("variables", words.variables)),
-            ("files", digest("files", own)),
-        ]
+        let (shared, paths) = (
+            digest(base.sharedFiles), hasOwnInputs ? words.files + [words.input ?? ""] : []
+        )
+        let variables = ("variables", digest("variables", words.variables))
+        let files = digest("files", [shared, try survey()] + paths)
         let isPlain = base.profile == .wasm1 && words.files.isEmpty && words.variables.isEmpty
-        return first + (isPlain ? [] : second)
+        olderIdentity =
+            first + (isPlain ? [] : [("values", digest(values)), variables, ("files", files)])
+        let seeds = seedsByNumber ? JobRecord.numberSeeds : JobRecord.valueSeeds
+        let keyed =
+            first + [("values", seeds), variables, ("files", digest("files", [shared] + paths))]
+        identity = hasLists ? keyed : olderIdentity
     }
 
-    /// Checks the tasks before any of them runs. Returns a hash of their own inputs, except with
-    /// `--each`, whose indexes a later run may change.
-    private func survey() throws -> String {
-        let hasOwnInputs = ownInput != nil || !ownFiles.isEmpty
-        var (hash, seen) = (Blob([]), Set<[String]>())
+    /// Checks the tasks before any of them runs. Returns a hash of their own inputs if they have
+    /// lists of values.
+    private mutating func survey() throws -> String {
+        var hash = Blob([])
         for index in hasOwnInputs ? indexes.ranges.joined() : [indexes.last...indexes.last].joined()
         {
             let (input, files) = ownPaths(of: index)
-            if seen.count > Limits.jobInputFileCount { seen = [] }
-            guard seen.insert([input ?? ""] + files).inserted else { continue }
+            if ownDigests.count > Limits.jobInputFileCount { ownDigests = [:] }
+            guard ownDigests[[input ?? ""] + files] == nil else { continue }
             let task = try task(index, from: base)
             do throws(WebAssemblyError) { _ = try task.bundle() } catch {
                 throw JobError.invalid(error)
             }
-            guard hasOwnInputs, case .values = mode else { continue }
-            hash = Blob(
-                [hash, task.input, task.ownFiles].flatMap { $0?.reference.digest.bytes ?? [] })
+            let digests = Self.digests(task.input, task.ownFiles)
+            ownDigests[[input ?? ""] + files] = digests
+            if hasOwnInputs, hasLists { hash = Blob(Self.digests(hash) + digests) }
         }
         return hash.reference.digest.description
+    }
+
+    private static func digests(_ blobs: Blob?...) -> [UInt8] {
+        blobs.flatMap { $0?.reference.digest.bytes ?? [] }
+    }
+
+    /// Whether a result depends on more than the job's identity and its own number.
+    var needsKeys: Bool { hasLists || hasOwnInputs || allowsDeniedMemory }
+
+    /// Hashes of all that determines a task's result. A result with any of them is valid, and a new
+    /// one gets the last. Limits count only where they can change a result without failing it.
+    ///
+    /// - Parameter made: The task as it is run, whose files may have changed since the survey.
+    public func keys(of index: Int, made: WebAssemblyTask? = nil) throws(DataError) -> [Digest] {
+        let (task, (input, files)) = (withWords(of: index, base), ownPaths(of: index))
+        var own = made == nil ? ownDigests[[input ?? ""] + files] : nil
+        if own == nil {
+            // A step's inputs follow from those of the first.
+            let read = if let made, !isSequence { made } else { try self.task(index, from: base) }
+            own = Self.digests(read.input, read.ownFiles)
+        }
+        var writer = ByteWriter()
+        writer.writeVarint(2 * task.profile.rawValue + (isSequence ? 1 : 0))
+        writer.write(task.index)
+        for digests in [Self.digests(task.module, task.sharedFiles), own ?? []] {
+            writer.writeBlob(digests)
+        }
+        for words in [task.arguments, task.variables] {
+            writer.writeVarint(words.count)
+            for word in words { writer.writeString(word) }
+        }
+        let key = Blob(writer.bytes).reference.digest
+        writer.writeVarint(task.limits.memoryByteCount)
+        return allowsDeniedMemory ? [key, Blob(writer.bytes).reference.digest] : [key]
     }
 
     /// The values that take the place of `{}` in a task.
@@ -159,7 +225,10 @@ public struct JobPlan {
         }
     }
 
-    private func ownPaths(of index: Int) -> (input: String?, files: [String]) {
+    /// A task's values if they came from lists, so that its number does not show them.
+    public func listedValues(of index: Int) -> [String] { hasLists ? values(of: index) : [] }
+
+    public func ownPaths(of index: Int) -> (input: String?, files: [String]) {
         let values = values(of: index)
         return (
             ownInput?.text(values: values, number: index),
@@ -171,13 +240,21 @@ public struct JobPlan {
     public func task(_ index: Int, from shared: WebAssemblyTask) throws(DataError)
         -> WebAssemblyTask
     {
+        var task = withWords(of: index, shared)
+        let (input, files) = ownPaths(of: index)
+        if let input { task.input = Blob(try JobFiles.read(input)) }
+        if !files.isEmpty { task.ownFiles = try JobFiles.archive(of: files, except: output) }
+        return task
+    }
+
+    private func withWords(of index: Int, _ shared: WebAssemblyTask) -> WebAssemblyTask {
         var task = shared
-        let (values, (input, files)) = (values(of: index), ownPaths(of: index))
+        let values = values(of: index)
         task.arguments = arguments.flatMap { $0.words(values: values, number: index) }
         if appendsValues { task.arguments += values }
         task.variables = variables.map { $0.text(values: values, number: index) }
-        if let input { task.input = Blob(try JobFiles.read(input)) }
-        if !files.isEmpty { task.ownFiles = try JobFiles.archive(of: files, except: output) }
+        task.index = UInt64(index)
+        if case .values(let all) = mode, !seedsByNumber { task.index = all.seed(ofTask: index) }
         return task
     }
 

@@ -19,6 +19,8 @@ public struct JobRun {
     public enum Failure: Sendable, CustomStringConvertible {
         /// The program ended with an error.
         case program(WebAssemblyResult)
+        /// The program exited with 0 although an allocation had failed.
+        case deniedMemory
         case gaveUp(String)
         case noAgreement
 
@@ -26,6 +28,7 @@ public struct JobRun {
         public var description: String {
             switch self {
             case .program(let result): result.reason
+            case .deniedMemory: "was denied memory and carried on, so its result may be wrong"
             case .gaveUp(let reason): "did not finish: \(reason)"
             case .noAgreement: "got a different result from each worker"
             }
@@ -51,6 +54,9 @@ public struct JobRun {
     }
 
     public var patience = Patience.never
+    /// Whether a task fails if it was denied memory, whatever its exit code. Not under wasm-1,
+    /// whose random numbers depend on the limits.
+    public var failsDeniedTasks = false
     /// Makes the task with an index from what all tasks share.
     public var makeTask: (Int, WebAssemblyTask) throws -> WebAssemblyTask
     /// The indexes to try if the first tasks all fail, before giving up.
@@ -81,6 +87,7 @@ public struct JobRun {
         upcoming = indexes.makeIterator()
         makeTask = { index, shared in
             var task = shared
+            task.index = UInt64(truncatingIfNeeded: index)
             if !isSequence { task.arguments.append(String(index)) }
             return task
         }
@@ -102,7 +109,7 @@ public struct JobRun {
 
     private mutating func work(_ index: Int) throws -> Work {
         var own = try makeTask(index, task)
-        own.index = UInt64(truncatingIfNeeded: index)
+        if failsDeniedTasks, own.profile != .wasm1 { own.limits = own.limits.strict }
         let blobs = [own.ownFiles, own.input == task.input ? nil : own.input]
         let byteCount = blobs.reduce(0) { $0 + ($1?.bytes.count ?? 0) }
         openByteCount += byteCount
@@ -156,6 +163,7 @@ public struct JobRun {
         let failure: Failure
         switch ended.outcome {
         case .done(let result): failure = .program(result)
+        case .failed(.failed(.gaveUp(WebAssemblyLimits.denialReason))): failure = .deniedMemory
         case .failed(.failed(.gaveUp(let reason))): failure = .gaveUp(reason)
         case .failed(.failed(.noAgreement)): failure = .noAgreement
         case .failed(.failed(.noWorker(let refusal))): return try stall(.noWorker(refusal))

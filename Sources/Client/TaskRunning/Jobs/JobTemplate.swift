@@ -13,26 +13,58 @@ public struct JobTemplate: Sendable {
     private static let modifiers = ["//", "/.", "/", ".", ""]
     /// GNU parallel's other replacement strings.
     private static let unsupported = ["%", "##", "..", "...", "/..", "/...", "+/", "+.", "+.."]
+    /// The statements of POSIX awk that need no punctuation.
+    private static let awkStatements: [Substring] = [
+        "print", "printf", "next", "nextfile", "exit", "getline", "delete",
+    ]
 
     private var parts: [Part] = []
     /// What stands in braces and looks like a value's name or number, although there is none such.
     public private(set) var unknownNames: [String] = []
+    /// The same in what may be a script or a regular expression.
+    private(set) var doubtfulNames: [String] = []
     /// The columns that the word refers to by name.
     private(set) var usedNames: [String] = []
+    /// Whether `literals` has kept something from being replaced.
+    private(set) var isEscaped = false
 
-    /// - Parameter names: One for each of a task's values. Nil to take the word as it is.
-    public init(_ word: String, names: [String?]?) {
+    /// - Parameters:
+    ///   - names: One for each of a task's values. Nil to take the word as it is.
+    ///   - literals: Texts in braces that stand for themselves, or the whole word.
+    public init(_ word: String, names: [String?]?, literals: [String] = []) {
+        let isCode =
+            word.contains(where: "$\\|;()@^\n".contains)
+            || ["{{", "%{", "#{"].contains { word.contains($0) }
         var rest = word[...]
         while let names, let close = rest.firstIndex(of: "}") {
-            let open = rest[..<close].lastIndex(of: "{")
-            if let open, let part = part(String(rest[open..<close].dropFirst()), names) {
-                parts += (open == rest.startIndex ? [] : [.text(String(rest[..<open]))]) + [part]
-            } else {
-                parts.append(.text(String(rest[...close])))
+            defer { rest = rest[close...].dropFirst() }
+            if let open = rest[..<close].lastIndex(of: "{") {
+                let inside = String(rest[open..<close].dropFirst())
+                if literals.contains("{\(inside)}") || literals.contains(word) {
+                    isEscaped = isEscaped || !JobTemplate("{\(inside)}", names: names).isConstant
+                } else if let part = part(inside, names) {
+                    parts +=
+                        (open == rest.startIndex ? [] : [.text(String(rest[..<open]))]) + [part]
+                    continue
+                } else if Self.resembles(inside, oneOf: names)
+                    || !isCode && Self.isPlaceholder(inside, after: rest[..<open].last)
+                {
+                    unknownNames.append(inside)
+                } else if Int(Self.split(inside).name) != nil || Self.isParallels(inside)
+                    || names.contains(where: { $0 != nil })
+                        && Self.isPlaceholder(inside, after: nil)
+                {
+                    doubtfulNames.append(inside)
+                }
             }
-            rest = rest[close...].dropFirst()
+            parts.append(.text(String(rest[...close])))
         }
         if !rest.isEmpty { parts.append(.text(String(rest))) }
+    }
+
+    private static func split(_ inside: String) -> (name: String, modifier: String) {
+        let modifier = modifiers.first(where: inside.hasSuffix) ?? ""
+        return (String(inside.dropLast(modifier.count)), modifier)
     }
 
     private mutating func part(_ inside: String, _ names: [String?]) -> Part? {
@@ -42,23 +74,49 @@ public struct JobTemplate: Sendable {
             usedNames.append(inside)
             return .value(column, modifier: "")
         }
-        let modifier = Self.modifiers.first(where: inside.hasSuffix) ?? ""
-        let name = String(inside.dropLast(modifier.count))
+        let (name, modifier) = Self.split(inside)
         if name.isEmpty { return .value(nil, modifier: modifier) }
         let position = UInt16(name).map { Int($0) - 1 }
         if let column = names.firstIndex(of: name) ?? position, names.indices.contains(column) {
             usedNames.append(name)
             return .value(column, modifier: modifier)
         }
-        // Python's format strings put a format after the name.
-        let word = name.prefix { $0 != ":" }
-        let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "_ ".contains($0) }
-        let isWord = word == name ? isPlain && word.first != " " : names.contains(String(word))
-        let isParallels = Self.unsupported.contains(inside) || inside.hasPrefix("=")
-        if Int(name) != nil || isParallels || isWord && names.contains(where: { $0 != nil }) {
-            unknownNames.append(inside)
-        }
         return nil
+    }
+
+    private static func isParallels(_ inside: String) -> Bool {
+        unsupported.contains(inside) || inside.hasPrefix("=")
+    }
+
+    /// Whether a text is a column's name but for case and separators, or with one of Python's
+    /// formats after it.
+    private static func resembles(_ inside: String, oneOf names: [String?]) -> Bool {
+        func folded(_ text: String) -> String { text.lowercased().filter { !"_-. ".contains($0) } }
+        return names.contains(String(inside.prefix { $0 != ":" }))
+            || names.contains { $0.map(folded) == folded(split(inside).name) }
+    }
+
+    /// Whether a text in braces reads as a value's name or number, and not as JSON, an action of
+    /// awk or a repetition in a regular expression.
+    private static func isPlaceholder(_ inside: String, after previous: Character?) -> Bool {
+        if isParallels(inside) { return true }
+        let whole = split(inside).name
+        let (name, format) = (whole.prefix { $0 != ":" }, whole.drop { $0 != ":" }.dropFirst())
+        let isFormat = format.first.map("0.".contains) == true && format.last?.isLetter == true
+        guard name == whole || isFormat else { return false }
+        if Int(name) != nil { return name == "0" || previous.map("=_".contains) ?? true }
+        guard let first = name.first, let last = name.last else { return isFormat }
+        return (first.isLetter || first == "_") && (last.isLetter || last.isNumber)
+            && name.allSatisfy { $0.isLetter || $0.isNumber || "_-. ".contains($0) }
+            && !awkStatements.contains(name.prefix { $0 != " " })
+    }
+
+    /// The positions of the values that the word takes, from a task that has `count` of them.
+    func usedColumns(of count: Int) -> [Int] {
+        parts.flatMap { part -> [Int] in
+            guard case .value(let column, _) = part else { return [] }
+            return column.map { [$0] } ?? Array(0..<count)
+        }
     }
 
     public var usesNumber: Bool { parts.contains(.number) }

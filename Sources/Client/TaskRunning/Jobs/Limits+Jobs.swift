@@ -4,6 +4,8 @@ public import Primitives
 extension Limits {
     /// The number of tasks in one job, and of steps in one sequence.
     public static let jobTaskCount = 1_000_000_000
+    /// The number of tasks among which a result's new number is looked for. Later ones run again.
+    static let jobSearchedTaskCount = 10_000_000
     /// The number of cells in a job's map in the web UI. In a larger job, tasks share a cell.
     static let jobMapCellCount = 1_024
     /// The number of workers that have a color of their own in a job's map in the web UI.

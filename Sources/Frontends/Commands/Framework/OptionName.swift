@@ -6,6 +6,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case address
     case advertise
     case all
+    case allowDeniedMemory = "allow-denied-memory"
     case alone
     case alpha
     case `as`
@@ -87,6 +88,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case like
     case line
     case listen
+    case literal
     case localSteps = "local-steps"
     case logitBias = "logit-bias"
     case logprobs

@@ -3,18 +3,19 @@ import Platform
 import Primitives
 import TaskRunning
 import Tasks
+import TextInput
 import Workloads
 
 extension JobPlan {
     /// Reads the options, the module and the inputs of `bored job run`.
     init(_ settings: Settings, output: String) throws {
         // A job that an older release began goes on as it would have.
-        let isOlder = JobDirectory.isOfOlderRelease(output)
+        let isOlder = JobRecord(in: output).isOfFirstProfile
         var words = Words()
         let operands = settings.operands.dropFirst()
         words.arguments = Array(
             operands.prefix { isOlder || !JobParameters.separators.contains($0) })
-        words.input = settings.string(.input)
+        (words.input, words.literals) = (settings.string(.input), settings.list(.literal))
         (words.files, words.variables) = (settings.list(.file), try Self.variables(settings))
         let mode = try Self.mode(settings, values: operands.dropFirst(words.arguments.count))
         let (path, limits) = (settings.operands[0], try Self.limits(settings))
@@ -38,6 +39,28 @@ extension JobPlan {
         {
             throw CommandError(error, module: Files.name(of: path), peers: nil)
         }
+        allowsDeniedMemory = settings.flag(.allowDeniedMemory)
+    }
+
+    /// Shows the first task as a line of shell, and what may be wrong with the values.
+    func preview(_ settings: Settings) throws {
+        let index = indexes.ranges[0].lowerBound
+        let (first, own) = (try task(index, from: base), ownPaths(of: index))
+        // A variable from the user's environment may be a secret.
+        let variables = zip(settings.list(.env), first.variables).map {
+            $0.contains("=") ? TargetDirectory.quoted($1) : "\($0)=$\($0)"
+        }
+        var words =
+            variables
+            + ([Files.name(of: settings.operands[0])] + first.arguments).map(TargetDirectory.quoted)
+        if let input = own.input ?? settings.string(.input) {
+            words += ["<", TargetDirectory.quoted(input)]
+        }
+        let files = own.files.isEmpty ? nil : "with " + own.files.joined(separator: ", ")
+        Console.note(
+            ItemPreview(noun, at: nil, remark: files, text: words.joined(separator: " "))
+                .description)
+        for warning in warnings { Console.note("Warning: \(warning)") }
     }
 
     /// What a job's tasks are called in messages.
@@ -54,7 +77,8 @@ extension JobPlan {
         switch (settings.string(.each), stepCount, values.isEmpty) {
         case (let text?, nil, true): return .each(try JobIndexes(parsing: text))
         case (nil, let count?, true): return .steps(count)
-        case (nil, nil, _): return .values(try JobParameters(values))
+        case (nil, nil, _):
+            return .values(try JobParameters(values, literals: settings.list(.literal)))
         default:
             throw UsageError("bored job run takes only one of --each, --steps and lists after :::.")
         }

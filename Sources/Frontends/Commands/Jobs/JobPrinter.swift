@@ -12,9 +12,13 @@ struct JobPrinter {
     private let job: JobPlan
     private let wantsJSON: Bool
     private let start = SystemClock.now()
+    var isOnMesh = false
     var reporter = ProgressReporter(.growing)
     /// The numbers of the first few of a job's tasks that failed.
     private var failed: [Int] = []
+    /// Whether a failed task has left its standard output, and whether a node has dropped that of
+    /// one which gave no other explanation.
+    private var failedOutput = (isKept: false, isMissed: false)
 
     /// How many of the tasks that succeeded have written files, and to their standard error.
     private var counts = (all: 0, withFiles: 0, withErrors: 0)
@@ -56,30 +60,37 @@ struct JobPrinter {
     }
 
     private mutating func show(_ heading: String, log: String, lineCount: Int) {
-        let lines = TerminalText.shown(log).split(separator: "\n").suffix(lineCount).map {
+        let lines = log.split(separator: "\n").suffix(lineCount).map {
             "  | " + $0
         }
-        reporter.note(TerminalText.shown(([heading] + lines).joined(separator: "\n")))
+        reporter.note(([heading] + lines).joined(separator: "\n"))
     }
 
     /// Reports a task that has no result. Without `--json`, only the first few are shown.
     mutating func failed(_ index: Int, _ failure: JobRun.Failure, on worker: String) {
         var guest: WebAssemblyResult?
         if case .program(let result) = failure { guest = result }
-        let reason = guest?.advice ?? failure.description
-        let log = guest?.standardError ?? ""
+        var reason = guest?.advice ?? failure.description
+        if case .deniedMemory = failure {
+            reason += " (raise --max-memory, or see --allow-denied-memory)"
+        }
+        let (log, output) = (guest?.standardError ?? "", guest?.failedOutputText ?? "")
+        if !output.isEmpty { failedOutput.isKept = true }
+        if guest?.exitCode != nil, log.isEmpty, isOnMesh { failedOutput.isMissed = true }
         if wantsJSON {
             var line = line(for: index, on: worker)
             line.add("error", reason)
             if let code = guest?.exitCode { line.add("exitCode", code) }
             line.add("stderr", log)
+            if !output.isEmpty { line.add("stdout", output) }
             reporter.emit(line)
         }
         guard failed.count < Limits.shownProblemCount else { return }
         failed.append(index)
+        let isOutputShown = log.isEmpty && !output.contains("\u{FFFD}")
         show(
-            "\(label(index)) \(reason)", log: log,
-            lineCount: failed.count <= Limits.shownJobLogCount ? .max : 0)
+            "\(label(index)) \(reason)", log: isOutputShown ? output : log,
+            lineCount: failed.count <= Limits.shownJobLogCount ? (isOutputShown ? 10 : .max) : 0)
     }
 
     /// Prints how many of a job's tasks have a result in the output directory, and how many failed.
@@ -106,6 +117,12 @@ struct JobPrinter {
             text += "; took \(durationText(seconds: Int(seconds.rounded(.up))))"
         }
         reporter.note("(\(text)\(progress.doneCount > 0 ? "; results are in \(output)" : ""))")
+        if failedOutput.isKept {
+            reporter.note(
+                "(the standard output of failed \(noun)s is in \(directory.failedDirectory))")
+        } else if failedOutput.isMissed {
+            reporter.note("(to see the standard output of failed \(noun)s, run again with --alone)")
+        }
         if counts.withFiles > 0 {
             reporter.note(
                 "(\(counted(counts.withFiles, noun)) wrote files, which are in \(output)/*.files)")

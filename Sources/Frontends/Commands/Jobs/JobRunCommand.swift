@@ -33,11 +33,18 @@ enum JobRunCommand: Command {
                     .output, .value("DIR"),
                     "write each task's standard output to DIR/INDEX, and its files to "
                         + "DIR/INDEX.files"),
+                .init(
+                    .literal, .list("TEXT"),
+                    "pass a name in braces, or an odd cell of a table, as it is"),
+                .init(.dryRun, .flag, "check the job, show its first task, and stop"),
                 .detach,
                 .init(
                     .maxFuel, .value("N"),
                     "limit on a task's work, in WebAssembly instructions (default: 500e9)"),
                 .init(.maxMemory, .value("SIZE"), "limit on a task's memory (default: 256M)"),
+                .init(
+                    .allowDeniedMemory, .flag,
+                    "let a task succeed although an allocation has failed"),
                 .init(
                     .maxOutput, .value("SIZE"),
                     "limit on a task's output and files (default: 64M)"),
@@ -60,7 +67,7 @@ enum JobRunCommand: Command {
             "values or its index follow ARGS, or replace {}, {2} and {COLUMN} in ARGS, --input,",
             "--file and --env.",
             "A job stays on this computer until you choose a mesh, where nodes started with --jobs",
-            "run it. To resume after an interruption, run the same command again.",
+            "run it. Run the same command again to compute only the missing or changed tasks.",
             "example: bored job run render.wasm --each 0-255 --output tiles -- 1920 1080",
             "example: bored job run count.wasm --file {} --output counts ::: *.csv",
             "exit codes: 0 all succeeded, 1 some failed, 64 usage error, 130 interrupted.",
@@ -73,13 +80,16 @@ enum JobRunCommand: Command {
     }
 
     private static func runJob(_ settings: Settings, _ listed: ListedRun) throws -> Int32 {
-        guard let path = settings.string(.output), !path.isEmpty else {
+        let path = settings.string(.output) ?? ""
+        guard !path.isEmpty || settings.flag(.dryRun) else {
             throw UsageError("bored job run needs --output DIR.")
         }
         _ = try settings.check()
         let job = try JobPlan(settings, output: path)
+        try job.preview(settings)
+        guard !settings.flag(.dryRun) else { return try rehearse(job, in: path, settings) }
         var runner = try JobRunner(
-            job, in: try JobDirectory(path, identity: job.identity), wantsJSON: settings.wantsJSON)
+            job, in: try JobDirectory(path, for: job), wantsJSON: settings.wantsJSON)
         guard !runner.isComplete else { return runner.finish() }
         var session = try ServiceOptions.session(settings)
         let pools = TaskPools(session)
@@ -104,6 +114,25 @@ enum JobRunCommand: Command {
         } catch let error as JobError {
             throw CommandError(error, module: module, peers: peers)
         }
+    }
+
+    /// Says what a run would do.
+    private static func rehearse(_ job: JobPlan, in path: String, _ settings: Settings) throws
+        -> Int32
+    {
+        let (resumption, count) = (try JobResumption(job, in: path), job.indexes.count)
+        var line = JSONLine()
+        line.add("taskCount", count)
+        line.add("resumedCount", resumption.doneCount)
+        line.add("staleCount", resumption.staleCount)
+        if settings.wantsJSON { Console.line(line.text) }
+        let stale =
+            resumption.staleCount == 0
+            ? "" : ", and set \(counted(resumption.staleCount, "result")) aside"
+        Console.note(
+            "(would run \(count - resumption.doneCount) of \(counted(count, job.noun))\(stale); "
+                + "nothing was written)")
+        return 0
     }
 
     private static func bootstrapPeers(_ settings: Settings) throws -> BootstrapPeers {

@@ -42,7 +42,11 @@ struct JobRunner {
                 job.base, indexes: missing, isSequence: false, isResumed: resumedCount > 0)
             remaining.samples = job.indexes.spread(Limits.jobSampleCount)
         }
-        remaining.makeTask = job.task
+        if directory.staleCount > 0 {
+            Console.note(
+                "(moved \(counted(directory.staleCount, "result")) of changed or removed tasks to "
+                    + "\(JobDirectory.earlier(in: directory.path)))")
+        }
         (self.job, self.directory, self.map) = (job, directory, map)
         printer = JobPrinter(job, wantsJSON: wantsJSON)
         progress = RunProgress(
@@ -62,9 +66,17 @@ struct JobRunner {
         }
         var run = remaining
         run.patience = patience
+        printer.isOnMesh = !(pool is LocalTaskPool)
+        run.failsDeniedTasks = !job.allowsDeniedMemory && pool is LocalTaskPool
+        var keys: [Int: Digest] = [:]
+        run.makeTask = { [job] index, shared in
+            let task = try job.task(index, from: shared)
+            keys[index] = try job.keys(of: index, made: task).last
+            return task
+        }
         let ending = try run.run(
             on: pool, isInterrupted: { signals.take() != nil || status?.isCanceled == true }
-        ) { event in try take(event, status: status) }
+        ) { event in try take(event, keys: &keys, status: status) }
         if ending == .abandoned, !job.isSequence, progress.failedCount < progress.taskCount {
             printer.reporter.note("(stopped early, because every task so far has failed)")
         }
@@ -80,7 +92,10 @@ struct JobRunner {
         return progress.failedCount == 0 ? 0 : 1
     }
 
-    private mutating func take(_ event: JobRun.Event, status: JobStatusFile?) throws {
+    /// - Parameter keys: Those of the tasks that are under way.
+    private mutating func take(
+        _ event: JobRun.Event, keys: inout [Int: Digest], status: JobStatusFile?
+    ) throws {
         switch event {
         case .started(let index): map.start(index)
         case .stalled(let cause):
@@ -93,7 +108,10 @@ struct JobRunner {
             status?.update(progress, stall: stall) { map.fields }
         case .succeeded(let index, let result, let worker):
             try requireFiles(of: result, index: index)
-            try directory.save(result, as: index, values: job.listedValues(of: index))
+            guard let key = keys.removeValue(forKey: index) else {
+                preconditionFailure("a task ends once")
+            }
+            try directory.save(result, as: index, key: key)
             progress.add(succeeded: true, at: SystemClock.now())
             map.finish(index, by: worker)
             printer.succeeded(index, result, on: worker)
@@ -101,11 +119,12 @@ struct JobRunner {
         case .failed(let index, let failure, let worker):
             progress.add(succeeded: false, at: SystemClock.now())
             map.fail(index)
+            keys[index] = nil
             printer.failed(index, failure, on: worker)
             stall = nil
             guard case .program(let result) = failure, !result.isOfUnusableModule else { return }
             try requireFiles(of: result, index: index)
-            try directory.saveErrorOutput(of: result, as: index)
+            try directory.saveMessages(of: result, as: index)
         }
     }
 
@@ -114,15 +133,7 @@ struct JobRunner {
         guard let path = job.forgottenFile(of: result, index: index) else { return }
         let isOwn = job.values(of: index) == [path]
         throw CommandError(
-            TerminalText.shown(
-                "The program looked for \(path), which is here, but was not given to its "
-                    + "\(job.noun). Add --file \(isOwn ? "{}" : TargetDirectory.quoted(path))"))
-    }
-}
-
-extension JobPlan {
-    /// A task's values if they came from lists, so that its number does not show them.
-    func listedValues(of index: Int) -> [String] {
-        if case .values = mode { values(of: index) } else { [] }
+            "The program looked for \(path), which is here, but was not given to its "
+                + "\(job.noun). Add --file \(isOwn ? "{}" : TargetDirectory.quoted(path))")
     }
 }
