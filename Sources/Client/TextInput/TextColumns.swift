@@ -43,9 +43,13 @@ struct TextColumns {
         let others = profile.columns.filter { $0.name != id }
         // An empty column may be where the text should have been.
         let texts = others.filter { !$0.isNumeric && ($0.byteCount > 0 || $0.valueCount == 0) }
-        var found = fullest(named.filter { !$0.isNumeric || texts.isEmpty })
-        // In CSV, an unknown name may be the first text of a file without a header.
-        let hasHeader = id != nil || others.contains { $0.isNumeric && Double($0.name) == nil }
+        var found = fullest(named.filter { !$0.isNumeric || texts.isEmpty || $0.name == "text" })
+        // In CSV, an unknown name may be a title, or the first text of a file without a header.
+        let hasHeader =
+            id != nil
+            || others.contains {
+                $0.numberCount == profile.rowCount && !$0.name.contains(where: \.isNumber)
+            }
         if found.isEmpty, isJSON { found = others.count == 1 ? others : texts }
         if found.count > 1 || found.isEmpty && hasHeader {
             found = fullest(found.isEmpty ? texts : found).filter { $0.isProse || $0.isVariedText }
@@ -68,6 +72,7 @@ struct TextColumns {
 
     /// What suggests that the chosen column only says where the other's text is from.
     private func advantage(of other: ColumnProfile, over chosen: ColumnProfile) -> String? {
+        if chosen.isNumeric { return "has words" }
         if !chosen.isVaried, other.distinctCount >= 2 * chosen.distinctCount {
             return "varies more"
         }
