@@ -20,6 +20,7 @@ extension JobFilesTests {
         #expect(try run("c new b").field("resumedCount") == "2")
         #expect(text("out/1.files/c") == "+" && text("out/4") == nil)
         #expect(try run("x y").output.contains("another job"))
+        _ = try shell("mkdir out/5.files; echo unfinished > out/5.files/x")
         #expect(try run("a b b c").field("resumedCount") == "4")
         #expect(try contents(of: "out") == first)
     }

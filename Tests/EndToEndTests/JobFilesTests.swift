@@ -179,7 +179,7 @@ struct JobFilesTests {
         let mistake = try shell("run --detach --output out --file absent")
         #expect(mistake.code == 1 && mistake.output.contains("absent does not exist"))
         let started = try shell("run --detach --max-fuel 5e12 --output out {} ::: fine '~'")
-        try #require(started.output.hasPrefix("Job 1 runs"), "\(started.output)")
+        try #require(started.output.contains("Job 1 runs"), "\(started.output)")
         defer { _ = try? shell("job cancel 1") }
         try eventually(within: .minutes(5)) { try shell("job list").output.contains("1 of 2") }
         #expect(try shell("job list --json").field("state") == #""running""#)

@@ -48,6 +48,14 @@ public final class JobDirectory {
             let name = key?.description ?? "\(index)-\(SystemClock.wallSeconds())"
             try move(places(of: index), to: places(of: name))
         }
+        // A crash can leave a task's files without its standard output.
+        var orphans: [Int] = []
+        try? Self.forEachNumber(in: path, suffix: ".files") {
+            if job.hasLists, !hasResult($0) { orphans.append($0) }
+        }
+        for index in orphans {
+            try move(places(of: index), to: places(of: "\(index)-\(SystemClock.wallSeconds())"))
+        }
         for folder in [errorDirectory, failedDirectory] where dropsFailures {
             try? Self.forEachResult(in: folder) {
                 if !hasResult($0) { Files.removeAll("\(folder)/\($0)") }
@@ -185,8 +193,14 @@ public final class JobDirectory {
         try new.synchronize()
     }
 
-    /// Reads a job's output directory one name at a time, because it may hold millions of results.
     static func forEachResult(in path: String, _ body: (Int) -> Void) throws(OutputError) {
+        try forEachNumber(in: path, suffix: "", body)
+    }
+
+    /// Reads a job's output directory one name at a time, because it may hold millions of results.
+    private static func forEachNumber(in path: String, suffix: String, _ body: (Int) -> Void)
+        throws(OutputError)
+    {
         guard let directory = unsafe opendir(path) else {
             let reason = SystemError(code: errno, call: "opendir").reason
             throw OutputError.unusable("Cannot read the directory \(path): \(reason).")
@@ -199,7 +213,9 @@ public final class JobDirectory {
                     unsafe String(cString: text)
                 }
             }
-            if let index = UInt32(name), String(index) == name { body(Int(index)) }
+            if let index = UInt32(name.dropLast(suffix.count)), String(index) + suffix == name {
+                body(Int(index))
+            }
         }
     }
 }
