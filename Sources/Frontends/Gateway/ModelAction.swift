@@ -23,8 +23,8 @@ public enum ModelAction: Hashable, Sendable {
         guard let fields = try? JSONValue(parsing: body), fields.object != nil else {
             throw GatewayError(.invalidRequest, "The body must be a JSON object.")
         }
-        func name(_ field: String) throws(GatewayError) -> String {
-            guard let text = fields[field]?.string, isName(text) else {
+        func name(_ field: String, _ text: String? = nil) throws(GatewayError) -> String {
+            guard let text = text ?? fields[field]?.string, isName(text) else {
                 throw GatewayError(
                     .invalidRequest,
                     "A model name has 1 to \(Limits.modelNameByteCount) bytes without '/', and "
@@ -35,10 +35,8 @@ public enum ModelAction: Hashable, Sendable {
         switch route {
         case .load: self = .load(model: try name("model"))
         case .unload: self = .unload(model: try name("model"))
-        case .delete, .ollamaDelete:
-            self = .delete(
-                model: try name(fields["model"] == nil && route == .ollamaDelete ? "name" : "model")
-            )
+        case .delete: self = .delete(model: try name("model"))
+        case .ollamaDelete: self = .delete(model: try name("model", Ollama.managedModel(in: body)))
         default:
             guard let source = fields["source"]?.string.flatMap(Self.repository) else {
                 throw GatewayError(

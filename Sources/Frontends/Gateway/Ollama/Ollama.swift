@@ -88,7 +88,7 @@ enum Ollama {
     /// Handles Ollama's `/api/pull`, which clients call when they can't find a model. It downloads
     /// nothing, and succeeds only if the model is already available.
     static func pull(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let name = try OllamaRequest.modelName(try RequestFields(call.body))
+        let name = try managedModel(in: call.body)
         return .models { models throws(GatewayError) in
             guard (try? ModelTraits.named(name, in: models)) != nil else {
                 throw GatewayError(

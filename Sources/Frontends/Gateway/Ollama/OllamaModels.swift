@@ -31,8 +31,17 @@ extension Ollama {
         }
     }
 
+    /// The model that a request shows, pulls or deletes. Ollama's own command sends it in the older
+    /// field `name`, beside an empty `model`.
+    static func managedModel(in body: [UInt8]) throws(GatewayError) -> String {
+        let fields = try RequestFields(body)
+        guard fields["model"]?.string == "" else { return try OllamaRequest.modelName(fields) }
+        return try OllamaRequest.modelName(
+            RequestFields(.members(["name": fields["name"] ?? .string("")]), named: ""))
+    }
+
     static func show(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let name = try OllamaRequest.modelName(try RequestFields(call.body))
+        let name = try managedModel(in: call.body)
         let time = UTCTime(unixSeconds: call.secondsSince1970).timestamp
         return .models(describing: name) { models throws(GatewayError) in
             let model = try ModelTraits.named(name, in: models)
