@@ -103,7 +103,7 @@ import Testing
         let refused = try ask(193)
         #expect(refused.status == 400 && refused.body.contains("context_length_exceeded"))
         #expect(refused.body.contains("--cache"), "\(refused.body)")
-        let run = try launch(
+        let run = try mesh.launch(
             "codex", script: #"echo "$* $no_proxy $NO_PROXY""#,
             ["--listen", address.description, "--model", "boredling"])
         #expect(run.output.contains("model_context_window=192 "), "\(run.output)")
@@ -166,18 +166,6 @@ import Testing
 
     // MARK: bored launch
 
-    /// Runs `bored launch` with a shell script in the place of an agent.
-    private func launch(_ agent: String, script: String, _ arguments: [String]) throws
-        -> TestProcess.Outcome
-    {
-        let directory = mesh.data(9)
-        try Files.makeDirectory(directory)
-        try Files.write(Array("#!/bin/sh\n\(script)\n".utf8), to: directory + "/" + agent)
-        return try TestProcess.shell(
-            #"chmod +x "$0"/*; PATH=$0:$PATH; exec "$@""#,
-            [directory, mesh.program, "launch", agent] + arguments)
-    }
-
     @Test(.enabled(if: Files.byteCount("/usr/bin/curl") != nil, "needs curl: apt-get install curl"))
     func `an agent gets a server of its own, which ends with it`() throws {
         let script = #"""
@@ -189,7 +177,7 @@ import Testing
             """#
         let options = ["--alone", "--data", mesh.data(0), "--model", "boredling"]
         let own = ["-c", "model_auto_compact_token_limit=9", "-c", "a=1"]
-        let run = try launch("codex", script: script, options + ["--", "exec"] + own + ["Hi"])
+        let run = try mesh.launch("codex", script: script, options + ["--", "exec"] + own + ["Hi"])
         #expect(run.code == 7 && run.output.contains("\n1\n{\"id\":\"boredling\""), "\(run.output)")
         #expect(run.output.contains("limit=9 --config model=\"boredling\""))
         #expect(run.output.ranges(of: "model_auto_compact_token_limit").count == 1)
@@ -208,14 +196,14 @@ import Testing
             ("aider", #""openai/boredling": {"max_input_tokens": 512"#),
             ("claude", #""ANTHROPIC_BASE_URL": "http://\#(address)""#),
         ] {
-            let run = try launch(agent, script: script, listen + ["--model", "boredling"])
+            let run = try mesh.launch(agent, script: script, listen + ["--model", "boredling"])
             #expect(run.code == 0 && run.output.contains(setting), "\(run.output)")
             let path = try #require(run.output.split(separator: "\n").last)
             #expect(path.hasPrefix("/") && Files.byteCount(String(path)) == nil)
         }
-        let unknown = try launch("aider", script: "", listen + ["--model", "qwen"])
+        let unknown = try mesh.launch("aider", script: "", listen + ["--model", "qwen"])
         #expect(unknown.code == 1 && unknown.output.contains("'qwen' does not exist"))
-        let none = try launch("aider", script: "", listen)
+        let none = try mesh.launch("aider", script: "", listen)
         #expect(none.code == 1 && none.output.contains("bored pull"))
     }
 }

@@ -12,12 +12,16 @@ enum CodingAgent: String, CaseIterable {
         var key: String
         var model: String
         var contextLength: Int
-        /// Whether the model's own context is longer, but does not fit in its nodes' KV caches.
-        var isLimitedByMemory: Bool
+        /// The model's own context, which is longer if it does not fit in its nodes' KV caches.
+        var modelContextLength: Int
         var acceptsImages: Bool
+        var thinks: Bool
 
         /// The part of the context that is kept free for a response.
         var responseTokenCount: Int { min(contextLength / 4, 32_000) }
+        var inputModalities: JSONValue {
+            .array([.string("text")] + (acceptsImages ? [.string("image")] : []))
+        }
     }
 
     /// How to start an agent. All settings last for that one run.
@@ -31,11 +35,26 @@ enum CodingAgent: String, CaseIterable {
     /// The context length below which the agent's own instructions leave little room for work.
     var leastContextLength: Int {
         switch self {
-        case .claude: 32_000
+        // It compacts 13,000 tokens before it reaches the response's share.
+        case .claude: 64_000
         case .codex, .opencode: 16_000
         case .aider: 8_000
         }
     }
+
+    /// Roughly how many tokens the agent's instructions and tools take.
+    var firstPromptTokenCount: Int {
+        switch self {
+        case .claude: 12_000
+        case .opencode: 10_000
+        case .codex: 6_000
+        case .aider: 2_000
+        }
+    }
+
+    /// How long an agent is to wait for a response. The defaults are five or ten minutes, which a
+    /// long prompt can exceed.
+    private static let timeoutSeconds = 24 * 3_600
 
     var installCommand: String {
         switch self {
@@ -49,14 +68,15 @@ enum CodingAgent: String, CaseIterable {
     /// - Parameter path: Where the invocation's temporary file will be.
     func invocation(_ target: Target, arguments: [String], file path: String) -> Invocation {
         switch self {
-        case .codex: Self.codex(target, arguments)
+        case .codex: Self.codex(target, arguments, path)
         case .claude: Self.claude(target, arguments, path)
         case .opencode: Self.opencode(target, arguments)
         case .aider: Self.aider(target, arguments, path)
         }
     }
 
-    private static func codex(_ target: Target, _ arguments: [String]) -> Invocation {
+    private static func codex(_ target: Target, _ arguments: [String], _ path: String) -> Invocation
+    {
         // These strings in JSON are valid TOML too.
         let settings = [
             "model=" + JSONText.quoted(target.model), "model_provider=\"bored\"",
@@ -64,6 +84,8 @@ enum CodingAgent: String, CaseIterable {
             "model_providers.bored.base_url=" + JSONText.quoted(target.url + "/v1"),
             "model_providers.bored.wire_api=\"responses\"",
             "model_providers.bored.env_key=\"BORED_KEY\"",
+            "model_providers.bored.stream_idle_timeout_ms=\(timeoutSeconds * 1_000)",
+            "model_catalog_json=" + JSONText.quoted(path),
             "model_context_window=\(target.contextLength)",
             "model_auto_compact_token_limit=\(target.contextLength - target.responseTokenCount)",
         ]
@@ -77,7 +99,9 @@ enum CodingAgent: String, CaseIterable {
         }
         var arguments = arguments
         arguments.insert(contentsOf: unset.flatMap { ["--config", $0] }, at: own.last ?? 0)
-        return Invocation(arguments: arguments, environment: ["BORED_KEY": target.key])
+        return Invocation(
+            arguments: arguments, environment: ["BORED_KEY": target.key],
+            file: CodexCatalog.json(target))
     }
 
     private static func claude(_ target: Target, _ arguments: [String], _ path: String)
@@ -90,9 +114,12 @@ enum CodingAgent: String, CaseIterable {
             "CLAUDE_CODE_MAX_CONTEXT_TOKENS": "\(target.contextLength)",
             "CLAUDE_CODE_MAX_OUTPUT_TOKENS": "\(target.responseTokenCount)",
             "CLAUDE_CODE_ATTRIBUTION_HEADER": "0", "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
-            // A long prompt can take more than the default of ten minutes.
-            "API_TIMEOUT_MS": "\(24 * 3_600_000)",
+            // Otherwise, a request without streaming is sent again every five minutes.
+            "API_FORCE_IDLE_TIMEOUT": "0",
         ]
+        for wait in ["API", "CLAUDE_STREAM_IDLE", "CLAUDE_ASYNC_AGENT_STALL"] {
+            variables[wait + "_TIMEOUT_MS"] = "\(timeoutSeconds * 1_000)"
+        }
         for tier in ["OPUS", "SONNET", "HAIKU"] {
             variables["ANTHROPIC_DEFAULT_\(tier)_MODEL"] = target.model
         }
@@ -108,14 +135,13 @@ enum CodingAgent: String, CaseIterable {
     }
 
     private static func opencode(_ target: Target, _ arguments: [String]) -> Invocation {
-        let inputs = ["text"] + (target.acceptsImages ? ["image"] : [])
         let model = JSONValue.members([
             "limit": .members([
                 "context": .integer(Int64(target.contextLength)),
                 "output": .integer(Int64(target.responseTokenCount)),
             ]),
             "modalities": .members([
-                "input": .array(inputs.map(JSONValue.string)), "output": .array([.string("text")]),
+                "input": target.inputModalities, "output": .array([.string("text")]),
             ]),
         ])
         let provider = JSONValue.members([
@@ -147,7 +173,8 @@ enum CodingAgent: String, CaseIterable {
         // Options, unlike environment variables, also win over a project's .env file.
         let options =
             ["--model", "--weak-model", "--editor-model"].flatMap { [$0, name] } + [
-                "--openai-api-base", target.url + "/v1", "--model-metadata-file", path,
+                "--timeout", "\(timeoutSeconds)", "--openai-api-base", target.url + "/v1",
+                "--model-metadata-file", path,
             ]
         return Invocation(
             arguments: options + arguments, environment: ["AIDER_OPENAI_API_KEY": target.key],

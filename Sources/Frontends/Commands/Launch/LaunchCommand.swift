@@ -39,15 +39,12 @@ enum LaunchCommand: Command {
         let target = try target(
             settings.string(.model), on: server, patience: own == nil ? .zero : searchTime)
         Console.note("(\(target.model), with a context of \(target.contextLength) tokens)")
-        if target.isLimitedByMemory {
+        if target.contextLength < target.modelContextLength {
             Console.note(
                 "(that is what fits in the memory for KV caches. For more, use --kv-cache q8 or "
                     + "\(Installation.command(setting: "--cache SIZE")))")
-        } else if target.contextLength < agent.leastContextLength {
-            Console.note(
-                "(\(agent.rawValue) needs about \(agent.leastContextLength) tokens and may fail. "
-                    + "Choose a model with a longer context.)")
         }
+        Suitability(agent: agent, target: target, server: server).report()
         let directory = try TemporaryDirectory(prefix: "bored-launch")
         let file = directory.path + "/settings.json"
         var invocation = agent.invocation(
@@ -139,8 +136,9 @@ enum LaunchCommand: Command {
         let usable = model["usable_context_length"]?.integer ?? contextLength
         return CodingAgent.Target(
             url: "http://\(server.address)", key: server.key ?? "none", model: id,
-            contextLength: usable, isLimitedByMemory: usable < contextLength,
-            acceptsImages: model["accepts_images"]?.bool ?? false)
+            contextLength: usable, modelContextLength: contextLength,
+            acceptsImages: model["accepts_images"]?.bool ?? false,
+            thinks: model["capabilities"]?["thinking"]?["supported"]?.bool ?? false)
     }
 
     /// The server's one text model, apart from the built-in one.

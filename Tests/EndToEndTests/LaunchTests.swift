@@ -1,0 +1,77 @@
+import Glibc
+import Platform
+import TestProcesses
+import TestServer
+import Testing
+
+/// Tests what `bored launch` tells the user and the agent about a server's model.
+@Suite(.serialized, .built("bored")) struct LaunchTests {
+    private let mesh: ProcessMesh
+    init() throws { mesh = try ProcessMesh(named: "launch") }
+
+    /// Launches an agent that prints its arguments and its settings file.
+    private func launch(
+        _ agent: String, usable: Int = 64_000,
+        completion: @escaping @Sendable () -> String = { "{}" }
+    ) throws -> String {
+        let model =
+            #"{"id":"m","kind":"text","context_length":64000,"usable_context_length":\#(usable)}"#
+        let server = try TestServer { request in
+            var reply = TestServer.Reply(
+                (request.path == "/v1/completions" ? completion() : model) + "\n")
+            // The command reads until the connection ends.
+            reply.byteCountMaximum = reply.body.count - 1
+            return reply
+        }
+        defer { withExtendedLifetime(server) {} }
+        let run = try mesh.launch(
+            agent, script: #"echo "$*"; cat "$(echo "$*" | grep -o '/[^ ]*settings.json')""#,
+            ["--listen", String(server.address.dropFirst("http://".count)), "--model", "m"])
+        #expect(run.code == 0, "\(run.output)")
+        return run.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    }
+
+    @Test func `a context that the KV caches cut too short gets a warning and remedies`() throws {
+        let output = try launch("claude", usable: 32_768)
+        for words in ["claude needs about 64000", "--kv-cache q8", "or use codex", "--tools"] {
+            #expect(output.contains(words))
+        }
+        #expect(try !launch("claude").contains("needs about"))
+    }
+
+    @Test func `a slow or failing model is reported, and the agent still starts`() throws {
+        let slow = try launch("claude") {
+            sleep(2)
+            return "{}"
+        }
+        #expect(slow.contains("claude's first prompt takes") && slow.contains("smaller"))
+        let failing = try launch("aider") { #"{"error":{"message":"No node is idle."}}"# }
+        #expect(failing.contains("a test prompt failed: No node is idle."))
+    }
+
+    @Test(arguments: [
+        ("claude", [#""CLAUDE_STREAM_IDLE_TIMEOUT_MS": "86400000""#]),
+        ("codex", ["model_catalog_json=", #""slug": "m""#, #"patch_tool_type": "freeform""#]),
+        ("aider", ["--timeout 86400"]),
+    ])
+    func `an agent gets the settings for a slow model that it does not know`(
+        agent: String, settings: [String]
+    ) throws {
+        let output = try launch(agent)
+        for setting in settings { #expect(output.contains(setting)) }
+    }
+}
+
+extension ProcessMesh {
+    /// Runs `bored launch` with a shell script in the place of an agent.
+    func launch(_ agent: String, script: String, _ arguments: [String]) throws
+        -> TestProcess.Outcome
+    {
+        let directory = data(9)
+        try Files.makeDirectory(directory)
+        try Files.write(Array("#!/bin/sh\n\(script)\n".utf8), to: directory + "/" + agent)
+        return try TestProcess.shell(
+            #"chmod +x "$0"/*; PATH=$0:$PATH; exec "$@""#,
+            [directory, program, "launch", agent] + arguments)
+    }
+}
