@@ -70,9 +70,9 @@ enum Anthropic {
         for (name, advice) in refused where fields[name] != nil && fields[name] != .array([]) {
             throw .unsupported(name, advice)
         }
-        var chat = try AnthropicMessages.read(fields)
+        var chat = try AnthropicMessages.read(fields, tools: tools(fields))
         chat.continuesAnswer = chat.hasBegunAnswer
-        try readTools(fields, into: &chat)
+        try readToolChoice(fields, into: &chat)
         try readThinking(fields, into: &chat)
         var request = try fields.request(
             model: try fields.string("model") ?? "", [.chat(chat)], drawnSeed: call.drawnSeed)
@@ -111,10 +111,12 @@ enum Anthropic {
         }
     }
 
-    private static func readTools(
-        _ fields: RequestFields, into chat: inout Chat
-    ) throws(GatewayError) {
-        for tool in try fields.objects("tools") ?? [] {
+    private static func tools(_ fields: RequestFields) throws(GatewayError) -> [Tool] {
+        let entries = try fields.objects("tools") ?? []
+        // A deferred tool is found by calling another.
+        let canDefer = entries.contains { $0["defer_loading"]?.bool != true }
+        var tools: [Tool] = []
+        for tool in entries {
             let type = try tool.string("type") ?? "custom"
             guard type == "custom" else {
                 throw tool.wrong(
@@ -122,14 +124,21 @@ enum Anthropic {
                     "'\(tool.fullName("type"))' is '\(type)', which is not supported. Define a "
                         + "custom tool with an 'input_schema'.")
             }
-            chat.tools.append(
+            tools.append(
                 Tool(
                     name: try tool.required("name", tool.string("name")),
                     description: try tool.string("description"),
                     parameters: try tool.object("input_schema").map { .object($0.object) }
                         ?? Tool.noParameters))
+            tools[tools.count - 1].isDeferred = canDefer && tool["defer_loading"]?.bool == true
         }
-        try ToolFields.check(chat.tools, fields, "tools")
+        try ToolFields.check(tools, fields, "tools")
+        return tools
+    }
+
+    private static func readToolChoice(
+        _ fields: RequestFields, into chat: inout Chat
+    ) throws(GatewayError) {
         guard let choice = try fields.object("tool_choice") else { return }
         chat.allowsSeveralCalls = !(try choice.bool("disable_parallel_tool_use") ?? false)
         let type = try choice.required("type", choice.string("type"))

@@ -1,11 +1,12 @@
 import Chats
 import JSON
 
-/// Converts a Responses API request's `instructions` and `input` to chat messages. `input` is a
-/// string or a list of conversation items.
+/// Converts a Responses API request's `instructions` and `input` to a chat with its tools. `input`
+/// is a string or a list of conversation items.
 enum ResponsesInput {
     static func read(_ fields: RequestFields) throws(GatewayError) -> Chat {
         var turns = Turns()
+        var tools = try ResponsesTools.listed(in: fields)
         if let instructions = try fields.string("instructions"), !instructions.isEmpty {
             turns.add(instructions, by: "system")
         }
@@ -14,15 +15,29 @@ enum ResponsesInput {
         } else {
             let items = try fields.required("input", fields.messages("input"))
             let latest = RequestFields.latestIndex(in: items)
+            var (names, hasResponse) = (Set(tools.map(\.name)), false)
             for (index, item) in items.enumerated() {
                 turns.reader.isInHistory = index < latest
                 try read(item: item, into: &turns)
+                if item["role"]?.string == "assistant" || item["call_id"] != nil {
+                    hasResponse = true
+                }
+                // Chat templates explain how to call tools only if some are listed.
+                let defers = hasResponse && !tools.isEmpty
+                for var tool in try ResponsesTools.added(by: item)
+                where names.insert(tool.name).inserted {
+                    tool.isDeferred = defers
+                    tools.append(tool)
+                    if defers { turns.add(tool.announcement, by: "system") }
+                }
             }
         }
         guard !turns.isEmpty else {
             throw fields.wrong("input", "'input' must not be empty.")
         }
-        return turns.chat
+        var chat = turns.chat
+        chat.tools = tools
+        return chat
     }
 
     private static func read(

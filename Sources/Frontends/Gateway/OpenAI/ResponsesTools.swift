@@ -8,12 +8,20 @@ enum ResponsesTools {
     /// from the model and omitted from the response's `tools`.
     private static let passedOver: Set<String> = ["image_generation", "tool_search", "web_search"]
 
+    /// Checks a chat's tools, and reads how they may be called.
     static func read(_ fields: RequestFields, into chat: inout Chat) throws(GatewayError) {
+        try ToolFields.check(chat.tools, fields, "tools")
+        chat.allowsSeveralCalls = try fields.bool("parallel_tool_calls") ?? true
+        try readChoice(fields, into: &chat)
+    }
+
+    static func listed(in fields: RequestFields) throws(GatewayError) -> [Tool] {
+        var tools: [Tool] = []
         for tool in try fields.objects("tools") ?? [] {
             let type = try tool.required("type", tool.string("type"))
             switch type {
-            case "function", "custom": chat.tools.append(try function(tool))
-            case "namespace": chat.tools += try functions(in: tool)
+            case "function", "custom": tools.append(try function(tool))
+            case "namespace": tools += try functions(in: tool)
             case _ where passedOver.contains(type): continue
             default:
                 throw tool.wrong(
@@ -22,29 +30,23 @@ enum ResponsesTools {
                         + "function tool instead.")
             }
         }
-        chat.tools += try added(in: fields, to: chat.tools)
-        try ToolFields.check(chat.tools, fields, "tools")
-        chat.allowsSeveralCalls = try fields.bool("parallel_tool_calls") ?? true
-        try readChoice(fields, into: &chat)
+        return tools
     }
 
-    /// The tools that items of the conversation add to those that are `known`.
-    private static func added(
-        in fields: RequestFields, to known: [Tool]
-    ) throws(GatewayError) -> [Tool] {
-        guard fields["input"]?.array != nil else { return [] }
-        var (names, tools) = (Set(known.map(\.name)), [Tool]())
-        for item in try fields.objects("input") ?? []
-        where ["additional_tools", "tool_search_output"].contains(item["type"]?.string) {
-            for tool in try item.objects("tools") ?? [] {
-                switch try tool.string("type") {
-                case "function", "custom": tools.append(try function(tool))
-                case "namespace": tools += try functions(in: tool)
-                default: continue
-                }
+    /// The tools that an item of the conversation adds.
+    static func added(by item: RequestFields) throws(GatewayError) -> [Tool] {
+        guard ["additional_tools", "tool_search_output"].contains(item["type"]?.string) else {
+            return []
+        }
+        var tools: [Tool] = []
+        for tool in try item.objects("tools") ?? [] {
+            switch try tool.string("type") {
+            case "function", "custom": tools.append(try function(tool))
+            case "namespace": tools += try functions(in: tool)
+            default: continue
             }
         }
-        return tools.filter { names.insert($0.name).inserted }
+        return tools
     }
 
     /// Reads a function tool, or a custom tool, whose input is plain text.

@@ -37,6 +37,9 @@ public struct Tool: Hashable, Sendable {
     public var origin: ToolNamespace.Member?
     /// Whether the client's tool takes plain text, which the model writes as the argument `input`.
     public var isFreeform = false
+    /// Whether a message describes the tool once it is loaded. Listing it with the others would
+    /// change the start of the prompt, and so lose the cached history.
+    public var isDeferred = false
 
     public init(name: String, description: String?, parameters: JSONValue) {
         self.name = name

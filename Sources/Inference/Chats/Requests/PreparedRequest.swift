@@ -70,7 +70,7 @@ extension AnswerRequest {
         var chat = chat
         let traits = model.template
         chat.messages = BillingLine.removed(from: chat.messages)
-        let tools = chat.toolChoice == .never ? [] : chat.tools
+        let tools = chat.toolChoice == .never ? [] : chat.tools.filter { !$0.isDeferred }
         let definitions = tools.isEmpty ? chat.writtenTools : .array(tools.map(\.json))
         if let list = definitions.array, !list.isEmpty,
             tools.isEmpty ? model.ignoresTools : traits.toolForm == nil
@@ -135,7 +135,7 @@ enum ToolPrompt {
 
 extension Tool {
     /// This tool's definition in OpenAI's JSON format, which chat templates expect.
-    var json: JSONValue {
+    public var json: JSONValue {
         var function = JSONObject()
         function.add(.string(name), for: "name")
         // Templates concatenate the description without checking that it exists.
