@@ -27,7 +27,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
 .PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
-.PHONY: test-large-model ci-large-model ci-arm64 ci-gpu test-ollama
+.PHONY: test-large-model ci-large-model ci-arm64 ci-gpu test-ollama test-agents
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -44,7 +44,7 @@ help:
 	@echo "also          deps reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint tidy"
 	@echo "              test-large-model test-release compare-builds docs containers kubernetes"
-	@echo "              test-ollama"
+	@echo "              test-ollama test-agents"
 
 deps:
 	@Scripts/setup/deps.sh
@@ -226,6 +226,12 @@ test-large-model: program
 test-ollama: program reference-models
 	@Scripts/setup/ollama.sh
 	.build/reference-tools/bin/python -s Scripts/integration/test-ollama.py $(BORED)
+
+# Long sessions of the latest Claude Code, Codex and aider, and Ollama's command. Needs root.
+test-agents: program
+	@Scripts/setup/agents.sh
+	@Scripts/setup/ollama.sh
+	Scripts/integration/test-agents.py $(BORED)
 
 bench: build
 	$(BIN)/bored-bench
