@@ -61,6 +61,15 @@ extension JobFilesTests {
         #expect(try results("why '?2' ::: 3 2").count == 2 && text("out/.failed/1") == nil)
     }
 
+    @Test func `a node reports denied memory too`() throws {
+        try mesh.start(1, ["--jobs", "any", "--threads", "1"])
+        let run = try shell(
+            "job run guest.wasm --peer \(mesh.address(1)) --swarm \(mesh.swarm) --output out ::: +1 +300"
+        )
+        #expect(run.code == 1 && run.output.contains("raise --max-memory"), "\(run.output)")
+        #expect(text("out/1") == "got" && text("out/2") == nil)
+    }
+
     @Test func `a task that was denied memory fails unless that is allowed`() throws {
         let run = try shell("run --output out ::: +1 +300")
         #expect(run.code == 1 && run.output.contains("raise --max-memory"), "\(run.output)")

@@ -67,7 +67,7 @@ struct JobRunner {
         var run = remaining
         run.patience = patience
         printer.isOnMesh = !(pool is LocalTaskPool)
-        run.failsDeniedTasks = !job.allowsDeniedMemory && pool is LocalTaskPool
+        run.failsDeniedTasks = !job.allowsDeniedMemory
         var keys: [Int: Digest] = [:]
         run.makeTask = { [job] index, shared in
             let task = try job.task(index, from: shared)
