@@ -320,7 +320,7 @@ let package = Package(
             "Libraries/BoredInference",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Pipelines", "Tensors", "Checkpoints",
-                "Tokenizers", "Transformers", "Platform", "Store", "TextGeneration",
+                "Tokenizers", "Transformers", "Platform", "Store", "TextGeneration", "Chats",
             ]),
         module(
             "Libraries/BoredClient",

@@ -64,7 +64,8 @@ extension JobFilesTests {
     @Test func `a node reports denied memory too`() throws {
         try mesh.start(1, ["--jobs", "any", "--threads", "1"])
         let run = try shell(
-            "job run guest.wasm --peer \(mesh.address(1)) --swarm \(mesh.swarm) --output out ::: +1 +300"
+            "job run guest.wasm --peer \(mesh.address(1)) --swarm \(mesh.swarm) "
+                + "--output out ::: +1 +300"
         )
         #expect(run.code == 1 && run.output.contains("raise --max-memory"), "\(run.output)")
         #expect(text("out/1") == "got" && text("out/2") == nil)

@@ -26,7 +26,7 @@ final class RunningAnswer: @unchecked Sendable {
     var computers: [String] = []
     /// The nodes of the response's current chain. This process stands for the local node too.
     var nodes: [NodeID] = []
-    /// Whether the response has looked for a chain in vain, which other responses may be the cause of.
+    /// Whether the response has looked for a chain in vain, perhaps because of other responses.
     var lacksChain = false
     /// The number of a response's tokens that have been charged to its customer's quota.
     var chargedCount = 0

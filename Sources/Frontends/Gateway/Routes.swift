@@ -25,7 +25,7 @@ public enum Gateway {
         Route("POST", "/v1/messages", .anthropic, parse: Anthropic.messages),
         Route("POST", "/v1/messages/count_tokens", .anthropic, parse: Anthropic.countTokens),
         Route("POST", "/api/chat", .ollama, parse: Ollama.chat),
-        Route("POST", "/api/generate", .ollama, parse: Ollama.fillOrGenerate),
+        Route("POST", "/api/generate", .ollama, parse: Ollama.generate),
         Route("POST", "/api/embed", .ollama, parse: Ollama.embed),
         Route("POST", "/api/embeddings", .ollama, parse: Ollama.embeddings),
         Route("GET", "/api/tags", .ollama, parse: Ollama.tags),

@@ -13,8 +13,8 @@ extension Limits {
     /// The maximum total size of all partly received HTTP request bodies, and separately of all
     /// bodies waiting to be parsed. Beyond it, the largest body is rejected.
     public static let httpBodiesByteCount = 128 * 1_024 * 1_024
-    /// The same two limits for uploads of files. OpenAI's Batch API takes 200 MB, and the form needs
-    /// a little more.
+    /// The same two limits for uploads of files. OpenAI's Batch API takes 200 MB, and the form
+    /// needs a little more.
     public static let httpUploadByteCount = 201 * 1_024 * 1_024
     public static let httpUploadsByteCount = 2 * httpUploadByteCount
     /// The maximum number of concurrent HTTP connections. At the limit, the longest-idle one is

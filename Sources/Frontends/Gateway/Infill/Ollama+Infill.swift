@@ -1,12 +1,10 @@
 import Chats
 
 extension Ollama {
-    /// Handles `/api/generate`, which fills in the middle if the request has a `suffix`.
-    static func fillOrGenerate(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        let fields = try RequestFields(call.body)
-        guard let suffix = try fields.string("suffix"), !suffix.isEmpty else {
-            return try generate(call)
-        }
+    /// Handles a request to `/api/generate` that has a `suffix`.
+    static func fill(before suffix: String, _ fields: RequestFields, _ call: GatewayCall)
+        throws(GatewayError) -> GatewayAction
+    {
         let other = ["template", "context", "images"].first { OllamaRequest.isFilled(fields[$0]) }
         if let name = try fields.bool("raw") == true ? "raw" : other {
             throw fields.wrong("suffix", "'suffix' can't be combined with '\(name)'.")

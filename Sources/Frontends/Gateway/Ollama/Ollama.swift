@@ -24,8 +24,10 @@ enum Ollama {
 
     static func generate(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
+        if let suffix = try fields.string("suffix"), !suffix.isEmpty {
+            return try fill(before: suffix, fields, call)
+        }
         let refused = [
-            ("suffix", "this route can't fill in the middle of a text"),
             (
                 "template",
                 "use bored serve --chat-template, or send a formatted prompt with 'raw': true"

@@ -31,13 +31,9 @@ extension Ollama {
         }
     }
 
-    /// The model that a request shows, pulls or deletes. Ollama's own command sends it in the older
-    /// field `name`, beside an empty `model`.
+    /// The model that a request shows, pulls or deletes.
     static func managedModel(in body: [UInt8]) throws(GatewayError) -> String {
-        let fields = try RequestFields(body)
-        guard fields["model"]?.string == "" else { return try OllamaRequest.modelName(fields) }
-        return try OllamaRequest.modelName(
-            RequestFields(.members(["name": fields["name"] ?? .string("")]), named: ""))
+        try OllamaRequest.modelName(RequestFields(body))
     }
 
     static func show(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {

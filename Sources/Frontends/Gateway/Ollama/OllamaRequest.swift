@@ -29,8 +29,9 @@ enum OllamaRequest {
     /// The model name in an Ollama request, without the default tag `:latest` that some clients
     /// append.
     static func modelName(_ fields: RequestFields) throws(GatewayError) -> String {
-        let older = try fields.string("name")
-        let name = try fields.required("model", fields.string("model") ?? older)
+        // Ollama's own command sends the older field beside an empty `model`.
+        let (model, older) = (try fields.string("model"), try fields.string("name"))
+        let name = try fields.required("model", model == "" ? older ?? "" : model ?? older)
         return name.hasSuffix(":latest") ? String(name.dropLast(7)) : name
     }
 
