@@ -574,7 +574,7 @@ let package = Package(
                 "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
                 "Ledger", "Tasks", "Workloads", "Generating", "TestGuests", "Images", "Vision",
                 "Adapters", "Training", "Chats", "MeshSession", "TaskRunning", "TestProcesses",
-                "Membership",
+                "Membership", "ImageDecoding",
             ]),
     ]
 )

@@ -21,7 +21,11 @@ final class ListedRun {
 
     private init(_ settings: Settings) { self.settings = settings }
 
-    var isDetached: Bool { settings.flag(.detach) && !settings.flag(.dryRun) }
+    /// `BORED_DETACH` applies to `job run` alone: scripts that set it wait for the other commands.
+    var isDetached: Bool {
+        settings.flag(.detach) && !settings.flag(.dryRun)
+            && (settings.typedNames.contains(.detach) || settings.command.name == "job run")
+    }
     var isCanceled: Bool { status?.isCanceled == true }
 
     /// Runs a command's work, here or in a second process, and records its exit code. Nothing may
