@@ -5,15 +5,15 @@ public enum ExactMath {
     /// Computes e^x for x <= 0, as specified in arithmetic.md. Returns 0 for x below -708 and for
     /// NaN.
     ///
-    /// The error is below 2 ulp.
-    @inlinable
+    /// The error is below 2 ulp. There is no branch, so that loops over a vocabulary vectorize.
+    @inlinable @inline(__always)
     public static func exponential(_ x: Double) -> Double {
-        guard x >= -708 else { return 0 }
         // Adding and subtracting 1.5 x 2^52 rounds to the nearest integer, ties to even.
         let shift = 0x1.8p52
         // x = n ln 2 + r with |r| <= ln 2 / 2; ln 2 in two parts, the first with 21 trailing zeros,
         // so that n times it is exact for every n that occurs.
-        let n = (x * 0x1.71547652b82fep+0 + shift) - shift
+        let shifted = x * 0x1.71547652b82fep+0 + shift
+        let n = shifted - shift
         let r = (x - n * 0x1.62e42feep-1) - n * 0x1.a39ef35793c76p-33
         // 1/13!, 1/12!, ... 1/1!, 1/0!: rounded to nearest.
         let coefficients: InlineArray<14, Double> = [
@@ -26,7 +26,9 @@ public enum ExactMath {
             sum = sum * r
             sum = sum + coefficients[index]
         }
-        return sum * Double(bitPattern: UInt64(bitPattern: Int64(n) + 1_023) << 52)
+        // The low bits of `shifted` are n in two's complement.
+        let result = sum * Double(bitPattern: (shifted.bitPattern &+ 1_023) << 52)
+        return x >= -708 ? result : 0
     }
 
     /// Computes ln(1 + e^x) for a finite x.

@@ -91,17 +91,16 @@ public struct Sampler: Sendable {
         let highest = Double(logits[best])
         let temperature = Double(settings.temperature)
         ranking.rank(logits, wantedCount: selectedCount)
-        var total = 0.0
-        func add(_ id: Int) {
-            weights[id] = ExactMath.exponential((Double(logits[id]) - highest) / temperature)
-            total = total + weights[id]
-        }
+        func exponent(_ logit: Float) -> Double { (Double(logit) - highest) / temperature }
         if selectedCount < logits.count {
-            for id in (0..<selectedCount).map({ ranking.id(at: $0, logits) }).sorted() { add(id) }
-        } else {
-            for id in weights.indices { add(id) }
+            let ids = (0..<selectedCount).map { ranking.id(at: $0, logits) }.sorted()
+            for id in ids { weights[id] = ExactMath.exponential(exponent(logits[id])) }
+            return ids.reduce(0) { $0 + weights[$1] }
         }
-        return total
+        // As separate loops, all but the sum vectorize.
+        for id in weights.indices { weights[id] = exponent(logits[id]) }
+        for id in weights.indices { weights[id] = ExactMath.exponential(weights[id]) }
+        return weights.reduce(0, +)
     }
 
     /// Samples from the top-k tokens by walking them in order of probability: first to find any
