@@ -31,6 +31,27 @@ import Wire
         #expect(mesh.planner.firstChain() == .stages([stage(2, 0..<4)]))
     }
 
+    @Test mutating func `requests that start together spread before gossip reports them`() {
+        for number in 1...2 { mesh.add(number, holding: 0..<4) }
+        mesh.request.load.isBackground = true
+        var nodes: [NodeID] = []
+        for _ in 0..<16 {
+            guard case .stages(let chain) = mesh.planner.firstChain() else { break }
+            mesh.open.add(chain, isBackground: true)
+            nodes += chain.map(\.node)
+        }
+        #expect(nodes.count == 16 && (7...9).contains(nodes.count { $0 == id(1) }))
+    }
+
+    @Test mutating func `the client's own batch does not drive a chat from its cached prefix`() {
+        for number in 1...2 { mesh.add(number, holding: 0..<4) }
+        let cached = [stage(1, 0..<4)]
+        mesh.request.load.preferredChain = cached
+        mesh.states[1]?.activeRequestCount = 16
+        for _ in 0..<16 { mesh.open.add(cached, isBackground: true) }
+        #expect(mesh.planner.firstChain() == .stages(cached))
+    }
+
     @Test mutating func `a holder with slow prompts runs only the layers that no other has`() {
         mesh.add(1, holding: 0..<4, milliseconds: 9)
         mesh.states[1]?.activeRequestCount = 3

@@ -17,6 +17,7 @@ struct MeshSketch {
     var states: [Int: NodeState] = [:]
     var profiles: [Int: PeerProfile] = [:]
     var ads: [Ad] = []
+    var open = OpenStages()
     var trust = TrustSettings()
     var rivals: [Party] = []
 
@@ -91,7 +92,7 @@ struct MeshSketch {
     var planner: ChainPlanner {
         let own = PeerProfile(Self.id(0), record: Self.record(0))
         return ChainPlanner(
-            for: request, chain: chain, holders: holders,
+            for: request, chain: chain, holders: holders, open: open,
             links: LinkTable(from: .init(Self.record(0)), to: profiles.values + [own], at: now),
             policy: TrustPolicy(own: Self.id(0), settings: trust, entropy: .zero), rivals: rivals,
             at: now)

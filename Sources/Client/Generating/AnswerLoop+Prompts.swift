@@ -141,6 +141,7 @@ extension AnswerLoop {
                 added.generation.allowedPeers = residence?.allowedPeers
                 added.generation.localNode = residence?.localNode
                 added.generation.customer = request.customer
+                added.generation.isBackground = request.asked.isBackground
                 // A batch would push the user's conversations out of the caches.
                 if !request.asked.isBackground {
                     added.generation.preferredChain = recentChains.take(

@@ -78,6 +78,8 @@ public final class DistributedGeneration {
     public var localNode: NodeID?
     /// The chain that may have the start of the prompt in its prefix cache. Set before `begin`.
     public var preferredChain: [StageAssignment] = []
+    /// See `RequestLoad.isBackground`. Set before `begin`.
+    public var isBackground = false
     /// The customer that a response is billed to, and whose prefix cache it uses. Set before
     /// `begin`.
     public var customer = CustomerID.owner
@@ -207,6 +209,7 @@ public final class DistributedGeneration {
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
         (load.customer, load.preferredChain) = (customer, preferredChain)
         (load.imageValueCount, load.localNode) = (imageValueCount, localNode)
+        load.isBackground = isBackground
         restartPrivateSequence(on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }

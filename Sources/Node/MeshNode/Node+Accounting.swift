@@ -167,13 +167,6 @@ extension Node {
             into: &outgoing)
     }
 
-    /// How much of this client's work each node has, if the fleet pays for that work.
-    var workShares: WorkShares? {
-        guard accounting.journal.isPaying else { return nil }
-        let nodes = router.ids.flatMap { pipelines.client.chain(of: $0).map(\.node) }
-        return WorkShares(pay: accounting.client.recentPay, stageNodes: nodes)
-    }
-
     /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps
     /// in flight come back, so that it can pay for them.
     mutating func endRequest(_ id: RequestID, isCanceled: Bool, at now: Instant) {

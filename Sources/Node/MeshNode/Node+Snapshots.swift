@@ -1,3 +1,4 @@
+internal import Accounting
 internal import Gossip
 internal import Identity
 internal import Kademlia
@@ -38,11 +39,18 @@ extension Node {
                 $0 != id && !curatedCatalog.admits(knownRecord(of: $0)?.software)
             }
         }
+        var open = OpenStages()
+        for other in router.ids where other != request.id {
+            let isBackground = router[other]?.load.isBackground == true
+            open.add(pipelines.client.chain(of: other), isBackground: isBackground)
+        }
         var planner = ChainPlanner(
-            for: request, chain: chain, holders: holders,
+            for: request, chain: chain, holders: holders, open: open,
             links: links(to: holders.nodeIDs + chain.map(\.node), at: now),
             policy: verifier.policy, rivals: rivals, at: now)
-        if chain.isEmpty { planner.shares = workShares }
+        if chain.isEmpty, accounting.journal.isPaying {
+            planner.shares = WorkShares(pay: accounting.client.recentPay, open: open)
+        }
         return planner
     }
 

@@ -56,12 +56,12 @@ package struct ChainPlanner: Sendable {
     ///   - rivals: The untrusted nodes that run other replicas of the request.
     package init(
         for request: RoutedRequest, chain: [StageAssignment], holders: ModelHolders,
-        links: LinkTable, policy: TrustPolicy, rivals: [Party], at now: Instant
+        open: OpenStages, links: LinkTable, policy: TrustPolicy, rivals: [Party], at now: Instant
     ) {
         self.request = request
         self.chain = chain
         self.holders = holders
-        held = holders.candidates
+        held = holders.candidates.map { open.loading($0, isBackground: request.load.isBackground) }
         self.links = links
         self.policy = policy
         self.rivals = rivals

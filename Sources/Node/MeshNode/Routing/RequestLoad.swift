@@ -16,6 +16,8 @@ public struct RequestLoad: Hashable, Sendable {
     public var preferredChain: [StageAssignment] = []
     /// The node on the client's computer, whose layers take the same memory as the client's.
     public var localNode: NodeID?
+    /// Whether the client withdraws the request from nodes that its other requests need.
+    public var isBackground = false
 
     public init(
         precision: Precision = .full, promptTokenCount: Int = 0, responseTokenCount: Int = 1

@@ -9,26 +9,13 @@ struct WorkShares: Sendable {
     /// busy CPU, and only work measures it again.
     private static let trialPeriod: UInt64 = 16
 
-    private let pay: RecentPay
-    private let stageCounts: [NodeID: Int]
+    let pay: RecentPay
+    let open: OpenStages
 
-    /// - Parameter stageNodes: The node of each stage that the gateway has open.
-    init(pay: RecentPay, stageNodes: [NodeID]) {
-        self.pay = pay
-        stageCounts = Dictionary(stageNodes.map { ($0, 1) }, uniquingKeysWith: +)
-    }
-
-    /// Orders candidates by the gateway's open stages and then by their recent pay. Those stages
-    /// also count as their load, which gossip reports only later.
+    /// Orders candidates by the gateway's open stages and then by their recent pay.
     func ranked(_ candidates: [ChainCandidate]) -> [ChainCandidate] {
-        candidates.map { candidate in
-            var candidate = candidate
-            candidate.activeRequestCount = max(
-                candidate.activeRequestCount, stageCounts[candidate.id] ?? 0)
-            return (
-                rank: (stageCounts[candidate.id] ?? 0, pay[candidate.id], candidate.id), candidate
-            )
-        }.sorted { $0.rank < $1.rank }.map(\.1)
+        candidates.map { (rank: (open.count(on: $0.id), pay[$0.id], $0.id), $0) }
+            .sorted { $0.rank < $1.rank }.map(\.1)
     }
 
     /// The first of some ranked candidates whose step takes at most 15% and a millisecond longer

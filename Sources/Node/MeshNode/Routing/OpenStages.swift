@@ -1,0 +1,30 @@
+package import Pipelines
+internal import Placement
+internal import Primitives
+
+/// The stages that this node's other requests have open on each node. Gossip reports them only
+/// later, so requests that start together would all choose the same chain.
+package struct OpenStages: Sendable {
+    private var counts: [NodeID: (all: Int, background: Int)] = [:]
+
+    package init() {}
+
+    package mutating func add(_ chain: [StageAssignment], isBackground: Bool) {
+        for stage in chain {
+            counts[stage.node, default: (0, 0)].all += 1
+            if isBackground { counts[stage.node]?.background += 1 }
+        }
+    }
+
+    func count(on node: NodeID) -> Int { counts[node]?.all ?? 0 }
+
+    /// A candidate with the load that a new request would meet there. Background requests make way
+    /// for one that is not.
+    func loading(_ candidate: ChainCandidate, isBackground: Bool) -> ChainCandidate {
+        guard let open = counts[candidate.id] else { return candidate }
+        var candidate = candidate
+        candidate.activeRequestCount =
+            max(candidate.activeRequestCount, open.all) - (isBackground ? 0 : open.background)
+        return candidate
+    }
+}
