@@ -154,7 +154,9 @@ def check_crashes(site: Site, count: int) -> dict[str, JSON]:
     (site.work / "in").write_bytes(content)
     site.run("batch", site.work / "in", "--output", site.work / "out", "--alone")
     alone = bodies(map(json.loads, (site.work / "out").read_bytes().splitlines()))
-    expect(bodies(results) == alone, "the results differ from those of --alone")
+    wrong = [(name, body, alone[name]) for name, body in bodies(results).items()
+             if body != alone[name]]
+    expect(not wrong, f"{len(wrong)} results differ from those of --alone: {wrong[:3]}")
     print(f"{count} requests in {seconds:.0f} s: equal to --alone, and billed once")
     return alone
 

@@ -20,12 +20,13 @@ struct BatchAnswer {
 
     /// Handles an event. Returns the HTTP body once all responses are complete.
     mutating func add(_ event: AnswerEvent) -> String? {
+        // A file must give the same responses in every run, whatever the failovers and cache hits.
+        if case .repaired = event { return nil }
         var event = event
         if case .ended(let answer, var end) = event {
             openCount -= 1
             let isEarly = end.reason == .length && end.tokenCount < tokenLimit
             if end.isCutShort || isEarly && item.meter?.isExhausted == true { isCutShort = true }
-            // Cache hits depend on timing, and a file must give the same responses in every run.
             end.cachedTokenCount = 0
             event = .ended(answer: answer, end)
         }
