@@ -170,15 +170,23 @@ def check_early_ends(site: Site) -> None:
         client.batches.cancel(batch.id)
 
     def cancel_job(_: openai.OpenAI, batch: Batch) -> None:
-        jobs = map(json.loads, site.run("job", "list", "--json").splitlines())
-        site.run("job", "cancel", next(str(job["id"]) for job in jobs if job["name"] == batch.id))
+        expect("the files of cancel_job" in site.run("job", "list"), "the customer is not listed")
+        site.run("job", "cancel", batch.id)
+
+    def replace_key(client: openai.OpenAI, _: Batch) -> None:
+        def replace() -> None:
+            site.run("api-key", "revoke", "replace_key")
+            client.api_key = site.customer("replace_key").api_key
+
+        site.crash(replace)
 
     def expire(_: openai.OpenAI, batch: Batch) -> None:
         site.sql("batches/index.db", "UPDATE batches SET object = json_set("
                  f"object, '$.expires_at', {batch.created_at}) WHERE id = '{batch.id}'")
 
-    for end in (lose_bill_and_cancel, cancel_job, expire):
-        client, status = site.customer(end.__name__), "expired" if end is expire else "cancelled"
+    for end, status in ((lose_bill_and_cancel, "cancelled"), (cancel_job, "cancelled"),
+                        (expire, "expired"), (replace_key, "failed")):
+        client = site.customer(end.__name__)
         batch = create(client, requests(count, site.model, choice_count=8))
         await_results(client, batch, 1)
         end(client, batch)

@@ -11,8 +11,8 @@ struct TextWindow {
         ([0xFF, 0xFF, 0xFF, 0xFF], "an Arrow file", export),
         (Array("SQLite format 3".utf8), "an SQLite database", export),
         ([0xD0, 0xCF, 0x11, 0xE0], "an office document", "Save it as CSV or plain text."),
-        ([0x1F, 0x8B], "compressed twice", "Decompress it with gunzip."),
-        ([0x28, 0xB5, 0x2F, 0xFD], "compressed twice", "Decompress it with unzstd."),
+        ([0x1F, 0x8B], "compressed with gzip", "Decompress it with gunzip."),
+        ([0x28, 0xB5, 0x2F, 0xFD], "compressed with Zstandard", "Decompress it with unzstd."),
         ([0xFD, 0x37, 0x7A, 0x58, 0x5A], "compressed with xz", "Decompress it with unxz."),
         (Array("BZh91AY".utf8), "compressed with bzip2", "Decompress it with bunzip2."),
         (

@@ -31,6 +31,7 @@ public final class CustomerStore {
             customer INTEGER PRIMARY KEY, concurrent_limit INTEGER, rate_limit INTEGER,
             old_key_hash BLOB, old_last_day INTEGER, successor BLOB
         );
+        CREATE TABLE IF NOT EXISTS revocations (customer INTEGER PRIMARY KEY, count INTEGER);
         CREATE TABLE IF NOT EXISTS served (
             day INTEGER NOT NULL, customer INTEGER NOT NULL, model TEXT NOT NULL,
             is_canceled INTEGER NOT NULL, serial INTEGER NOT NULL, requests INTEGER NOT NULL,
@@ -64,7 +65,8 @@ public final class CustomerStore {
         let rows = try database.rows(
             """
             SELECT id, name, key_hash, token_limit, request_limit, is_daily, last_day, models,
-                concurrent_limit, rate_limit, old_key_hash, old_last_day, successor = key_hash
+                concurrent_limit, rate_limit, old_key_hash, old_last_day, successor = key_hash,
+                (SELECT count FROM revocations WHERE revocations.customer = id)
             FROM customers LEFT JOIN key_details ON customer = id ORDER BY number LIMIT ?
             """, [SQLValue(Limits.customerCount)])
         return rows.map { row in
@@ -79,7 +81,7 @@ public final class CustomerStore {
                 id: row[0].customer, name: row[1].text, keyHash: row[2].digest, terms: terms,
                 oldKey: old.map {
                     .init(hash: $0, lastDay: CalendarDay(number: row[11].number ?? 0))
-                })
+                }, revocationCount: row[13].number ?? 0)
         }
     }
 
@@ -104,7 +106,7 @@ public final class CustomerStore {
             }
             let customer = StoredCustomer(
                 id: known?.id ?? Self.newID(), name: known?.name ?? name, keyHash: hash,
-                terms: terms)
+                terms: terms, revocationCount: known?.revocationCount ?? 0)
             try save(customer)
             return (key, customer)
         }
@@ -112,7 +114,10 @@ public final class CustomerStore {
 
     /// Revokes the named customer's API key, and returns the customer, whose usage is kept.
     public func revokeKey(of name: String) throws(DataError) -> StoredCustomer {
-        try change(name) { ($0.keyHash, $0.oldKey) = (nil, nil) }
+        try change(name) {
+            ($0.keyHash, $0.oldKey) = (nil, nil)
+            $0.revocationCount += 1
+        }
     }
 
     /// Changes the limits of the named customer's API key.
@@ -182,6 +187,9 @@ public final class CustomerStore {
                 SQLValue(number: customer.oldKey?.lastDay.number),
                 SQLValue(digest: customer.keyHash),
             ])
+        try database.run(
+            "INSERT OR REPLACE INTO revocations VALUES (?, ?)",
+            [SQLValue(customer: customer.id), SQLValue(customer.revocationCount)])
     }
 
     private static func newKey() -> (key: String, hash: Digest) {

@@ -31,6 +31,8 @@ public struct StoredCustomer: Hashable, Sendable {
     public internal(set) var keyHash: Digest?
     public internal(set) var terms: Terms
     public internal(set) var oldKey: OldKey?
+    /// How many of the customer's keys have been revoked.
+    public internal(set) var revocationCount = 0
 
     /// Whether a customer's API key has passed its last day.
     public func isExpired(on day: CalendarDay) -> Bool { day > terms.lastDay ?? .last }

@@ -133,7 +133,7 @@ final class BatchAPI: Sendable {
         }
         if let customer = request.customer { try queue.settings.customers.checkQuota(of: customer) }
         defer { queueThread.wake() }
-        return try store.addBatch(new, of: owner)
+        return try store.addBatch(new, of: request.customer)
     }
 
     private func cancel(_ id: String, _ store: BatchStore) throws -> StoredBatch {

@@ -18,7 +18,8 @@ final class BatchStore {
         );
         CREATE TABLE batches (
             id TEXT PRIMARY KEY, customer INTEGER NOT NULL, input TEXT NOT NULL,
-            output_seconds INTEGER NOT NULL, ended INTEGER, object TEXT NOT NULL
+            output_seconds INTEGER NOT NULL, ended INTEGER, object TEXT NOT NULL,
+            revocations INTEGER NOT NULL
         );
         CREATE INDEX files_by_customer ON files (customer, id);
         CREATE INDEX batches_by_customer ON batches (customer, id);
@@ -128,6 +129,10 @@ final class BatchStore {
     }
 
     func deleteFile(_ id: String) throws(DataError) {
+        // The contents go first, because the index can't change on a full disk.
+        if try !openBatches().contains(where: { $0.inputID == id }) {
+            try? Files.remove(path(of: id))
+        }
         try database.run("UPDATE files SET expires = 0 WHERE id = ?", [.text(id)])
         try deleteExpiredFiles()
     }
@@ -155,14 +160,14 @@ final class BatchStore {
 
     // MARK: batches
 
-    func addBatch(_ new: NewBatch, of customer: CustomerID) throws(DataError) -> StoredBatch {
+    func addBatch(_ new: NewBatch, of customer: Customer?) throws(DataError) -> StoredBatch {
         let batch = StoredBatch(
-            id: try newID("batch_", in: "batches", of: customer), of: customer, new)
+            id: try newID("batch_", in: "batches", of: customer?.id ?? .owner), of: customer, new)
         try database.run(
-            "INSERT INTO batches VALUES (?, ?, ?, ?, NULL, ?)",
+            "INSERT INTO batches VALUES (?, ?, ?, ?, NULL, ?, ?)",
             [
-                .text(batch.id), SQLValue(customer), .text(new.fileID),
-                SQLValue(new.outputLifeSeconds), .text(batch.json),
+                .text(batch.id), SQLValue(batch.customer), .text(new.fileID),
+                SQLValue(new.outputLifeSeconds), .text(batch.json), SQLValue(batch.revocationCount),
             ])
         return batch
     }
@@ -205,11 +210,12 @@ final class BatchStore {
         -> [StoredBatch]
     {
         try database.rows(
-            "SELECT id, customer, output_seconds, object FROM batches WHERE \(clauses)", values
+            "SELECT id, customer, output_seconds, object, revocations FROM batches WHERE \(clauses)",
+            values
         ).map { row in
             StoredBatch(
                 id: row[0].text, customer: CustomerID(rawValue: UInt64(bitPattern: row[1].integer)),
-                outputLifeSeconds: Int(row[2].integer),
+                revocationCount: Int(row[4].integer), outputLifeSeconds: Int(row[2].integer),
                 fields: (try? JSONValue(parsing: Array(row[3].text.utf8)).object) ?? JSONObject())
         }
     }
@@ -240,7 +246,6 @@ struct StoredFile {
 }
 
 extension SQLValue {
-
     fileprivate init(_ customer: CustomerID) {
         self = .integer(Int64(bitPattern: customer.rawValue))
     }

@@ -24,6 +24,10 @@ final class ServedBatch {
     private var nextCheck = Instant.origin
     private var customers: CustomerAccounts { queue.settings.customers }
 
+    private var savedProgress: RunProgress {
+        RunProgress(taskCount: batch.requestCount, resumedCount: journal.numbers.count, at: .origin)
+    }
+
     init(_ batch: StoredBatch, _ queue: BatchQueue) throws {
         (self.batch, self.queue) = (batch, queue)
         store = try BatchStore(in: queue.folder)
@@ -34,6 +38,7 @@ final class ServedBatch {
         }
         listing = JobStatusFile(in: queue.settings.data)
         listing?.describe(.batch, name: batch.id, output: "/v1/batches/" + batch.id)
+        listing?.update(savedProgress)
     }
 
     /// Throws if the batch can't go on for now.
@@ -86,6 +91,8 @@ final class ServedBatch {
             try check()
             runner.share = queue.requestShare
             unsaved += try runner.turn()
+            // A revocation cuts responses short, which must not be saved as a lack of quota.
+            try checkKey()
             listing?.update(runner.progress, stall: runner.stall?.clause)
         }
         try save()
@@ -102,8 +109,7 @@ final class ServedBatch {
             try queue.settings.copyModel(name.text)
         }
         let found = try client.resolve(name) { stall in
-            let nothing = RunProgress(taskCount: 0, resumedCount: 0, at: .origin)
-            listing?.update(nothing, stall: stall?.clause)
+            listing?.update(savedProgress, stall: stall?.clause)
             try check()
         }
         switch found {
@@ -137,12 +143,7 @@ final class ServedBatch {
         if queue.isStopping { throw Interrupted() }
         if batch.status == .cancelling { throw BatchEnd(status: .cancelled) }
         if SystemClock.wallSeconds() >= batch.expiresAt { throw BatchEnd(status: .expired) }
-        if batch.customer != .owner {
-            guard let customer = try customers.validCustomer(batch.customer) else {
-                throw BatchEnd.failed("invalid_api_key", "The API key was revoked or has expired.")
-            }
-            client.account = (customer, customers)
-        }
+        try checkKey()
         let byteCount = journal.byteCount
         guard
             try store.holdings(of: batch.customer).byteCount + byteCount
@@ -152,6 +153,17 @@ final class ServedBatch {
         guard Files.spareByteCount(at: store.folder) ?? .max > byteCount else {
             throw DataError("The disk with \(store.folder) is nearly full. Free up some space.")
         }
+    }
+
+    private func checkKey() throws {
+        guard batch.customer != .owner else { return }
+        guard let customer = try customers.customer(of: batch) else {
+            throw BatchEnd.failed("invalid_api_key", "The API key was revoked or has expired.")
+        }
+        if client.account == nil {
+            listing?.describe(.batch, name: batch.id, output: "the files of \(customer.name)")
+        }
+        client.account = (customer, customers)
     }
 
     // MARK: the end

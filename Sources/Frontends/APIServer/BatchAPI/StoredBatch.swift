@@ -16,6 +16,8 @@ struct StoredBatch: Sendable {
 
     let id: String
     let customer: CustomerID
+    /// That of the customer when the batch was created.
+    let revocationCount: Int
     let outputLifeSeconds: Int
     var fields: JSONObject
 
@@ -23,6 +25,7 @@ struct StoredBatch: Sendable {
     var inputID: String { fields["input_file_id"]?.string ?? "" }
     var endpoint: String { fields["endpoint"]?.string ?? "" }
     var expiresAt: Int { fields["expires_at"]?.integer ?? 0 }
+    var requestCount: Int { fields["request_counts"]?["total"]?.integer ?? 0 }
     var hasStarted: Bool { fields["in_progress_at"]?.integer != nil }
     /// The random end of the ID, which keys the batch's totals among its customer's usage.
     var serial: UInt64 { UInt64(id.suffix(15), radix: 16) ?? 0 }
@@ -43,7 +46,7 @@ struct StoredBatch: Sendable {
 
     mutating func setCounts(total: Int? = nil, completed: Int, failed: Int) {
         var line = JSONLine()
-        line.add("total", total ?? fields["request_counts"]?["total"]?.integer ?? 0)
+        line.add("total", total ?? requestCount)
         line.add("completed", completed)
         line.add("failed", failed)
         set(line, for: "request_counts")
@@ -67,10 +70,11 @@ struct StoredBatch: Sendable {
 }
 
 extension StoredBatch {
-    init(id: String, of customer: CustomerID, _ new: NewBatch) {
+    init(id: String, of customer: Customer?, _ new: NewBatch) {
         self.init(
-            id: id, customer: customer, outputLifeSeconds: new.outputLifeSeconds,
-            fields: JSONObject())
+            id: id, customer: customer?.id ?? .owner,
+            revocationCount: customer?.revocationCount ?? 0,
+            outputLifeSeconds: new.outputLifeSeconds, fields: JSONObject())
         let now = Int64(SystemClock.wallSeconds())
         let values: KeyValuePairs<String, JSONValue> = [
             "id": .string(id), "object": .string("batch"), "endpoint": .string(new.endpoint),

@@ -8,12 +8,16 @@ import Wire
 
 /// What a batch needs, which outlasts the HTTP request that has created it. These may block.
 extension CustomerAccounts {
-    /// A customer's current terms, or nil if it has no valid key.
-    func validCustomer(_ id: CustomerID) throws(DataError) -> Customer? {
+    /// The current terms of a batch's customer. Nil if its key has expired, or was revoked since the
+    /// batch was created, even if it has a new one.
+    func customer(of batch: StoredBatch) throws(DataError) -> Customer? {
         try wait(until: checkIsCurrent)
-        guard keys.isReadable else { throw DataError("The API keys can't be read.") }
-        let customer = registry.state.withLock { $0.quotas.customer(id) }
-        return customer?.keyHash != nil && .ofQuotas <= customer?.lastDay ?? .last ? customer : nil
+        let found = registry.state.withLock { $0.quotas.customer(batch.customer) }
+        guard keys.isReadable, let customer = found else {
+            throw DataError("Its API key can't be read. Restore api-keys.db.")
+        }
+        let isRevoked = customer.keyHash == nil || customer.revocationCount > batch.revocationCount
+        return !isRevoked && .ofQuotas <= customer.lastDay ?? .last ? customer : nil
     }
 
     func checkQuota(of customer: Customer) throws(GatewayError) {

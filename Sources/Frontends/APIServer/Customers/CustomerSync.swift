@@ -112,6 +112,7 @@ extension Customer {
         (tokenLimit, requestLimit) = (terms.tokenLimit, terms.requestLimit)
         (period, lastDay, models) = (terms.isDaily ? .day : .month, terms.lastDay, terms.models)
         (concurrentLimit, rateLimit) = (terms.concurrentLimit, terms.rateLimit)
+        revocationCount = stored.revocationCount
         if let old = stored.oldKey { oldKeys[old.hash] = old.lastDay }
     }
 }

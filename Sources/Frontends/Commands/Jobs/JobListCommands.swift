@@ -143,7 +143,11 @@ enum JobCancelCommand: Command {
 
 extension JobList {
     fileprivate func job(_ word: String) throws(CommandError) -> Entry {
-        guard let job = entries.first(where: { String($0.id) == word }) else {
+        let named = entries.filter { $0.isRunning && $0.name == word }
+        guard named.count < 2 else {
+            throw CommandError("Several jobs are named '\(word)'. Give an ID from bored job list.")
+        }
+        guard let job = entries.first(where: { String($0.id) == word }) ?? named.first else {
             throw CommandError("There is no job '\(word)'. See bored job list.")
         }
         return job

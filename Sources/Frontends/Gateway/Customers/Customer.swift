@@ -29,6 +29,8 @@ public struct Customer: Hashable, Sendable {
     public var rateLimit: Int?
     /// The hashes of replaced API keys, each with the last day on which it works.
     public var oldKeys: [Digest: CalendarDay] = [:]
+    /// How many of the customer's keys have been revoked.
+    public var revocationCount = 0
 
     public init(id: CustomerID, name: String, keyHash: Digest?) {
         self.id = id
