@@ -69,6 +69,17 @@ import Testing
         #expect(try results("parts.jsonl") == expected)
     }
 
+    @Test func `a batch whose output is deleted stops, and does not succeed`() throws {
+        let lines = (1...5_000).map { Self.line("r\($0)", "Hi") }
+        let input = try write(lines.joined(separator: "\n"), to: "in")
+        let run = try mesh.runAlone(
+            """
+            timeout 60 sh -c 'until [ -s out ]; do sleep 0.05; done; rm out' &
+            bored batch \(input) --output out --at-once 1
+            """)
+        #expect(run.code == 1 && run.output.contains("deleted during the run"), "\(run.output)")
+    }
+
     @Test func `files from other systems give the results of clean ones`() throws {
         let lines = Array(Self.questions.prefix(3))
         let clean = try write(lines.joined(separator: "\n") + "\n", to: "clean.jsonl")

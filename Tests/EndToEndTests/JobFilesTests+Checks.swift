@@ -52,6 +52,8 @@ extension JobFilesTests {
             run.output.contains("| guest.wasm 1 'x y'\n(would run 2 of 2 tasks"), "\(run.output)")
         #expect(run.code == 0 && !Files.isDirectory(folder + "/out"))
         #expect(try results("{a} {b} :::: shards") == ["[1][x y]", "[2][z]"])
+        let inside = try shell("run --output shards/out {a} {b} :::: shards")
+        #expect(inside.code == 1 && inside.output.contains("would become input"))
     }
 
     @Test func `a failed task's output is shown and kept until it succeeds`() throws {

@@ -127,6 +127,24 @@ import Testing
         }
     }
 
+    @Test func `an array is updated without its list of rows, but not after an edit`() throws {
+        try addModels()
+        let scenario = Scenario(seed: 0, textCount: 8)
+        let embed = "bored embed m0 --file in.csv --output v.npy"
+        #expect(try run("\(embed); rm v.rows.jsonl; \(embed)", on: scenario).resumedCount == 8)
+        let edited = try run(
+            "echo edit | dd of=v.npy seek=130 bs=1 conv=notrunc; \(embed)", on: scenario)
+        #expect(edited.code == 1 && edited.output.contains("Vector 1 in v.npy has changed"))
+    }
+
+    @Test func `a dry run refuses another run's directory`() throws {
+        try addModels(isEncoder: false)
+        let train = "bored train m0 --examples in.csv --steps 2 --output a"
+        let dry = try run(
+            "\(train); \(train) --seed 9 --dry-run", on: Scenario(seed: 0, textCount: 8))
+        #expect(dry.code == 1 && dry.output.contains("a different run"))
+    }
+
     @Test func `the best adapter of a killed run does not pass for the next one's`() throws {
         try addModels(isEncoder: false)
         let train = "bored train m0 --examples in.csv --steps 4 --output a --held-out"

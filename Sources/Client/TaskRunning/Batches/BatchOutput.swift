@@ -39,6 +39,11 @@ public final class BatchOutput {
             throw OutputError.unusable(
                 "--output must be a regular file, because it also records progress.")
         }
+        guard Files.isDirectory(Files.parent(of: path)) else {
+            throw OutputError.cannotWrite(path, SystemError(code: ENOENT, call: "open"))
+        }
+        guard Files.byteCount(path) != nil || ![".gz", ".zst"].contains(where: path.hasSuffix)
+        else { throw OutputError.unusable("Results are not compressed. End --output with .jsonl.") }
         if !isReadOnly { lock = try output.lock(output.open(journal: path, flags: O_APPEND)) }
         if Files.byteCount(path) != nil { try read() }
     }
@@ -107,6 +112,12 @@ public final class BatchOutput {
             throw .writeInterrupted(path, error)
         }
         byteCount += line.utf8.count
+        // Otherwise the remaining results would go to a file that no longer has a name.
+        guard Files.byteCount(path) == byteCount else {
+            throw .unusable(
+                "\(path) was edited, moved or deleted during the run. Run the same command to "
+                    + "resume.")
+        }
     }
 
     public func synchronize() { try? lock?.file.synchronize() }

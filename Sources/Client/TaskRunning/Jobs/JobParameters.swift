@@ -28,6 +28,8 @@ public struct JobParameters: Sendable {
 
     private var sources: [Source] = []
     public private(set) var count = 1
+    /// The files and directories with values.
+    private(set) var paths: [String] = []
     /// The first row of each CSV or TSV file.
     private(set) var headers: [[String]] = []
     /// The positions of the values that reach a task, in the order of their use.
@@ -40,6 +42,7 @@ public struct JobParameters: Sendable {
             let items = rest.prefix { !Self.separators.contains($0) }
             rest = rest.dropFirst(items.count)
             guard !items.isEmpty else { throw DataError("\(separator) needs something after it.") }
+            if separator.hasPrefix("::::") { paths += items }
             let added =
                 separator.hasPrefix("::::")
                 ? try items.map { path throws(DataError) in try Self.read(path, literals: literals)

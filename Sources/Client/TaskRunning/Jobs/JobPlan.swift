@@ -3,6 +3,7 @@ import JSON
 public import Platform
 public import Primitives
 public import Tasks
+import TextInput
 public import Workloads
 
 /// The work that the arguments of `bored job run` describe.
@@ -63,6 +64,9 @@ public struct JobPlan {
         _ base: WebAssemblyTask, _ mode: Mode, _ words: Words, output: String,
         pipe: () throws -> Blob
     ) throws {
+        if case .values(let parameters) = mode, !output.isEmpty {
+            try InputPaths.check(output: output, isOutside: parameters.paths)
+        }
         (self.base, self.mode, self.output) = (base, mode, output)
         seedsByNumber = JobRecord(in: output).seedsByNumber
         let names: [String?]

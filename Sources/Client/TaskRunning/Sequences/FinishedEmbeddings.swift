@@ -23,10 +23,13 @@ struct FinishedEmbeddings {
     init?(_ output: String) {
         let (path, step) = (Self.sealsPath(for: output), SequenceJournal.sealByteCount)
         guard Files.byteCount(output) != nil, let size = Files.byteCount(path),
-            let lines = Files.byteCount(EmbeddingFile.linesPath(for: output)),
             let end = try? File(path, O_RDONLY).read(at: size - size % step, count: step),
-            end == Self.trailer(linesByteCount: lines), size > step
+            size > step
         else { return nil }
+        // An array's list of rows may be lost, since it is written again from the input.
+        if let lines = Files.byteCount(EmbeddingFile.linesPath(for: output)) {
+            guard end == Self.trailer(linesByteCount: lines) else { return nil }
+        }
         (self.output, count) = (output, size / step)
     }
 
@@ -36,13 +39,14 @@ struct FinishedEmbeddings {
         return keys
     }
 
-    /// Adds the vectors that are intact and that a journal lacks.
+    /// Adds the vectors that a journal lacks. Throws if one was edited, which an update would undo.
     func copy(to journal: SequenceJournal, dimensionCount: Int) throws {
         let (linesPath, size) = (EmbeddingFile.linesPath(for: output), 4 * dimensionCount)
         let array = try File(output, O_RDONLY)
-        var lines = try FileLines(path: linesPath)
+        var lines: FileLines?
+        if linesPath == output { lines = try FileLines(path: output) }
         try forEachSeal { index, seal in
-            let (key, line) = (SequenceJournal.key(in: seal), try lines.next()?.bytes ?? [])
+            let (key, line) = (SequenceJournal.key(in: seal), try lines?.next()?.bytes ?? [])
             guard try journal.vector(for: key) == nil else { return }
             let vector: [Float]
             if linesPath == output {
@@ -53,9 +57,12 @@ struct FinishedEmbeddings {
                 let bytes = try array.read(at: start, count: size)
                 vector = bytes.count == size ? SequenceTask.numbers(in: bytes[...]) : []
             }
-            if SequenceJournal.seal(of: vector, for: key) == seal {
-                try journal.save(vector, for: key)
+            guard SequenceJournal.seal(of: vector, for: key) == seal else {
+                throw OutputError.unusable(
+                    "Vector \(index + 1) in \(output) has changed since it was written. Delete the "
+                        + "file, or use a different --output.")
             }
+            try journal.save(vector, for: key)
         }
     }
 

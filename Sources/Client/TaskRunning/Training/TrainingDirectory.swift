@@ -26,6 +26,12 @@ public final class TrainingDirectory: TrainingStorage {
         lock = try output.lockDirectory(through: ".bored-train")
     }
 
+    /// Throws if a directory has another run's checkpoint. It creates no directory.
+    public static func check(_ path: String, for job: TrainingJob) throws(OutputError) {
+        guard !path.isEmpty, Files.byteCount(path + "/checkpoint") != nil else { return }
+        _ = try TrainingDirectory(path, for: job).savedState()
+    }
+
     func file(_ name: String) -> String { path + (path.hasSuffix("/") ? "" : "/") + name }
 
     private func write(_ bytes: [UInt8], as name: String) throws(OutputError) {

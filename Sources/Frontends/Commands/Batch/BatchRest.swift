@@ -76,7 +76,7 @@ struct BatchRest {
         let current = plan.targets.map { target in
             models[target.model].map { ($0, target.fingerprint(with: $0, settings)) }
         }
-        var cause = "are for requests that have changed or are not in the input"
+        var cause = "are for lines that are gone or have changed, if only in spacing"
         for (digest, index) in plan.items {
             guard let origin = output.stored[digest] else { continue }
             if let index, let (model, fingerprint) = current[index] {

@@ -103,6 +103,7 @@ enum TrainCommand: Command {
         _ = try settings.isPeersOnly(pools)
         let job = try TrainingJob(settings, wanted, examples: examples, local: local)
         guard !isDryRun else {
+            try TrainingDirectory.check(output, for: job)
             Console.note("(would take \(counted(job.plan.stepCount, "step")); nothing was trained)")
             return 0
         }
