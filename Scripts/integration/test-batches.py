@@ -109,7 +109,7 @@ class Site:
         until("the server", lambda: "listening" in (self.work / "server.log").read_text())
         return server
 
-    def crash(self, meanwhile: Callable[[], object] = lambda: None) -> None:
+    def crash(self, meanwhile: Callable[[], object]) -> None:
         self.server.kill()
         self.server.wait()
         meanwhile()
@@ -145,7 +145,9 @@ def check_crashes(site: Site, count: int) -> dict[str, JSON]:
     for share in (0.2, 0.5):
         await_results(client, batch, int(count * share))
         print(f"killing the server at {client.batches.retrieve(batch.id).request_counts}")
-        site.crash()
+        # As after an update, the version with which the batch began is gone.
+        site.crash(lambda: site.sql(
+            f"batches/{batch.id}.db", f"UPDATE models SET digest = '{'a' * 64}'"))
     batch = ended(client, batch, "completed")
     seconds, results = time.monotonic() - began, lines(client, batch.output_file_id)
     expect([each["custom_id"] for each in results] == [f"r{number}" for number in range(count)],

@@ -68,6 +68,12 @@ def owner(tab: Tab, address: str, pictures: str | None) -> None:
     say("held-out curve", tab.value(
         "document.querySelector('#jobs polyline.held-out').getAttribute('points')"))
     tab.picture(pictures, "training")
+    Working.jobs = [{"kind": "batch", "name": "batch_6b39", "output": "the files of acme",
+                     "taskCount": 9, "doneCount": 3}]
+    tab.value("import('/page/jobs.js').then(jobs => jobs.refresh())")
+    tab.wait("!!document.querySelector('#jobs progress')")
+    tab.value("document.querySelector('#jobs .card button').click()")
+    tab.wait("document.getElementById('delete').open")
     Working.jobs = []
     tab.value("import('/page/jobs.js').then(jobs => jobs.refresh())")
     tab.wait("document.getElementById('jobs').hidden")

@@ -210,7 +210,8 @@ final class BatchStore {
         -> [StoredBatch]
     {
         try database.rows(
-            "SELECT id, customer, output_seconds, object, revocations FROM batches WHERE \(clauses)",
+            "SELECT id, customer, output_seconds, object, revocations FROM batches WHERE "
+                + clauses,
             values
         ).map { row in
             StoredBatch(

@@ -30,7 +30,7 @@ public struct BatchModelName: Hashable, Sendable {
     }
 }
 
-/// The model that a name has turned out to mean. A batch keeps to it, even if it is updated.
+/// The model that a name meant when a batch began.
 public struct BatchModel: Sendable {
     public let name: String
     public let digest: String

@@ -109,11 +109,14 @@ public final class BatchRunner {
         let item = BatchItem(number: item.number, request: item.request, meter: client.newMeter())
         do throws(GatewayError) {
             let name = target(of: item)?.model
-            let digest = try name.flatMap { models[$0] }?.get().digest ?? ""
+            let model = try name.flatMap { models[$0] }?.get()
             switch try BatchWork(item.request) {
             case .answer(var asked, let writer):
-                // Only a client that follows updates can come to mean another model by a name.
-                asked.model = client.settings.followsUpdates ? digest : name?.text ?? ""
+                // On a server, the name follows updates: its earlier version is soon gone.
+                asked.model = name?.text ?? ""
+                if asked.model.isEmpty, client.settings.followsUpdates {
+                    asked.model = model?.name ?? ""
+                }
                 asked.client = "batches of \(client.customer?.id ?? .owner)"
                 let id = BatchClient.newID()
                 running[id] = BatchAnswer(item, asked, writer, isAlone: window == 1)
@@ -121,8 +124,10 @@ public final class BatchRunner {
                     events.require((id, update.mapFailure { GatewayError($0) }))
                 }
             case .sequence(let call):
+                // The vectors or scores of two versions could not be compared.
                 let reply = try sequences.add(
-                    item, call, model: digest, remainingCount: isDone.count - readCount)
+                    item, call, model: model?.digest ?? "", remainingCount: isDone.count - readCount
+                )
                 if let reply { end(item, .success(reply)) }
             case .reply(let reply): end(item, .success(reply))
             }
@@ -163,7 +168,7 @@ public final class BatchRunner {
         case .success(let reply):
             backoff.reset()
             result = BatchResult(item.request, response: (reply.status, reply.text))
-            // A server's batch can't be resumed with another model, and keeps to OpenAI's format.
+            // A server's batch keeps to OpenAI's format.
             if !client.settings.followsUpdates, let target = target(of: item),
                 case .success(let model) = models[target.model]
             {

@@ -8,8 +8,8 @@ import Wire
 
 /// What a batch needs, which outlasts the HTTP request that has created it. These may block.
 extension CustomerAccounts {
-    /// The current terms of a batch's customer. Nil if its key has expired, or was revoked since the
-    /// batch was created, even if it has a new one.
+    /// The current terms of a batch's customer. Nil if its key has expired, or was revoked since
+    /// the batch was created, even if it has a new one.
     func customer(of batch: StoredBatch) throws(DataError) -> Customer? {
         try wait(until: checkIsCurrent)
         let found = registry.state.withLock { $0.quotas.customer(batch.customer) }

@@ -2,7 +2,7 @@
 // progress bar for the other kinds.
 
 import { call } from "./gateway.js";
-import { $, isolated, keyed, make, many, patch } from "./nodes.js";
+import { $, askToConfirm, isolated, keyed, make, many, patch } from "./nodes.js";
 
 const busyMilliseconds = 1000, idleMilliseconds = 3000;
 let token = "", timer, drawn = "";
@@ -45,16 +45,19 @@ const endings = {
 };
 
 function cancelButton(job) {
-  const button = make("button", "", "Cancel");
+  const button = make("button", "plain", "Cancel");
   button.ariaLabel = `Cancel job ${job.id}, ${job.name}`;
-  button.onclick = async event => {
-    const target = event.currentTarget;
+  const cancel = async target => {
     const headers = { "X-Owner-Token": token, "Content-Type": "application/json" };
     try {
       await call("mesh/jobs/cancel", { method: "POST", headers, body: JSON.stringify({ id: job.id }) });
       refresh();
     } catch (error) { target.after(make("p", "hush", error.message)); }
   };
+  // Only a batch of the Batch API can't be resumed.
+  button.onclick = ({ currentTarget }) => /^batch_[0-9a-f]+$/.test(job.name)
+    ? askToConfirm("End this batch?", `Its remaining requests will fail. The results so far go to ${job.output}.`, "End batch", () => cancel(currentTarget))
+    : cancel(currentTarget);
   return button;
 }
 
