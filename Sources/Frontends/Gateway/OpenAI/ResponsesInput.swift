@@ -67,6 +67,11 @@ enum ResponsesInput {
                 callOf: ToolNamespace.qualified(name, in: try item.string("namespace")),
                 id: try item.required("call_id", item.string("call_id")),
                 arguments: item["arguments"] ?? input ?? .string("{}"))
+        // Codex adds context as the output of a tool that the model has not called.
+        case "function_call_output" where item["call_id"]?.string == nil && item["name"] != nil:
+            let heading = MessageContent("Output of \(try item.string("name") ?? "a tool"):")
+            let output = try turns.reader.content(item, "output", by: .tool)
+            turns.add([heading, output].compactMap { $0 }.lines, by: "user")
         case "function_call_output", "custom_tool_call_output":
             let id = try item.required("call_id", item.string("call_id"))
             let output = try turns.reader.content(item, "output", by: .tool)
