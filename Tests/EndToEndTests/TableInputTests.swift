@@ -71,6 +71,7 @@ struct TableInputTests {
         ("head -c 40 t.csv.gz > x.gz; embed x.gz --output o", "cut off"),
         ("head -c 40 t.jsonl.zst > x.zst; embed x.zst --output o", "cut off"),
         ("head -c 400 t.parquet > x; embed x --output o", "Cannot read the Parquet file x"),
+        (": > x.parquet; embed t.parquet x.parquet --output o", "x.parquet has 0 bytes"),
         ("PATH=/nowhere; embed t.parquet --output o", "pip install pyarrow"),
         ("embed t.json --output o.parquet", "End --output with .jsonl or .npy"),
         ("embed t.csv.gz", "is a table"),
@@ -82,6 +83,15 @@ struct TableInputTests {
         let run = try shell(line)
         #expect(run.code == 1 && run.output.contains(words), "\(run.output)")
         #expect(!Files.list(mesh.clientData).contains { $0 == "o" || $0.hasPrefix("o.") })
+    }
+
+    @Test func `a binary ID is kept`() throws {
+        let script = """
+            import pyarrow as pa, pyarrow.parquet
+            pa.parquet.write_table(pa.table({"id": [bytes([255, 1])], "text": ["a"]}), "b.parquet")
+            """
+        let run = try shell("python3 -c \"$3\" && embed b.parquet --output o && cat o", script)
+        #expect(run.output.contains(#""id":{"hex":"ff01"}"#), "\(run.output)")
     }
 
     @Test func `reranking carries lines and IDs through`() throws {

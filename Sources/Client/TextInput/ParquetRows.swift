@@ -20,7 +20,8 @@ final class ParquetRows {
             try:
                 return value.decode()
             except UnicodeDecodeError:
-                return {"bytes": len(value)}
+                # A short value may be an ID, and a long one is some media file.
+                return {"hex": value.hex()} if len(value) <= 64 else {"bytes": len(value)}
         def values(column):
             if pyarrow.types.is_fixed_size_binary(column.type):
                 return [value and value.hex() for value in column.to_pylist()]

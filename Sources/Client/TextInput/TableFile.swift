@@ -14,6 +14,10 @@ extension TableReader {
         file.rewind()
         var (start, hints) = ([UInt8](), hints)
         while start.count < 4, case let part = try file.read(), !part.isEmpty { start += part }
+        // These formats have a header even without rows.
+        guard !start.isEmpty || ![".parquet", ".gz", ".zst"].contains(where: path.hasSuffix) else {
+            throw TableError("\(path) has 0 bytes, so it is cut off. Copy it again, or remove it.")
+        }
         let magic = Array(start.prefix(4))
         var source: Source = { () throws(TableError) in
             start.isEmpty ? try file.read() : exchange(&start, with: [])
