@@ -109,7 +109,7 @@ class Site:
         until("the server", lambda: "listening" in (self.work / "server.log").read_text())
         return server
 
-    def crash(self, meanwhile: Callable[[], object]) -> None:
+    def crash(self, meanwhile: Callable[[], object] = lambda: None) -> None:
         self.server.kill()
         self.server.wait()
         meanwhile()
@@ -145,9 +145,7 @@ def check_crashes(site: Site, count: int) -> dict[str, JSON]:
     for share in (0.2, 0.5):
         await_results(client, batch, int(count * share))
         print(f"killing the server at {client.batches.retrieve(batch.id).request_counts}")
-        # As after an update, the version with which the batch began is gone.
-        site.crash(lambda: site.sql(
-            f"batches/{batch.id}.db", f"UPDATE models SET digest = '{'a' * 64}'"))
+        site.crash()
     batch = ended(client, batch, "completed")
     seconds, results = time.monotonic() - began, lines(client, batch.output_file_id)
     expect([each["custom_id"] for each in results] == [f"r{number}" for number in range(count)],
@@ -171,6 +169,14 @@ def check_early_ends(site: Site) -> None:
         site.crash(lambda: site.sql("api-keys.db", "DELETE FROM served"))
         client.batches.cancel(batch.id)
 
+    def lose_version_and_cancel(client: openai.OpenAI, batch: Batch) -> None:
+        """As after an update, the model with which the batch began is gone."""
+        site.crash(lambda: site.sql(
+            f"batches/{batch.id}.db", f"UPDATE models SET digest = '{'a' * 64}'"))
+        counts = client.batches.retrieve(batch.id).request_counts
+        await_results(client, batch, (counts.completed if counts else 0) + 10)
+        client.batches.cancel(batch.id)
+
     def cancel_job(_: openai.OpenAI, batch: Batch) -> None:
         expect("the files of cancel_job" in site.run("job", "list"), "the customer is not listed")
         site.run("job", "cancel", batch.id)
@@ -186,8 +192,8 @@ def check_early_ends(site: Site) -> None:
         site.sql("batches/index.db", "UPDATE batches SET object = json_set("
                  f"object, '$.expires_at', {batch.created_at}) WHERE id = '{batch.id}'")
 
-    for end, status in ((lose_bill_and_cancel, "cancelled"), (cancel_job, "cancelled"),
-                        (expire, "expired"), (replace_key, "failed")):
+    for end, status in ((lose_bill_and_cancel, "cancelled"), (lose_version_and_cancel, "cancelled"),
+                        (cancel_job, "cancelled"), (expire, "expired"), (replace_key, "failed")):
         client = site.customer(end.__name__)
         batch = create(client, requests(count, site.model, choice_count=8))
         await_results(client, batch, 1)
