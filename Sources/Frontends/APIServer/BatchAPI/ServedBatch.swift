@@ -41,7 +41,7 @@ final class ServedBatch {
         listing?.update(savedProgress)
     }
 
-    /// Throws if the batch can't go on for now.
+    /// Throws if the batch has to be resumed later.
     func run() throws {
         if batch.customer != .owner { try customers.restore(journal.totals.map(UsageRow.init)) }
         var end = BatchEnd(status: .completed)
