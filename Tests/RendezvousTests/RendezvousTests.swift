@@ -46,6 +46,16 @@ struct RendezvousTests {
         #expect(first.byteCount / 3_600 < 200)
     }
 
+    @Test func `a lookup that a dropout has cut short is soon repeated`() {
+        let first = dht.add(hasRouters: false)
+        first.core.contacts = dht.nodes.prefix(6).map(\.address)
+        first.repliesLeft = 4
+        dht.run(for: .seconds(20))
+        #expect(first.core.counters.announcements == 1)
+        first.repliesLeft = nil
+        #expect(dht.connects(first, dht.add(), within: .minutes(1)))
+    }
+
     @Test func `nodes that take announcements and drop them are passed over`() {
         dht.impostors = Set(dht.nodes.filter { $0.id[5] % 2 == 0 }.map(\.address))
         let first = dht.add()

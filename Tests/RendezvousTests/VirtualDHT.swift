@@ -9,6 +9,8 @@ final class VirtualDHT {
         var address: PeerAddress
         var situation: RendezvousCore.Situation? = .init(secret: .zero, unixSeconds: 0)
         var isOnline = true
+        /// If set, it receives only this many more replies.
+        var repliesLeft: Int?
         var dials: [PeerAddress: Instant] = [:]
         /// Sent and received, with headers, and with five inquiries for each dial.
         var byteCount = 0
@@ -84,8 +86,10 @@ final class VirtualDHT {
             }
             for (query, address) in sent {
                 member.byteCount += query.count + 28
-                guard member.isOnline, let reply = answer(query, from: member.address, at: address)
+                guard member.isOnline, let reply = answer(query, from: member.address, at: address),
+                    member.repliesLeft != 0
                 else { continue }
+                member.repliesLeft? -= 1
                 member.byteCount += reply.count + 28
                 _ = member.core.receive(reply.span, from: address, at: now, into: &outbox)
             }

@@ -33,6 +33,7 @@ struct MainlineClient: Sendable {
     private var nextLookup = Instant.never
     private var nextPoll = Instant.never
     private var retryWait = RendezvousSettings.retryWaits.lowerBound
+    private var shortfallWait = RendezvousSettings.pollInterval
     private var allowance = TokenBucket(Limits.mainlineAnnouncements)
     private var entropy: EntropyStream
     private var id: [UInt8] = []
@@ -140,6 +141,7 @@ struct MainlineClient: Sendable {
     ) {
         let seen = found.compactMap(\.seenAddress)
         publicAddress = seen.first { one in 2 * seen.count { $0 == one } > seen.count }
+        let fellShort = lookup?.fellShort == true
         (lookup, storers) = (nil, found)
         guard !found.isEmpty else {
             // The first attempt may precede the routers' addresses.
@@ -152,6 +154,12 @@ struct MainlineClient: Sendable {
         counters.announcements += 1
         (isReachable, retryWait) = (true, RendezvousSettings.retryWaits.lowerBound)
         nextLookup = now + RendezvousSettings.announceInterval
+        if fellShort { nextLookup = min(nextLookup, allowance.nextAt(now) + shortfallWait) }
+        // The closest nodes may really be gone.
+        shortfallWait =
+            fellShort
+            ? min(shortfallWait * 4, RendezvousSettings.announceInterval)
+            : RendezvousSettings.pollInterval
         nextPoll = now + RendezvousSettings.pollInterval
         for storer in found {
             // Holes are punched at the implied port, which also outlasts a lost port mapping.

@@ -22,6 +22,7 @@ struct MainlineLookup: Sendable {
     /// The nodes that have not failed, the closest first.
     private var candidates: [Candidate] = []
     private var asked: [PeerAddress] = []
+    private var silentDistances: [[UInt8]] = []
 
     init(of infoHash: [UInt8], from seeds: [PeerAddress]) {
         (self.infoHash, self.seeds) = (infoHash, seeds)
@@ -43,6 +44,14 @@ struct MainlineLookup: Sendable {
         return closest.compactMap(\.storer)
     }
 
+    /// Whether timeouts have ended a finished search far from the hash, as they do when this node's
+    /// own connection drops out.
+    var fellShort: Bool {
+        guard let nearest = candidates.first?.distance else { return true }
+        return silentDistances.count { $0.lexicographicallyPrecedes(nearest) }
+            >= RendezvousSettings.shortfallCount
+    }
+
     /// The next node to ask. The search has ended if there is none and no reply is awaited.
     mutating func next() -> PeerAddress? {
         guard asked.count < Limits.mainlineLookupQueryCount,
@@ -54,6 +63,9 @@ struct MainlineLookup: Sendable {
 
     /// - Parameter reply: Nil if the query has timed out.
     mutating func take(_ reply: MainlineReply?, from address: PeerAddress) {
+        if reply == nil {
+            silentDistances += candidates.filter { $0.address == address }.map(\.distance)
+        }
         candidates.removeAll { $0.address == address }
         guard let reply else { return }
         if let token = reply.token {

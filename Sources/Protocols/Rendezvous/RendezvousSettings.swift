@@ -10,6 +10,8 @@ enum RendezvousSettings {
     static let secureCount = 4
     /// With fewer storing nodes left, the lookup is repeated.
     static let leastStorerCount = 3
+    /// So it is if this many nodes timed out that are closer than any that replied.
+    static let shortfallCount = 4
     static let parallelism = 6
     static let queryTimeout = Interval.seconds(2)
     /// The shortest and the longest wait after a lookup that found nobody.
