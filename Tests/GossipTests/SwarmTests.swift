@@ -39,6 +39,24 @@ import Wire
         }
     }
 
+    @Test func `a node with a full table does not ask for states that it would refuse`() {
+        var settings = small(1)
+        (settings.gossip.neighbourhoodLimit, settings.gossip.smallSwarmLimit) = (7, 4)
+        let network = GossipNetwork(settings)
+        for index in 0..<24 {
+            network.add()
+            if index > 0 { network.join(index, through: index / 2) }
+            network.run(for: .milliseconds(20))
+        }
+        func sum(_ count: (GossipCounters) -> UInt64) -> UInt64 {
+            network.nodes.reduce(0) { $0 + count($1.core.counters) }
+        }
+        network.run(for: .seconds(90))
+        let (refusedCount, probeCount) = (sum(\.statesRefused), sum(\.probesSent))
+        network.run(for: .seconds(30))
+        #expect(sum(\.statesRefused) - refusedCount < sum(\.probesSent) - probeCount)
+    }
+
     @Test(.slow) func `links are symmetric once the swarm has settled`() {
         let network = swarm(40, NetSettings(seed: 21))
         network.run(for: .seconds(20))

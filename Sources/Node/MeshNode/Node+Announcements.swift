@@ -30,8 +30,12 @@ extension Node {
         state.memoryMebibytes = Int(offeredByteCount >> 20)
         state.memoryUsedMebibytes += Int((ownerByteCount + 0xF_FFFF) >> 20)
         let changed = state != gossip.ownState
+        var atOldLoad = state
+        atOldLoad.activeRequestCount = gossip.ownState.activeRequestCount
+        atOldLoad.demands = gossip.ownState.demands
+        let isRoutine = hasLargeNeighborhood && atOldLoad == gossip.ownState
         updateHoldings(state.holdings)
-        if changed { gossip.setState(state, at: now, into: &outgoing) }
+        if changed { gossip.setState(state, isRoutine: isRoutine, at: now, into: &outgoing) }
     }
 
     /// Tells the stage server which layers it may run, and which of them only for the owner.
@@ -100,12 +104,14 @@ extension Node {
             placement.setDemand(
                 model, activeRequestCount: active, tenths: catalog[model]?.demand.told ?? 0)
         }
-        // Load changes too often to gossip every change. A clear rise is urgent, though, because
-        // entries keep choosing a node that looks free.
         let announced = gossip.ownState.activeRequestCount
-        guard deadlines.load.hasChanged || announced != stageCount,
-            deadlines.load.next <= now || !hasLargeNeighborhood || stageCount >= announced + 2
-        else { return }
-        (stateChanged, deadlines.load) = (true, (now + NodeSettings.crowdedLoadInterval, false))
+        guard deadlines.load.hasChanged || announced != stageCount else { return }
+        if hasLargeNeighborhood {
+            let isLarge = abs(stageCount - announced) >= max(2, announced / 4) || stageCount == 0
+            let intervals = NodeSettings.crowdedLoadIntervals
+            guard now.since(deadlines.load.toldAt) >= (isLarge ? intervals.large : intervals.small)
+            else { return }
+        }
+        (stateChanged, deadlines.load) = (true, (now, false))
     }
 }

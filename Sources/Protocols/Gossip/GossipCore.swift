@@ -13,7 +13,7 @@ public import Wire
 public struct GossipCore: ~Copyable, MessageCore {
     private let place = InMemory()
     private let puzzleBitCount: Int
-    private let givenSettings: GossipSettings
+    private var givenSettings: GossipSettings
     var context: GossipContext
     var view = MembershipView()
     var detector: FailureDetector
@@ -97,10 +97,14 @@ public struct GossipCore: ~Copyable, MessageCore {
     /// Publishes this node's state by gossip, filling in its ID, sequence number and network
     /// coordinate. An unchanged state is not sent. Up to `pushBurst` changes are sent immediately,
     /// and after that the latest one every `pushInterval`.
+    ///
+    /// - Parameter isRoutine: Whether the change is no reason to probe or refresh sooner.
     public mutating func setState(
-        _ state: NodeState, at now: Instant, into outgoing: inout MessageQueue
+        _ state: NodeState, isRoutine: Bool = false, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         guard states.setOwn(state), !hasLeft else { return }
+        guard !isRoutine else { return states.pushOwn(at: now, &context, into: &outgoing) }
         stir(at: now)
         states.ownChanged(at: now, &context, into: &outgoing)
     }
@@ -159,6 +163,16 @@ public struct GossipCore: ~Copyable, MessageCore {
     public mutating func measured(roundTrip: Interval, to peer: NodeID, at now: Instant) {
         detector.measured(roundTrip, to: peer)
         states.measured(roundTrip, to: peer)
+    }
+
+    /// Sets how long a node that is not patient keeps the state of one that nobody hears from.
+    public mutating func setStateExpiry(_ expiry: Interval) {
+        (givenSettings.stateExpiry, context.settings.stateExpiry) = (expiry, expiry)
+    }
+
+    /// Keeps the state of a peer that is working for this client from expiring or being displaced.
+    public mutating func keepState(of peer: NodeID, heardAt: Instant) {
+        states.keep(peer, heardAt: heardAt, settings)
     }
 
     /// Requests every node state that a peer knows, without becoming its gossip neighbor. The reply
@@ -328,7 +342,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         expireAt = now + restInterval(at: now) / 8
         view.expire(at: now, settings)
         states.expireMarks(at: now)
-        for owner in states.known.keys {
+        for owner in states.aging(at: now, context) {
             switch states.expire(owner, at: now, &context) {
             case .none: continue
             case .unheard: break
@@ -499,7 +513,9 @@ public struct GossipCore: ~Copyable, MessageCore {
             if item.signed.state.presence == .leaving { view.removeFromReserve(owner) }
             let wasKnown = states.known.contains(owner)
             states.accept(item, from: peer, at: now, &context, into: &outgoing)
-            if item.signed.state.presence == .leaving, wasKnown { stir(at: now) }
+            // In a large swarm, somebody is always leaving.
+            let isSmall = states.known.count < settings.smallSwarmLimit - settings.activeLimit
+            if item.signed.state.presence == .leaving, wasKnown, isSmall { stir(at: now) }
             if !wasKnown { lookAtCompany(at: now) }
         }
     }

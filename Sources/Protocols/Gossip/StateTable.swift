@@ -1,42 +1,6 @@
 internal import Identity
-public import Primitives
-public import Wire
-
-/// Another node's gossiped state, with what this node knows of its freshness and distance.
-public struct KnownState: Sendable {
-    public internal(set) var signed: SignedState
-    /// The latest local time at which the node behind a gossiped state is known to have been alive.
-    public internal(set) var heardAt: Instant
-    /// A node's distance in gossip hops: 1 for a neighbor, 2 for a neighbor's neighbor, else 3.
-    public internal(set) var hopCount: Int
-    /// The measured round-trip time to a node; nil if there has been no session to measure it.
-    public internal(set) var roundTrip: Interval?
-
-    /// When this version of a node's gossiped state was first seen. It expires unless re-signed.
-    fileprivate var signedAt: Instant
-    /// The peer that last reported a node alive by gossip, and so needs no such report in return.
-    fileprivate var heardFrom: NodeID
-    /// Until when a node known through gossip counts as two hops away, rather than three.
-    fileprivate var secondHopUntil: Instant
-    /// The latest peers known to have this version of a node's state, so that gossip skips them.
-    fileprivate var toldTo: [NodeID]
-
-    public var state: NodeState { signed.state }
-
-    /// Records that a peer has this version of a node's gossiped state, having sent or received it.
-    fileprivate mutating func tell(_ peer: NodeID) {
-        guard !toldTo.contains(peer) else { return }
-        if toldTo.count >= Limits.gossipToldCount { toldTo.removeFirst() }
-        toldTo.append(peer)
-    }
-
-    /// Records a gossiped report that a node was alive at a given time. Older reports are ignored.
-    fileprivate mutating func extend(to heardAt: Instant, from peer: NodeID) {
-        guard heardAt > self.heardAt else { return }
-        self.heardAt = heardAt
-        heardFrom = peer
-    }
-}
+internal import Primitives
+internal import Wire
 
 /// The signed states (presence, layers, load) of this node and nearby nodes. A change is pushed to
 /// all gossip neighbors, which forward it. Digests in liveness probes keep states alive and reveal
@@ -173,6 +137,14 @@ struct StateTable: Sendable {
     /// Records that a peer is alive because a SWIM indirect probe, via another node, reached it.
     mutating func heardIndirectly(_ peer: NodeID, at heardAt: Instant) {
         known.update(peer) { $0.heardAt = max($0.heardAt, heardAt) }
+    }
+
+    mutating func keep(_ peer: NodeID, heardAt: Instant, _ settings: GossipSettings) {
+        known.update(peer) {
+            $0.extend(to: heardAt, from: peer)
+            ($0.hopCount, $0.secondHopUntil) = (2, heardAt + settings.stateExpiry)
+            $0.signedAt = max($0.signedAt, heardAt)
+        }
     }
 
     mutating func measured(_ roundTrip: Interval, to peer: NodeID) {
@@ -357,10 +329,18 @@ struct StateTable: Sendable {
         let far = links.contains(peer) ? min(3, max(2, Int(item.hopCount) + 1)) : 3
         let hopCount = links.contains(owner) ? 1 : far
         let old = known[owner]
-        // A peer that sends its own state may be about to become a link.
-        guard old != nil || makeRoom(for: owner, hopCount: owner == peer ? 1 : hopCount, &context)
-        else { return false }
         let heardAt = self.heardAt(item, from: peer, at: now, context.settings)
+        if old == nil {
+            // A peer that sends its own state may be about to become a link.
+            let hopCount = owner == peer ? 1 : hopCount
+            switch room(for: owner, hopCount: hopCount, heardAt: heardAt, at: now, context) {
+            case .free: break
+            case .full: return false
+            case .taken(let victim):
+                known.remove(victim)
+                context.emit(.stateGone(victim))
+            }
+        }
         known[owner] = KnownState(
             signed: item.signed, heardAt: max(heardAt, old?.heardAt ?? .origin),
             hopCount: min(hopCount, old?.hopCount ?? 3), roundTrip: old?.roundTrip, signedAt: now,
@@ -372,29 +352,29 @@ struct StateTable: Sendable {
         return true
     }
 
+    private enum Room: Equatable { case free, full, taken(from: NodeID) }
+
     /// Finds room for another node in the table of gossiped states. Distant nodes are admitted only
-    /// in a small swarm. In a full table, fewer hops win, then the smaller XOR distance.
-    private mutating func makeRoom(
-        for owner: NodeID, hopCount: Int, _ context: inout GossipContext
-    ) -> Bool {
-        let settings = context.settings
-        if hopCount >= 3, !context.record.isTransient, known.count >= settings.smallSwarmLimit {
-            return false
+    /// in a small swarm. In a full table, fewer hops win, then recent news, then the smaller XOR
+    /// distance.
+    private func room(
+        for owner: NodeID, hopCount: Int, heardAt: Instant, at now: Instant,
+        _ context: borrowing GossipContext
+    ) -> Room {
+        let (settings, own, isClient) = (context.settings, context.id, context.record.isTransient)
+        if hopCount >= 3, !isClient, known.count >= settings.smallSwarmLimit { return .full }
+        guard known.count >= settings.neighbourhoodLimit else { return .free }
+        func rank(_ id: NodeID, _ hopCount: Int, _ heardAt: Instant) -> (Int, Int, Bytes32) {
+            // Links change, and a node that was behind a former one keeps its hops for minutes.
+            let isQuiet = !isClient && now.since(heardAt) > settings.patientDigestAge
+            return (hopCount, isQuiet ? 1 : 0, id.distance(to: own))
         }
-        guard known.count >= settings.neighbourhoodLimit else { return true }
-        var worst = (hopCount: hopCount, distance: owner.distance(to: context.id))
-        var victim: NodeID?
-        for index in known.keys.indices where !links.contains(known.keys[index]) {
-            let rank = (known.values[index].hopCount, known.keys[index].distance(to: context.id))
-            if rank > worst {
-                worst = rank
-                victim = known.keys[index]
-            }
+        var (worst, room) = (rank(owner, hopCount, heardAt), Room.full)
+        for (index, id) in known.keys.enumerated() {
+            let rank = rank(id, known.values[index].hopCount, known.values[index].heardAt)
+            if rank > worst, !links.contains(id) { (worst, room) = (rank, .taken(from: id)) }
         }
-        guard let victim else { return false }
-        known.remove(victim)
-        context.emit(.stateGone(victim))
-        return true
+        return room
     }
 
     // MARK: forwarding
@@ -551,8 +531,7 @@ struct StateTable: Sendable {
 
     /// Finds a node in the table of gossiped states by its six-byte ID prefix; returns its index.
     private func position(of prefix: UInt64) -> Int? {
-        let lowest = NodeID(Bytes32(first: prefix << 16, second: 0, third: 0, fourth: 0))
-        let index = known.position(of: lowest).index
+        let index = known.position(of: NodeID(lowestWith: prefix)).index
         guard index < known.count, known.keys[index].prefix == prefix else { return nil }
         return index
     }
@@ -656,8 +635,9 @@ struct StateTable: Sendable {
             let hasLeft = zip(departed.keys, departed.values).contains { owner, departure in
                 owner.prefix == item.prefix && !item.isNewer(than: departure.sequence)
             }
-            let isFar = hopCount == 3
-            return !hasLeft && !(isFar && known.count >= settings.smallSwarmLimit)
+            guard !hasLeft else { return false }
+            let owner = NodeID(lowestWith: item.prefix)
+            return room(for: owner, hopCount: hopCount, heardAt: heardAt, at: now, context) != .full
         }
         let secondHopUntil = now + expiry(of: known.values[index].signed, context)
         known.update(at: index) { entry in
@@ -734,6 +714,19 @@ struct StateTable: Sendable {
     /// Why a node's gossiped state expired, if it did: the node went silent or stopped re-signing.
     enum Expiry { case none, unheard, unsigned }
 
+    /// The nodes for which `expire` may have something to do. This copies no state.
+    func aging(at now: Instant, _ context: borrowing GossipContext) -> [NodeID] {
+        let (all, settings) = (known.values, context.settings)
+        let isPatient = context.hasPatientCompany
+        let unheard = isPatient ? settings.meteredStateExpiry : settings.stateExpiry
+        return all.indices.filter {
+            now.since(all[$0].heardAt) >= min(unheard, settings.patientStateExpiry)
+                || now.since(all[$0].signedAt) >= settings.signedExpiry
+                || all[$0].hopCount == 2 && all[$0].secondHopUntil <= now
+                || doubts.contains(known.keys[$0])
+        }.map { known.keys[$0] }
+    }
+
     /// Removes a node's gossiped state if the node has been silent or has not re-signed it for too
     /// long. Also demotes a node from two hops away to three if no recent digest confirms the two.
     mutating func expire(
@@ -778,6 +771,12 @@ struct StateTable: Sendable {
         }
         refreshAt = refreshAt + time
         doubts = OrderedTable()
+    }
+}
+
+extension NodeID {
+    fileprivate init(lowestWith prefix: UInt64) {
+        self.init(Bytes32(first: prefix << 16, second: 0, third: 0, fourth: 0))
     }
 }
 
