@@ -52,6 +52,15 @@ struct CacheSeparationTests {
         #expect(customers == [CustomerID(rawValue: 0x0102_0304_0506_0708), nil])
     }
 
+    @Test func `a stage reads the terms in another implementation's offer`() throws {
+        let entry = NodeID(Bytes32(try vector("entryID", in: "pipelines")))
+        let model = Digest(Bytes32(try vector("modelDigest", in: "pipelines")))
+        let terms = try ["openBackgroundStage", "invalidTermsZero"].map {
+            parse(try vector($0, in: "customers"), from: entry, model: model)?.terms
+        }
+        #expect(terms == [StageTerms(isBackground: true, loadLimit: 8), nil])
+    }
+
     @Test(arguments: [true, false])
     func `an older stage keeps nothing and serves one customer at a time`(isOlder: Bool) throws {
         var entry = core(1)

@@ -62,7 +62,9 @@ struct FairShareTests {
         var places = parties.prefix(2).map { Place(of: $0, at: .origin) }
         places[0].use(at: .origin)
         let yielding = [9, 10, 60].map {
-            Place.yielding(among: places, to: parties[2], wanting: 1, at: .origin + .seconds($0))
+            Place.yielding(
+                among: places, to: Place(of: parties[2], at: .origin), wanting: 1,
+                at: .origin + .seconds($0))
         }
         #expect(yielding == [nil, 1, 0])
     }

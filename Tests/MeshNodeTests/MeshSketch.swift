@@ -18,6 +18,8 @@ struct MeshSketch {
     var profiles: [Int: PeerProfile] = [:]
     var ads: [Ad] = []
     var open = OpenStages()
+    var refused = RefusedLoads()
+    var isOnInternet = false
     var trust = TrustSettings()
     var rivals: [Party] = []
 
@@ -91,9 +93,11 @@ struct MeshSketch {
 
     var planner: ChainPlanner {
         let own = PeerProfile(Self.id(0), record: Self.record(0))
+        var origin = LinkTable.Origin(Self.record(0))
+        origin.isOnInternet = isOnInternet
         return ChainPlanner(
-            for: request, chain: chain, holders: holders, open: open,
-            links: LinkTable(from: .init(Self.record(0)), to: profiles.values + [own], at: now),
+            for: request, chain: chain, holders: holders, open: open, refused: refused,
+            links: LinkTable(from: origin, to: profiles.values + [own], at: now),
             policy: TrustPolicy(own: Self.id(0), settings: trust, entropy: .zero), rivals: rivals,
             at: now)
     }

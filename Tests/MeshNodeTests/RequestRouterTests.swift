@@ -56,6 +56,15 @@ import Testing
         #expect(early.isEmpty && late == [.releaseSeats, .reportWaiting])
     }
 
+    @Test mutating func `a request that turns from recruiting to queueing leaves no timer due`() {
+        loseStage(.refused(.busy))
+        _ = wait(atSecond: 0)
+        _ = router.recruit([peers[2]], for: missing, in: id)
+        stall.areHoldersBusy = true
+        _ = wait(atSecond: 0)
+        #expect(router.nextDeadline > .origin)
+    }
+
     @Test mutating func `local layers are loaded once, after peers have had a chance`() {
         let turns = [0, 1, 2].map { router.takeOwnLayersTurn(of: id, at: .origin + .seconds($0)) }
         #expect(turns == [false, true, false])

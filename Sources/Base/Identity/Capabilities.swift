@@ -25,6 +25,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let keepsMemberList = Capabilities(rawValue: 1 << 7)
     /// The node reads prompts far slower than its speed for one token suggests.
     public static let slowPrompts = Capabilities(rawValue: 1 << 8)
+    /// The node's stages read the priority and the load limit in an offer.
+    public static let stageTerms = Capabilities(rawValue: 1 << 9)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

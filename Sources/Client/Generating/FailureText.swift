@@ -22,7 +22,13 @@ public enum FailureText {
         names: NodeNames = NodeNames()
     ) -> String {
         switch end {
-        case .layersMissing, .modelTooLarge, .holdersNotIdle, .memoryInUse:
+        case .modelTooLarge(let shortage) where names.areVolunteers:
+            return "\(tooLarge(shortage, model: model)). The swarm needs more volunteers, or its "
+                + "curator has to choose a smaller model."
+        case .layersMissing where names.areVolunteers:
+            return "No volunteer in reach holds some layers of \(model). They may be off, or lack "
+                + "the memory or disk space for it: see bored health, or \(advice.rawValue)."
+        case .holdersNotIdle, .memoryInUse:
             guard names.areVolunteers else { break }
             return "Too few of the swarm's volunteers for \(model) are idle and in reach: "
                 + "\(advice.rawValue)."

@@ -23,7 +23,7 @@ extension StageEngine.State {
 
     /// Allocates a KV cache for a new request, evicting other requests if necessary.
     mutating func openMemory(
-        for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int,
+        for place: Place, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int,
         precision: Precision, at now: Instant
     ) throws(KeyValueRefusal) -> RequestKVCache {
         while true {
@@ -33,8 +33,8 @@ extension StageEngine.State {
                     precision: precision)
             } catch {
                 // Do not evict for a request so large that it would be evicted itself.
-                guard error.neededByteCount <= pool.byteLimit / (party.isPublic ? 2 : 1),
-                    let id = request(yieldingTo: party, wanting: 1, at: now)
+                guard error.neededByteCount <= pool.byteLimit / (place.party.isPublic ? 2 : 1),
+                    let id = request(yieldingTo: place, wanting: 1, at: now)
                 else { throw error }
                 displaced.append(id)
                 drop(id)
@@ -42,10 +42,12 @@ extension StageEngine.State {
         }
     }
 
-    private func request(yieldingTo party: Party, wanting: Int, at now: Instant) -> RequestID? {
+    private func request(yieldingTo place: Place, wanting: Int, at now: Instant) -> RequestID? {
         let places = caches.values.map(\.place)
-        let index = Place.yielding(among: places, to: party, wanting: wanting, at: now)
-        return (index ?? hoard(beside: party)).map { caches.keys[$0] }
+        let index = Place.yielding(among: places, to: place, wanting: wanting, at: now)
+        return (index ?? (place.isBackground ? nil : hoard(beside: place.party))).map {
+            caches.keys[$0]
+        }
     }
 
     /// Finds a request to evict: one from an untrusted peer that holds more than half of the KV
@@ -61,7 +63,7 @@ extension StageEngine.State {
     }
 
     mutating func shareBatches() {
-        queue.share(among: Set(caches.values.map(\.place.party.network)).count)
+        queue.share(among: caches.values.map(\.place))
     }
 
     /// Reserves KV cache memory for a step's tokens. If there is too little, it evicts idle
@@ -78,10 +80,12 @@ extension StageEngine.State {
             // A party with several requests evicts one of its own.
             let party = cache.place.party
             let own = caches.values.indices.filter { caches.values[$0].place.party == party }
-            let places = own.count > 1 ? own : Array(caches.values.indices)
+            let places = (own.count > 1 ? own : Array(caches.values.indices)).filter {
+                caches.values[$0].place.isBackground || !cache.place.isBackground
+            }
             guard let last = places.max(by: { caches.values[$0].number < caches.values[$1].number })
             else { break }
-            let id = request(yieldingTo: party, wanting: 0, at: now) ?? caches.keys[last]
+            let id = request(yieldingTo: cache.place, wanting: 0, at: now) ?? caches.keys[last]
             dropped.append(id)
             drop(id)
             if id == step.request { break }

@@ -144,6 +144,7 @@ public final class StageEngine: Sendable {
 
         /// Whether each of the request's tokens carries values that tell layers about images.
         var hasImageValues: Bool { rowByteCount > forward.shape.rowSize * 4 }
+        var hasExperts: Bool { forward.shape.feedForward.experts.usedCount > 0 }
     }
 
     /// Buffers of a forward pass, shared by all requests of a model.
@@ -152,8 +153,8 @@ public final class StageEngine: Sendable {
         var scratch: ForwardScratch
 
         init(_ shape: ModelShape) {
-            hidden = FloatBuffer(count: EngineSettings.batchRowCount * shape.rowSize)
-            scratch = ForwardScratch(shape: shape, rowCountMaximum: EngineSettings.batchRowCount)
+            hidden = FloatBuffer(count: PipelineSettings.batchRowCount * shape.rowSize)
+            scratch = ForwardScratch(shape: shape, rowCountMaximum: PipelineSettings.batchRowCount)
         }
 
         /// Enlarges the buffers of a forward pass for an image that has to run as one batch.
@@ -363,7 +364,7 @@ extension StageEngine {
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
             precision: offer.precision, party: offer.party, customer: offer.customer,
-            isEntryLocal: offer.isEntryLocal)
+            isEntryLocal: offer.isEntryLocal, terms: offer.terms)
     }
 
     /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
@@ -376,7 +377,7 @@ extension StageEngine {
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
         resumePosition: Int = 0, allowsPrefixCache: Bool = true,
         precision: Precision = .full, party: Party? = nil, customer: CustomerID = .owner,
-        isEntryLocal: Bool = false
+        isEntryLocal: Bool = false, terms: StageTerms = StageTerms()
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -390,9 +391,9 @@ extension StageEngine {
             }
             let forward = state.forward(of: model, loaded, positionCount: positionLimit)
             do throws(KeyValueRefusal) {
-                let party = party ?? Party(id.entry)
+                let place = Place(of: party ?? Party(id.entry), terms: terms, at: clock())
                 let memory = try state.openMemory(
-                    for: party, shape: loaded.forward.shape, layers: layers,
+                    for: place, shape: loaded.forward.shape, layers: layers,
                     capacity: positionLimit, firstCount: min(resumePosition + 1, positionLimit),
                     precision: precision, at: clock())
                 state.openedCount += 1
@@ -400,7 +401,7 @@ extension StageEngine {
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
                     request: id,
                     customer: customer, number: state.openedCount,
-                    place: Place(of: party, at: clock()), hiddenSize: hiddenSize)
+                    place: place, hiddenSize: hiddenSize)
                 (cache.allowsPrefixCache, cache.isEntryLocal) = (allowsPrefixCache, isEntryLocal)
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
@@ -591,8 +592,7 @@ extension StageEngine {
             step.request, rowCount: step.rowCount, group: group, at: cameAt)
         let digests = cache.addKeys(of: step, joins: joins, in: state.pool)
         state.queue.add(
-            step, group: group, network: cache.place.party.network,
-            digests: digests,
+            step, group: group, place: cache.place, hasExperts: cache.hasExperts, digests: digests,
             isIndivisible: joins?.contains(true) == true, stops: cache.blocks?.statePositions ?? [])
         return nil
     }
@@ -607,10 +607,8 @@ extension StageEngine {
 
     /// Nobody waits for a single request's large batch, in which each expert serves more tokens.
     private func partRowCount(_ state: State) -> Int {
-        let isLarge =
-            state.caches.count == 1
-            && state.caches.values[0].forward.shape.feedForward.experts.usedCount > 0
-        return isLarge ? Limits.rowsPerStep : EngineSettings.batchFillRowCount
+        let isLarge = state.caches.count == 1 && state.caches.values[0].hasExperts
+        return isLarge ? Limits.rowsPerStep : PipelineSettings.batchFillRowCount
     }
 
     private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {

@@ -172,6 +172,7 @@ extension Node {
     mutating func endRequest(_ id: RequestID, isCanceled: Bool, at now: Instant) {
         let hasPeers = !noteChain(of: id).isEmpty
         router.remove(id)
+        router.wakeQueued(at: now)
         guard hasPeers, pipelines.client.hasStepsInFlight(id),
             accounting.beginDraining(id, isCanceled: isCanceled, at: now)
         else { return endChain(of: id, isCanceled: isCanceled, at: now) }

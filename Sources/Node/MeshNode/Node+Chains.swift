@@ -27,7 +27,9 @@ extension Node {
             if ownerView.localNode != request.load.localNode {
                 greetLocalNode(for: request, at: now)
             }
-            guard request.needsStages else { continue }
+            guard request.needsStages, !request.awaitsRoom || request.nextDeadline <= now else {
+                continue
+            }
             if pipelines.client.hasChain(id) {
                 replaceLostStages(of: id, at: now)
             } else {
@@ -64,7 +66,7 @@ extension Node {
                 customer: request.load.customer, at: now, into: &outgoing)
         case .missing(let missing):
             guard let twin = servedTwin(of: manifest, for: request, at: now) else {
-                return wait(for: missing, id, at: now)
+                return wait(for: missing, id, planner, at: now)
             }
             router.setModel(twin, of: id)
             if let request = router[id] { chooseStages(of: id, request, at: now) }
@@ -80,7 +82,7 @@ extension Node {
         guard let stage else { return }
         askStates(at: now)
         // Only this reply is sure to be about as quick as the stage's acceptance.
-        if !sessions.establishedPeers.prefix(NodeSettings.stateAskCount).contains(stage.node) {
+        if !sessions.informants.prefix(NodeSettings.stateAskCount).contains(stage.node) {
             gossip.askStates(of: stage.node, at: now, into: &outgoing)
         }
     }
@@ -113,6 +115,10 @@ extension Node {
             }
             gossip.askOwnState(of: loss.node, into: &outgoing)
         }
+        for stage in pipelines.client.chain(of: id)
+        where losses.contains(where: { $0.node == stage.node && $0.cause.isFull }) {
+            router.refusedLoads.add(stage, beside: openStages(beside: id), at: now)
+        }
         let sequences = losses.map { knownRecord(of: $0.node)?.sequence ?? 0 }
         for loss in losses where loss.cause.suggestsNodeIsDown {
             guard let record = knownRecord(of: loss.node) else { continue }
@@ -142,8 +148,14 @@ extension Node {
             return
         }
         let (silent, isOffline) = assessOutage(of: id, at: now)
-        var search = FailoverSearch(
-            planner(for: request, at: now), silentStages: silent, isOffline: isOffline)
+        let planner = planner(for: request, at: now)
+        // A large swarm always has one more node to ask.
+        if planner.hasAdmission, request.lineSince != nil, !request.hasOpened,
+            request.patienceEnd <= now
+        {
+            return giveUp(id, pipelines.client.gaps(of: id).map(\.layers), at: now)
+        }
+        var search = FailoverSearch(planner, silentStages: silent, isOffline: isOffline)
         while let reach = search.nextReach {
             let gaps = pipelines.client.gaps(of: id, reach: reach).map(ChainPlanner.Gap.init)
             guard let found = search.fill(gaps), install(found, in: id, at: now) else { continue }
@@ -155,7 +167,7 @@ extension Node {
             }
             return
         }
-        wait(for: search.missing, id, at: now)
+        wait(for: search.missing, id, planner, at: now)
     }
 
     /// Returns the stages of a request that have gone silent, and whether this node's own
@@ -181,7 +193,10 @@ extension Node {
 
     /// Handles a request that has layers without a stage: it keeps searching, queues or fails, as
     /// `RequestRouter` decides.
-    private mutating func wait(for missing: [LayerRange], _ id: RequestID, at now: Instant) {
+    private mutating func wait(
+        for missing: [LayerRange], _ id: RequestID, _ planner: ChainPlanner, at now: Instant
+    ) {
+        if planner.fullHolder(of: missing) != nil { router.enqueue(id, at: now) }
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
         let layout = arrange(for: request, isWaiting: true, at: now)
@@ -203,15 +218,17 @@ extension Node {
             layout == .arranged && !stall.hasOpened
             && gossip.known.values.contains { $0.signed.state.activeRequestCount > 0 }
         stall.hasSilentStages = !pipelines.client.silentStages(of: id).isEmpty
-        stall.areHoldersBusy =
-            request.lineSince != nil && planner(for: request, at: now).areHeld(missing)
+        stall.areHoldersBusy = request.lineSince != nil && planner.areHeld(missing)
         for event in router.wait(for: missing, in: id, stall, random: &random, at: now) {
             switch event {
             case .giveUp: giveUp(id, missing, at: now)
             case .releaseSeats: pipelines.client.giveBack(id, into: &outgoing)
             case .reportWaiting: report(.waiting(missing: missing), of: id)
             case .recruitHolders:
-                guard layout == .unneeded else { break }
+                guard layout == .unneeded else {
+                    router.stopRecruiting(for: id)
+                    break
+                }
                 askForLayers(missing, id, at: now)
                 askCircle(for: id, isLoading: stall.isCircleLoading, at: now)
                 if !stall.isLoadingHere { askForMemory(missing, id, at: now) }
@@ -280,10 +297,7 @@ extension Node {
     /// Probes possible replacements while a step is overdue, so that a failover wastes no time on
     /// nodes that are gone too.
     mutating func askSpares(of id: RequestID, at now: Instant) {
-        let interval =
-            hasLargeNeighborhood
-            ? NodeSettings.crowdedSpareAskInterval : NodeSettings.spareAskInterval
-        guard let request = router.takeSpareTurn(of: id, every: interval, at: now) else { return }
+        guard let request = router.takeSpareTurn(of: id, at: now) else { return }
         for spare in planner(for: request, at: now).spares() {
             directory.probed(spare, at: now)
             gossip.askOwnState(of: spare.id, into: &outgoing)

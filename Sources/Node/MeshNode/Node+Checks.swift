@@ -25,6 +25,9 @@ extension Node {
         return !isInFleet && chain.contains { isStranger($0.node) && !circle.contains($0.node) }
     }
 
+    /// Whether a request only repeats the work of another chain, to verify it.
+    package func isCheck(_ id: RequestID) -> Bool { verifier.isRepeating(id) }
+
     /// The peers on the further chains that verify a request. They see it as its own stages do.
     public func checkers(of request: RequestID) -> [NodeID] {
         verifier.replicas(of: request).dropFirst().flatMap { pipelines.client.chain(of: $0) }.map(

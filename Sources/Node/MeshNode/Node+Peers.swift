@@ -154,6 +154,10 @@ extension Node {
         case .statesAnswered(let peer, let count):
             // A client may have started a search before it knew any holders.
             if isTransient { catalog.searches.retryAll(at: now) }
+            // The states of a large swarm change seldom, and each reply is long.
+            if isTransient, !router.isEmpty, count >= NodeSettings.largeNeighborhoodCount {
+                gossip.setStateExpiry(NodeSettings.crowdedClientStateExpiry)
+            }
             emit(event: .statesArrived(from: peer, count: count))
             if router.isOffline { advanceRequests(at: now) }
         }
@@ -188,7 +192,7 @@ extension Node {
 
     /// Asks a few peers for every node state that they know.
     mutating func askStates(at now: Instant) {
-        for peer in sessions.establishedPeers.prefix(NodeSettings.stateAskCount) {
+        for peer in sessions.informants.prefix(NodeSettings.stateAskCount) {
             gossip.askStates(of: peer, at: now, into: &outgoing)
         }
     }
@@ -197,9 +201,20 @@ extension Node {
     /// requests or downloads, and its next poll is due.
     mutating func refreshClientStates(at now: Instant) {
         let peer = directory.takeRefreshPeer(
-            among: sessions.establishedPeers,
+            among: sessions.informants,
+            every: hasLargeNeighborhood && !router.isEmpty
+                ? NodeSettings.crowdedClientRefreshInterval : NodeSettings.clientRefreshInterval,
             hasRequests: !router.isEmpty || !catalog.awaitedPieces.isEmpty, at: now)
         if let peer { gossip.askStates(of: peer, at: now, into: &outgoing) }
+    }
+
+    /// A client polls other peers than its stages, whose states it would lose in a large swarm.
+    mutating func keepStageStates(at now: Instant) {
+        guard isTransient, hasLargeNeighborhood else { return }
+        for stage in router.ids.flatMap({ pipelines.client.liveStages(of: $0) }) {
+            guard let path = sessions.path(to: stage.node) else { continue }
+            gossip.keepState(of: stage.node, heardAt: path.heardAt)
+        }
     }
 
     /// Whether a node failed to reply when asked, and has not been heard of since.
@@ -299,7 +314,9 @@ extension Node {
         askForWantedChannels(of: record, at: now)
         guard settings.isCompletePeer(record) else { return }
         if isTransient {
-            if !record.isTransient { gossip.askStates(of: record.id, at: now, into: &outgoing) }
+            if !record.isTransient, router.isEmpty || !hasLargeNeighborhood {
+                gossip.askStates(of: record.id, at: now, into: &outgoing)
+            }
         } else {
             gossip.peerEstablished(record, address: address, at: now, into: &outgoing)
             if !record.isTransient { gossip.join(through: record, at: now, into: &outgoing) }
@@ -339,5 +356,14 @@ extension Node {
 
     private mutating func restartBootstrapIfAlone(at now: Instant) {
         if sessions.establishedPeers.isEmpty, !isLeaving { directory.becameIsolated(at: now) }
+    }
+}
+
+extension SessionCore {
+    /// The peers to ask for node states. A reply is long, so metered ones are the last resort.
+    var informants: [NodeID] {
+        let peers = establishedPeers
+        let unmetered = peers.filter { record(of: $0)?.isMetered == false }
+        return unmetered.isEmpty ? peers : unmetered
     }
 }

@@ -300,7 +300,9 @@ extension Node {
             considerCheck(of: id, at: now)
             reviewLayout(for: id, at: now)
             surveyReaders(for: id, at: now)
-        case .overdue: askSpares(of: id, at: now)
+        case .overdue:
+            // In a large swarm, steps are late because of load, and spares are plentiful.
+            if !hasLargeNeighborhood { askSpares(of: id, at: now) }
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)
         case .leaving(_, let node, let layers):
             chooseSuccessor(of: node, layers, in: id, at: now)

@@ -15,9 +15,8 @@ struct NodeDeadlines: Sendable {
     var far: Instant
     /// When the node releases its layers after it stops being idle.
     var release = Instant.never
-    /// The earliest time at which the node gossips a change of its load alone, and whether there is
-    /// one.
-    var load = (next: Instant.origin, hasChanged: false)
+    /// When the node last gossiped a change of its load alone, and whether there is another.
+    var load = (toldAt: Instant.origin, hasChanged: false)
     /// When the node had its first session.
     var joinedAt = Instant.never
 
@@ -48,6 +47,7 @@ extension Node {
                 gossip.measured(roundTrip: roundTrip, to: peer, at: now)
             }
             measureDemand(at: now)
+            keepStageStates(at: now)
             apply(deposits.expire(at: now), at: now)
             tendPolicyModels(at: now)
             restorePins(at: now)
@@ -56,6 +56,7 @@ extension Node {
             tendLayersToStore(at: now)
             for id in router.ids { reviewLayout(for: id, at: now) }
             tendCuratedEnds(at: now)
+            tendPieceRaces(at: now)
             tendMemberList(at: now, into: &outbox)
             seekMissingMembers(at: now, into: &outbox)
             reviewInventories(at: now)

@@ -141,13 +141,16 @@ extension NodeSettings {
     static let setupStepCount = 4
     /// With this many known node states or more, gossip keeps only those of nodes within two hops
     /// current, refreshing them within `freshStateAge`.
-    static let largeNeighborhoodCount = 64
+    static let largeNeighborhoodCount = 56
     static let freshStateAge = Interval.seconds(30)
     /// In such a neighborhood, a state reaches dozens of nodes and some state is always changing. A
-    /// node then gossips its load, updates its placement and probes spares only this often.
-    static let crowdedLoadInterval = Interval.seconds(12)
+    /// node then gossips a large or a small change of its load, and updates its placement, only
+    /// this often.
+    static let crowdedLoadIntervals = (large: Interval.seconds(60), small: Interval.seconds(240))
     static let crowdedPlacementGatherTime = Interval.seconds(2)
-    static let crowdedSpareAskInterval = suspicionTime
+    /// How often a client polls there, and how long it keeps the state of a quiet node.
+    static let crowdedClientRefreshInterval = Interval.seconds(10)
+    static let crowdedClientStateExpiry = Interval.seconds(60)
     /// For choosing a chain: the cap on the assumed response length, and the number of prompt
     /// tokens that a node processes in the time of one generated token.
     static let usualResponseCount = 256
@@ -161,11 +164,14 @@ extension NodeSettings {
     /// The backoff range of a request whose stages are at capacity. The delay doubles with each
     /// retry, and jitter adds up to 100%.
     static let turnTimes = Interval.milliseconds(500)...Interval.seconds(2)
+    /// The longest backoff of a background request that admission control holds back.
+    static let backgroundTurnTime = Interval.seconds(30)
     /// How long a client waits to hear of holders before it loads missing layers itself.
     static let ownLayersWait = Interval.milliseconds(600)
     /// How long a running request keeps its remaining stages while it queues for a replacement
     /// stage that is at capacity.
     static let lineKeepTime = Interval.seconds(2)
+    static let backgroundKeepTime = Interval.minutes(4)
     /// How long a request waits for stages before the driver is told that it is waiting.
     static let waitReportTime = Interval.seconds(2)
     /// How long a leaving node waits for the acknowledgments of its last messages.

@@ -116,7 +116,7 @@ public struct NodeSettings: Sendable {
 
     var capabilities: Capabilities {
         [
-            .quantizedCache, .tentativeSteps, .tensorParallel,
+            .quantizedCache, .tentativeSteps, .tensorParallel, .stageTerms,
             expertMemoryPercent < 100 ? .readsExperts : [],
             trust.privateLayerCount > 0 ? .privateLayers : [],
             circle.takesLayers && circle.takesModels ? .takesLayers : [],
@@ -132,6 +132,7 @@ public struct NodeSettings: Sendable {
     var completedPlacement: PlacementSettings {
         var completed = placement
         completed.isHome = circle.isHome
+        completed.defersCopies = curatedSwarm == nil
         return completed
     }
 

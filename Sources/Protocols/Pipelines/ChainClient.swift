@@ -86,7 +86,7 @@ public struct ChainClient: ~Copyable {
         step.index = request.nextStepIndex
         request.history.add(step)
         if request.inFlight.isEmpty, request.phase == .running {
-            request.askAt = now + request.timeout.forStep
+            request.askAt = now + request.stepWait
         }
         request.inFlight.append(
             .init(
@@ -376,15 +376,17 @@ public struct ChainClient: ~Copyable {
 
     var nextDeadline: Instant {
         var earliest = Instant.never
-        for request in requests.values { earliest = min(earliest, request.nextDeadline) }
+        let all = requests.values
+        for index in all.indices { earliest = min(earliest, all[index].nextDeadline) }
         for ended in closing.values { earliest = min(earliest, ended.until) }
         return earliest
     }
 
     mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue) {
         closing.removeAll { _, ended in ended.until <= now }
-        for number in requests.keys {
-            guard let request = requests[number], request.nextDeadline <= now else { continue }
+        let due = requests.keys.indices.filter { requests.values[$0].nextDeadline <= now }
+        for number in due.map({ requests.keys[$0] }) {
+            guard let request = requests[number] else { continue }
             if request.idleDeadline <= now {
                 cancel(request.id, into: &outgoing)
                 emit(.failed(request.id, .abandoned))
@@ -592,6 +594,34 @@ struct ClientRequest: Sendable {
     /// repaired.
     var isWaiting: Bool { !inFlight.isEmpty || phase != .running || search != nil }
 
+    /// Whether the request runs among other clients' in a large swarm, where steps often queue.
+    var sharesStages: Bool {
+        hasOpened && stages.contains { $0.assignment.terms.loadLimit != nil }
+    }
+    var isBackground: Bool { stages.contains(where: \.assignment.terms.isBackground) }
+    var isUnhurried: Bool { sharesStages && isBackground }
+
+    /// How long a step may take before the entry queries the stages.
+    var stepWait: Interval {
+        guard sharesStages else { return timeout.forStep }
+        return isBackground ? PipelineSettings.keepAliveInterval : timeout.forQueuedStep
+    }
+
+    /// The time from one status query to the next. Stages that keep answering are only slow.
+    func askInterval(at now: Instant) -> Interval {
+        let hasStages = stages.contains { !$0.isLost || $0.standing == .lost(.silent) }
+        guard isWaiting, hasStages else { return PipelineSettings.keepAliveInterval }
+        guard !isUnhurried else { return stepWait }
+        guard phase == .running, let oldest = inFlight.first else {
+            return PipelineSettings.askInterval
+        }
+        let deadlines = stages.indices.map { stuckAt($0, since: oldest.sentAt) }
+        let untilStuck = (deadlines.filter { $0 > now }.min() ?? .never).since(now)
+        return min(
+            max(now.since(oldest.sentAt), PipelineSettings.askInterval),
+            PipelineSettings.askIntervalHighest, untilStuck)
+    }
+
     var nextDeadline: Instant {
         var earliest = min(askAt, idleDeadline)
         func consider(_ stage: borrowing AssignedStage) {
@@ -616,7 +646,7 @@ extension ClientRequest {
             askAt = now + PipelineSettings.keepAliveInterval
             idleDeadline = now + PipelineSettings.requestIdleTimeout
         } else {
-            askAt = now + timeout.forStep
+            askAt = now + stepWait
         }
     }
 }

@@ -81,6 +81,7 @@ extension ChainClient {
             allowsPrefixCache: allowsPrefixCache && hasOwnCache)
         if hasOwnCache { offer.customer = request.customer }
         offer.precision = request.precision
+        if stage.record.capabilities.contains(.stageTerms) { offer.terms = stage.assignment.terms }
         offer.hasImageValues = request.hasImageValues
         let bytes = offer.encode(keys: keys)
         stage.offerDigest = StageAnswer.digest(ofOffer: bytes)

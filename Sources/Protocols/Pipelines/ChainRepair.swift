@@ -120,10 +120,7 @@ extension ChainClient {
             let question = SeatMessage(request.id, seat: successor.seat)
             outgoing.send(question.encode(.askStage), to: successor.node)
         }
-        request.askAt =
-            now
-            + (request.isWaiting
-                ? PipelineSettings.askInterval : PipelineSettings.keepAliveInterval)
+        request.askAt = now + request.askInterval(at: now)
     }
 
     /// Handles, at the entry, a stage's report of its progress in a request, and revives the stage
@@ -215,6 +212,11 @@ extension ChainClient {
     /// The nodes and layer ranges of a request's current chain, in order; empty if it has none.
     public func chain(of id: RequestID) -> [StageAssignment] {
         requests[id.number]?.stages.map(\.assignment) ?? []
+    }
+
+    /// The stages of a request's chain that are serving it or have been asked to.
+    public func liveStages(of id: RequestID) -> [StageAssignment] {
+        requests[id.number]?.stages.filter { !$0.isLost }.map(\.assignment) ?? []
     }
 
     /// The stages that went silent during a request, and since when. Each still has its KV cache if
@@ -319,7 +321,9 @@ extension ClientRequest {
         func deadline(of stage: AssignedStage) -> Instant {
             guard let askedAt = stage.askedAt else { return .never }
             guard let path = paths(stage.node) else { return askedAt + timeout.forAnswer }
-            return max(askedAt, path.heardAt) + timeout.forSilence(on: path, isOpening: !hasOpened)
+            let least = isUnhurried ? PipelineSettings.backgroundSilenceTime : .zero
+            return max(askedAt, path.heardAt)
+                + max(least, timeout.forSilence(on: path, isOpening: !hasOpened))
         }
         for place in stages.indices { stages[place].silentAt = deadline(of: stages[place]) }
         for (old, successor) in zip(successors.keys, successors.values) {
@@ -358,13 +362,20 @@ extension ClientRequest {
         let place = stages.firstIndex { stage in
             stage.isServing && stage.progress.nextStepIndex <= oldest.index
         }
-        if let place, !stuck.contains(place),
-            max(stages[place].progressAt, oldest.sentAt) + PipelineSettings.stuckTimeout
-                + extra(place) <= now
-        {
+        if let place, !stuck.contains(place), stuckAt(place, since: oldest.sentAt) <= now {
             stuck.append(place)
         }
         return stuck
+    }
+
+    /// When a stage counts as stuck if it holds a step that was sent at a given time. On shared
+    /// stages, the step may have spent most of that time in the queues of earlier ones.
+    func stuckAt(_ place: Int, since sentAt: Instant) -> Instant {
+        let start = stages[(sharesStages ? 0 : place)...place].reduce(sentAt) {
+            max($0, $1.progressAt)
+        }
+        return start + PipelineSettings.stuckTimeout + layerPatience * stages[place].layers.count
+            + (isBackground ? PipelineSettings.backgroundWaitTime : .zero)
     }
 
     /// Reinstates a stage that went silent but replied before it was replaced. Any activations to

@@ -176,9 +176,15 @@ public struct PipelineCore: ~Copyable, MessageCore {
     }
 
     /// Whether ending the session with this peer would break a request: the peer is either a stage
-    /// of one of this node's requests or the entry of a request served here.
+    /// of one of this node's requests or the entry of a request served here. A background request
+    /// also waits for the hops between its stages, where another would rather fail over.
     public func dependsOn(_ peer: NodeID) -> Bool {
         server.requests.keys.contains { $0.entry == peer }
+            || server.requests.values.contains { request in
+                request.place.isBackground
+                    && (request.previous == peer
+                        || server.senders[request.offer.request]?.hop.record?.id == peer)
+            }
             || client.requests.values.contains { request in
                 request.hasOpened
                     && request.stages.contains { stage in

@@ -32,8 +32,15 @@ public enum PipelineSettings {
     /// For this long after a stage returns from a network outage, a broken connection to a
     /// neighboring stage is reestablished instead of causing a failover.
     static let revivalGraceTime = Interval.seconds(15)
-    /// The interval at which an entry queries the status of its stages while a step is overdue.
+    /// The interval at which an entry queries the status of its stages while a step is overdue. It
+    /// grows with the wait, up to the second value.
     static let askInterval = Interval.milliseconds(500)
+    static let askIntervalHighest = Interval.seconds(5)
+    /// Nobody waits for a background request, and a failover repeats its work. In a large swarm,
+    /// its stages may therefore be silent for this long, as when a mobile link drops out.
+    static let backgroundSilenceTime = Interval.seconds(30)
+    /// The extra time for which other requests may keep a background request from progressing.
+    static let backgroundWaitTime = Interval.minutes(4)
     /// The interval at which an entry queries the stages of an idle request, as a keepalive.
     static let keepAliveInterval = Interval.seconds(10)
     /// A stage that answers the entry's status queries but makes no progress for this long counts
@@ -45,6 +52,17 @@ public enum PipelineSettings {
     public static let stageIdleTimeout = Interval.seconds(45)
     /// How long the entry of a closed request waits for its stages' signed receipts for their work.
     static let receiptTimeout = Interval.seconds(2)
+    /// The sizes, in tokens, of a stage's batches. Short steps (decoding) go first, up to
+    /// `batchRowCount`. Long steps (prefill) are added in chunks of at least `batchChunkRowCount`
+    /// until the batch reaches `batchFillRowCount`. The rest waits.
+    package static let batchRowCount = 96
+    package static let batchFillRowCount = 72
+    static let batchChunkRowCount = 16
+    /// The chunk of a background prompt while a stage has an interactive request.
+    static let yieldingChunkRowCount = 8
+    /// How many of a stage's batches may pass over a waiting step before it goes first in the next
+    /// one, so that no step starves.
+    static let batchPatienceCount = 4
     /// The batch scheduler prefers fewer, larger batches if they lose at most 1/n of the best
     /// throughput, where n is this value.
     static let freeRowDivisor = 8

@@ -62,6 +62,7 @@ public enum RefusalReason: UInt8, Sendable, CaseIterable {
 public struct StageAssignment: Hashable, Sendable {
     public var record: NodeRecord
     public var layers: LayerRange
+    public var terms = StageTerms()
 
     public init(record: NodeRecord, layers: LayerRange) {
         self.record = record
@@ -110,6 +111,8 @@ public struct StageOffer: Hashable, Sendable {
     /// The entry's customer whose prefix cache a request uses. Only stages with the record flag
     /// `separatesCaches` can read an offer that names anyone but the owner.
     public var customer = CustomerID.owner
+    /// Only stages with the capability `stageTerms` can read an offer with any but the default.
+    public var terms = StageTerms()
     /// The peer and network against whose quota a stage counts a request. The stage fills this in;
     /// it is not on the wire.
     public var party: Party?
@@ -140,10 +143,12 @@ public struct StageOffer: Hashable, Sendable {
         next.write(into: &writer)
         var options: UInt8 = (source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0)
         if hasImageValues { options |= 32 }
+        if terms != StageTerms() { options |= 128 }
         options |= precision.activations.rawValue << 2 | precision.cache.rawValue << 6
         writer.write(options | (customer == .owner ? 0 : 16))
         if let source { writer.write(source) }
         if customer != .owner { writer.write(customer.rawValue) }
+        if terms != StageTerms() { terms.write(into: &writer) }
         writer.write(keys.sign(writer.bytes).bytes)
         return writer.bytes
     }
@@ -167,7 +172,7 @@ public struct StageOffer: Hashable, Sendable {
         previousSeat = try reader.readCount(limit: Limits.seatNumber)
         next = try StageHop(from: &reader)
         let options = try reader.readUInt8()
-        guard let format = Precision(rawValue: options >> 2 & 3 | (options >> 6) << 2) else {
+        guard let format = Precision(rawValue: options >> 2 & 3 | (options >> 6 & 1) << 2) else {
             throw .invalid
         }
         precision = format
@@ -178,6 +183,7 @@ public struct StageOffer: Hashable, Sendable {
             customer = CustomerID(rawValue: try reader.readUInt64())
             guard customer != .owner else { throw .invalid }
         }
+        if options & 128 != 0 { terms = try StageTerms(from: &reader) }
         guard hiddenSize > 0, positionLimit > 0, seat > 0 else { throw .invalid }
         guard resumePosition <= positionLimit, next.seat != seat, previousSeat != seat else {
             throw .invalid

@@ -213,11 +213,12 @@ public struct StageServer: ~Copyable {
             counters.unsigned += 1
             return
         }
-        guard requests.contains(offer.request) || makePlace(for: party, at: now, into: &outgoing)
+        let place = Place(of: party, terms: offer.terms, at: now)
+        guard requests.contains(offer.request) || makePlace(for: place, at: now, into: &outgoing)
         else { return answer(offer, digest: digest, refusal: .busy, into: &outgoing) }
         if remove(offer.request) != nil { emit(.stage(.closeCache(offer.request))) }
         requests[offer.request] = StageRequest(
-            offer, digest: digest, place: Place(of: party, at: now),
+            offer, digest: digest, place: place,
             tableByteCount: tableGrant(for: offer),
             deadline: now + PipelineSettings.stageIdleTimeout)
         var sender = HopSender(
@@ -245,7 +246,8 @@ public struct StageServer: ~Copyable {
         let isHeld = (holdings + own).contains {
             $0.model == offer.model && $0.layers.contains(offer.layers)
         }
-        return isHeld && (servesOthers || offer.request.entry == keys.id) ? nil : .layersNotHeld
+        guard isHeld, servesOthers || offer.request.entry == keys.id else { return .layersNotHeld }
+        return exceedsLoadLimit(of: offer) ? .busy : nil
     }
 
     private mutating func answer(

@@ -5,39 +5,58 @@ public import Primitives
 /// they are shared evenly between clients and their networks, and idle slots are reclaimed.
 public struct Place: Sendable {
     public let party: Party
+    let terms: StageTerms
     private let takenAt: Instant
     private var unusedAt: Instant
 
-    public init(of party: Party, at now: Instant) {
-        self.party = party
+    public init(of party: Party, terms: StageTerms = StageTerms(), at now: Instant) {
+        (self.party, self.terms) = (party, terms)
         takenAt = now
         unusedAt = now + Limits.unusedPlaceTimes.new
     }
 
+    public var isBackground: Bool { terms.isBackground }
+
     /// Records that a request ran a step on this stage, which keeps it from being evicted as idle.
     public mutating func use(at now: Instant) { unusedAt = now + Limits.unusedPlaceTimes.begun }
 
-    /// Picks the request that a full stage evicts to admit one from `party` (a client and its
-    /// network): an idle request, or else the newest of a party that has more than `party` would.
+    /// Picks the request that a full stage evicts for a newcomer: an idle request, the newest
+    /// background one, or else the newest of a party that has more than the newcomer's would. A
+    /// background request evicts only one that has been idle for minutes.
     public static func yielding(
-        among places: [Place], to party: Party, wanting: Int, at now: Instant
+        among places: [Place], to newcomer: Place, wanting: Int, at now: Instant
     ) -> Int? {
+        guard !newcomer.isBackground else {
+            return places.firstIndex { $0.unusedAt + PipelineSettings.backgroundWaitTime <= now }
+        }
         if let unused = places.firstIndex(where: { $0.unusedAt <= now }) { return unused }
-        let greedy = party.greedier(among: places.map { ($0.party, 1) }, wanting: wanting)
+        let background = places.indices.filter { places[$0].isBackground }
+        guard background.isEmpty else {
+            return background.max { places[$0].takenAt < places[$1].takenAt }
+        }
+        let greedy = newcomer.party.greedier(among: places.map { ($0.party, 1) }, wanting: wanting)
         return places.indices.filter { places[$0].party == greedy }
             .max { places[$0].takenAt < places[$1].takenAt }
     }
 }
 
 extension StageServer {
+    /// Whether this node is busier than an offer allows.
+    func exceedsLoadLimit(of offer: StageOffer) -> Bool {
+        guard let limit = offer.terms.loadLimit, !requests.contains(offer.request) else {
+            return false
+        }
+        return requests.values.count { offer.terms.isBackground || !$0.place.isBackground } >= limit
+    }
+
     /// Makes room on this node for one more request's stage, evicting another request if that is
     /// fair. The evicted request's entry queues it again.
     mutating func makePlace(
-        for party: Party, at now: Instant, into outgoing: inout MessageQueue
+        for place: Place, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
         guard requests.count >= Limits.stageRequestCount else { return true }
         let places = requests.values.map(\.place)
-        guard let index = Place.yielding(among: places, to: party, wanting: 1, at: now) else {
+        guard let index = Place.yielding(among: places, to: place, wanting: 1, at: now) else {
             return false
         }
         abort(requests.keys[index], reason: .memory, into: &outgoing)

@@ -26,6 +26,12 @@ struct StepTimeout: Sendable {
         min(max(expected, PipelineSettings.stepTimeoutLowest), PipelineSettings.stepTimeoutHighest)
     }
 
+    /// The same for a chain on which other clients' steps may be ahead.
+    var forQueuedStep: Interval {
+        guard roundTrip.isMeasured else { return PipelineSettings.stepTimeoutHighest }
+        return min(max(expected, PipelineSettings.askInterval), PipelineSettings.askIntervalHighest)
+    }
+
     /// How long a stage may stay silent after the entry's status query before it counts as lost.
     /// This leaves its transport session time for several retransmissions.
     func forSilence(on path: PathStatus, isOpening: Bool) -> Interval {

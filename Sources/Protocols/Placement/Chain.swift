@@ -56,6 +56,9 @@ public struct ChainSettings: Sendable {
     /// How many times its measured time counts for a node with slow prompts, beside nodes without.
     /// The measurement is of one token, but attention over a long context is this much worse still.
     public static let slowPromptFactor = 16
+    /// With more candidates than the first number, only the second number per layer are combined.
+    static let exhaustiveCount = 24
+    static let shortlistCount = 5
 
     public var stageLimit = Limits.chainStageCount
     /// The fixed time that each stage adds to a step, in microseconds: serialization, encryption
@@ -116,11 +119,25 @@ public func chooseChain(
     usable.sort { ($0.id, $0.holding.layers) < ($1.id, $1.holding.layers) }
     let gaps = missingLayers(part.count, usable)
     guard gaps.isEmpty, part.count > 0 else { return .missing(gaps.map { $0.moved(by: part) }) }
-    let search = ChainSearch(
-        layerCount: part.count, candidates: usable, ends: ends, positionCount: positionCount,
-        settings: settings
-    ) { max(0, roundTripMicroseconds($0, $1)) / 2 + transferMicroseconds($0, $1) }
-    switch search.choose() {
+    func hop(_ from: NodeID?, _ to: NodeID?) -> Int {
+        max(0, roundTripMicroseconds(from, to)) / 2 + transferMicroseconds(from, to)
+    }
+    func search(_ candidates: [ChainCandidate]) -> ChainChoice {
+        ChainSearch(
+            layerCount: part.count, candidates: candidates, ends: ends,
+            positionCount: positionCount, settings: settings, hopMicroseconds: hop
+        ).choose()
+    }
+    let best = shortlist(usable, layerCount: part.count) { candidate in
+        let visit =
+            Double(hop(ends.from, candidate.id)) + Double(hop(candidate.id, ends.to))
+            + Double(candidate.extraMicroseconds)
+        return Double(ChainSearch.layerCost(of: candidate, positionCount, settings))
+            + visit / Double(candidate.holding.layers.count)
+    }
+    var choice = search(best)
+    if case .missing = choice, best.count < usable.count { choice = search(usable) }
+    switch choice {
     case .missing(let gaps): return .missing(gaps.map { $0.moved(by: part) })
     case .chain(let chain, let cost):
         let stages = chain.stages.map {
@@ -128,6 +145,25 @@ public func chooseChain(
         }
         return .chain(Chain(stages: stages), estimatedMicroseconds: cost)
     }
+}
+
+/// Of many candidates, keeps each layer's few cheapest, because the search's time grows with the
+/// square of their number.
+private func shortlist(
+    _ candidates: [ChainCandidate], layerCount: Int, costPerLayer: (ChainCandidate) -> Double
+) -> [ChainCandidate] {
+    guard candidates.count > ChainSettings.exhaustiveCount else { return candidates }
+    let costs = candidates.map(costPerLayer)
+    var counts = Array(repeating: 0, count: layerCount)
+    let kept = candidates.indices.sorted { (costs[$0], $0) < (costs[$1], $1) }.filter { index in
+        let layers = candidates[index].holding.layers.range
+        guard counts[layers].contains(where: { $0 < ChainSettings.shortlistCount }) else {
+            return false
+        }
+        for layer in layers { counts[layer] += 1 }
+        return true
+    }
+    return kept.sorted().map { candidates[$0] }
 }
 
 extension LayerRange {
@@ -198,12 +234,15 @@ struct ChainSearch {
         hops = nodes.map { one in
             nodes.map { one == $0 ? 0 : min(hopMicroseconds(one, $0), Self.layerCostMaximum) }
         }
-        layerCosts = candidates.map { candidate in
-            let known = candidate.layerMicroseconds
-            let single = known > 0 ? known : settings.unknownLayerMicroseconds
-            let waiting = Self.product(1 + max(0, candidate.activeRequestCount), positionCount)
-            return Self.product(single, waiting)
-        }
+        layerCosts = candidates.map { Self.layerCost(of: $0, positionCount, settings) }
+    }
+
+    static func layerCost(
+        of candidate: ChainCandidate, _ positionCount: Int, _ settings: ChainSettings
+    ) -> Int {
+        let known = candidate.layerMicroseconds
+        let single = known > 0 ? known : settings.unknownLayerMicroseconds
+        return product(single, product(1 + max(0, candidate.activeRequestCount), positionCount))
     }
 
     private static func product(_ cost: Int, _ factor: Int) -> Int {

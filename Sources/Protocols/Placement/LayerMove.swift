@@ -108,7 +108,7 @@ extension PlacementCore {
     /// Every node finds the same minimal cover greedily: from the first missing layer, it picks the
     /// planned layer range that reaches farthest, and repeats.
     private func isSpare(_ placement: ModelPlacement) -> Bool {
-        guard let chosen = placement.chosen else { return false }
+        guard settings.defersCopies, let chosen = placement.chosen else { return false }
         var isReady = placement.model.layerByteCounts.indices.map {
             placement.ready?.contains($0) ?? false
         }

@@ -47,6 +47,9 @@ public struct PlacementSettings: Sendable {
     public var retryTime = Interval.seconds(2)
     public var retryLimit = Interval.seconds(60)
 
+    /// Whether second copies of layers wait for the first ones, with which they share a source.
+    public var defersCopies = true
+
     // MARK: households
 
     /// Whether the node is in one household's fleet, and so keeps to the layers on its disk for

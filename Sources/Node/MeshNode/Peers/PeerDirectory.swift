@@ -186,10 +186,11 @@ package struct PeerDirectory: Sendable {
     /// Returns the peer that a client should poll for node states now, in round-robin order.
     /// Polling stops when the client's last request ends.
     mutating func takeRefreshPeer(
-        among peers: @autoclosure () -> [NodeID], hasRequests: Bool, at now: Instant
+        among peers: @autoclosure () -> [NodeID], every interval: Interval, hasRequests: Bool,
+        at now: Instant
     ) -> NodeID? {
         guard nextRefresh <= now else { return nil }
-        nextRefresh = hasRequests ? now + NodeSettings.clientRefreshInterval : .never
+        nextRefresh = hasRequests ? now + interval : .never
         let peers = peers()
         guard hasRequests, !peers.isEmpty else { return nil }
         refreshCount += 1

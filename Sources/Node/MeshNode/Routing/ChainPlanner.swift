@@ -44,6 +44,11 @@ package struct ChainPlanner: Sendable {
     private let request: RoutedRequest
     private let holders: ModelHolders
     private let held: [ChainCandidate]
+    /// The load limit of an offer to each holder, and the holders without room. See `Admission`.
+    private var loadLimits: [NodeID: Int] = [:]
+    private var full: Set<NodeID> = []
+    /// Whether the holders are under admission control, and have a request each on average.
+    let isCrowded: Bool
     private let links: LinkTable
     private let policy: TrustPolicy
     private let rivals: [Party]
@@ -56,19 +61,45 @@ package struct ChainPlanner: Sendable {
     ///   - rivals: The untrusted nodes that run other replicas of the request.
     package init(
         for request: RoutedRequest, chain: [StageAssignment], holders: ModelHolders,
-        open: OpenStages, links: LinkTable, policy: TrustPolicy, rivals: [Party], at now: Instant
+        open: OpenStages, refused: RefusedLoads = RefusedLoads(), links: LinkTable,
+        policy: TrustPolicy, rivals: [Party], at now: Instant
     ) {
         self.request = request
         self.chain = chain
         self.holders = holders
-        held = holders.candidates.map { open.loading($0, isBackground: request.load.isBackground) }
         self.links = links
         self.policy = policy
         self.rivals = rivals
         self.now = now
+        let all = holders.candidates
+        guard links.isOnInternet,
+            let admission = Admission(
+                for: request, among: all, open: open, refused: refused, at: now)
+        else {
+            held = all.map { open.loading($0, isBackground: request.load.isBackground) }
+            isCrowded = false
+            return
+        }
+        let others = all.filter { open.count(on: $0.id) == 0 }
+        let isCrowded = others.reduce(0) { $0 + $1.activeRequestCount } > others.count
+        (held, self.isCrowded) = (
+            all.map { admission.loading($0, isCrowded: isCrowded) }, isCrowded
+        )
+        for node in all {
+            loadLimits[node.id] = admission.loadLimit(for: node)
+            if !admission.hasRoom(on: node) { full.insert(node.id) }
+        }
     }
 
     var own: NodeID { holders.ownRecord.id }
+    var hasAdmission: Bool { !loadLimits.isEmpty }
+
+    private func assignment(_ record: NodeRecord, _ layers: LayerRange) -> StageAssignment {
+        var stage = StageAssignment(record: record, layers: layers)
+        stage.terms = StageTerms(
+            isBackground: request.load.isBackground, loadLimit: loadLimits[record.id])
+        return stage
+    }
 
     // MARK: eligibility
 
@@ -76,10 +107,13 @@ package struct ChainPlanner: Sendable {
     ///
     /// - Parameters:
     ///   - allowsSuspects: Whether to include nodes that recently failed to reply.
-    ///   - allowsResting: Whether to include nodes that recently refused or dropped the request.
+    ///   - allowsResting: Whether to include nodes that recently refused or dropped the request,
+    ///     or have no room for it.
     func candidates(allowsSuspects: Bool = false, allowsResting: Bool = false) -> [ChainCandidate] {
         let eligible = held.filter { candidate in
-            guard let peer = links[candidate.id], let record = peer.record else { return false }
+            guard allowsResting || !full.contains(candidate.id), let peer = links[candidate.id],
+                let record = peer.record
+            else { return false }
             return record.computes(request.load.precision) && peer.isInRegion
                 && !request.avoided.contains(candidate.id)
                 && (candidate.id == own || request.allowedPeers?.contains(candidate.id) ?? true)
@@ -101,12 +135,23 @@ package struct ChainPlanner: Sendable {
         candidates(allowsSuspects: true, allowsResting: true).covers(layers)
     }
 
+    /// A holder that has no room for some missing layers, provided that all of them are held.
+    func fullHolder(of missing: [LayerRange]) -> StageLoss? {
+        guard let layers = missing.first,
+            let node = held.first(where: {
+                full.contains($0.id) && $0.holding.layers.overlaps(layers)
+            }), areHeld(missing)
+        else { return nil }
+        return StageLoss(node: node.id, layers: layers, cause: .refused(.busy))
+    }
+
     /// Explains why a request has no stage for some layers: their holder was lost, this node is
     /// still loading them, or their holders are incompatible or not allowed. Nil if none of these
     /// applies.
     ///
     /// - Parameter isLoadingHere: Whether this node is loading layers of the model itself.
     package func obstacle(to missing: [LayerRange], isLoadingHere: Bool) -> RequestEnd? {
+        if let loss = fullHolder(of: missing) { return .failed(.stageLost(loss)) }
         if let loss = request.lastLoss, areHeld(missing) { return .failed(.stageLost(loss)) }
         if isLoadingHere { return .loadingHere(missing) }
         guard held.covers(missing) else { return nil }
@@ -151,7 +196,7 @@ package struct ChainPlanner: Sendable {
                     time: time),
                 let record = links[node]?.record
             else { continue }
-            stages[place] = StageAssignment(record: record, layers: stage.layers)
+            stages[place] = assignment(record, stage.layers)
         }
         return stages
     }
@@ -173,15 +218,17 @@ package struct ChainPlanner: Sendable {
         guard wanted.first?.layers.lower == request.layers.lower,
             wanted.last?.layers.upper == request.layers.upper
         else { return nil }
-        let eligible = candidates()
+        let (eligible, tolerated) = (candidates(), 2)
         let stages = wanted.compactMap { stage -> StageAssignment? in
             // A node's state may still count the request before this one.
             let isFree = eligible.contains {
                 $0.id == stage.node && $0.holding.layers.contains(stage.layers)
-                    && $0.activeRequestCount <= 2
+                    && $0.activeRequestCount <= tolerated
             }
             guard isFree, let record = links[stage.node]?.record else { return nil }
-            return StageAssignment(record: record, layers: stage.layers)
+            var kept = assignment(record, stage.layers)
+            kept.terms.loadLimit = kept.terms.loadLimit.map { max($0, tolerated + 1) }
+            return kept
         }
         return stages.count == wanted.count ? stages : nil
     }
@@ -211,7 +258,7 @@ package struct ChainPlanner: Sendable {
         case .missing(let layers): return .missing(layers)
         case .chain(let chain, _):
             let stages = chain.stages.compactMap { stage in
-                links[stage.id]?.record.map { StageAssignment(record: $0, layers: stage.layers) }
+                links[stage.id]?.record.map { assignment($0, stage.layers) }
             }
             // Holders without a record are not eligible.
             precondition(stages.count == chain.stages.count)

@@ -35,6 +35,7 @@ package struct LinkTable: Sendable {
 
     subscript(id: NodeID) -> PeerProfile? { peers[id] }
 
+    var isOnInternet: Bool { origin.isOnInternet }
     private var own: NodeID { origin.record.id }
 
     /// The round-trip time in microseconds that is assumed without a measurement or a prediction.

@@ -18,6 +18,11 @@ package struct OpenStages: Sendable {
 
     func count(on node: NodeID) -> Int { counts[node]?.all ?? 0 }
 
+    /// The stages on a node that would not give way to a request.
+    func count(on node: NodeID, against isBackground: Bool) -> Int {
+        counts[node].map { $0.all - (isBackground ? 0 : $0.background) } ?? 0
+    }
+
     /// A candidate with the load that a new request would meet there. Background requests make way
     /// for one that is not.
     func loading(_ candidate: ChainCandidate, isBackground: Bool) -> ChainCandidate {

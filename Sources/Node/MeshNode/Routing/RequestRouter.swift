@@ -33,6 +33,8 @@ package struct RequestRouter: Sendable {
     }
 
     private var requests = OrderedTable<RequestID, RoutedRequest>()
+    private var lastSearch: (id: RequestID, model: Digest, missing: [LayerRange], until: Instant)?
+    var refusedLoads = RefusedLoads()
     private let runsOwnLayers: Bool
     private let outagePatience: Interval
 
@@ -54,7 +56,10 @@ package struct RequestRouter: Sendable {
     var isOffline: Bool { requests.values.contains(where: \.outage.isOffline) }
 
     package var nextDeadline: Instant {
-        requests.values.reduce(.never) { min($0, $1.nextDeadline) }
+        let all = requests.values
+        return all.indices.reduce(.never) {
+            all[$1].needsStages ? min($0, all[$1].nextDeadline) : $0
+        }
     }
 
     // MARK: life cycle
@@ -76,7 +81,7 @@ package struct RequestRouter: Sendable {
 
     /// Records that every layer of a request has a stage.
     package mutating func stagesChosen(for id: RequestID) {
-        requests.update(id) { $0.needsStages = false }
+        requests.update(id) { ($0.needsStages, $0.awaitsRoom) = (false, false) }
     }
 
     /// Makes a request that has no chain yet use another model with the same weights.
@@ -154,6 +159,19 @@ package struct RequestRouter: Sendable {
 
     // MARK: waiting
 
+    /// Marks a request as waiting for room on nodes that are under admission control.
+    mutating func enqueue(_ id: RequestID, at now: Instant) {
+        requests.update(id) { ($0.lineSince, $0.awaitsRoom) = ($0.lineSince ?? now, true) }
+    }
+
+    /// Gives the request that has waited longest for room its turn, because another has ended.
+    mutating func wakeQueued(at now: Instant) {
+        guard
+            let index = requests.values.firstIndex(where: { $0.awaitsRoom && $0.nextSearch > now })
+        else { return }
+        requests.update(at: index) { $0.nextSearch = now }
+    }
+
     /// Decides what a request does about layers for which it found no stage.
     package mutating func wait(
         for missing: [LayerRange], in id: RequestID, _ stall: Stall, random: inout SeededRandom,
@@ -195,7 +213,16 @@ package struct RequestRouter: Sendable {
         if !request.isLocal { events.append(.recruitHolders) }
         guard request.nextSearch <= now else { return events }
         request.nextSearch = now + NodeSettings.holderSearchInterval
-        return request.isLocal ? events : events + [.searchHolders]
+        guard !request.isLocal else { return events }
+        // One search serves all requests that lack the same layers.
+        if let last = lastSearch, last.id != id,
+            (last.model, last.missing) == (request.model, missing),
+            now < last.until
+        {
+            return events
+        }
+        lastSearch = (id, request.model, missing, request.nextSearch)
+        return events + [.searchHolders]
     }
 
     /// Queues a request whose missing layers are held only by nodes at capacity. It releases its
@@ -206,7 +233,11 @@ package struct RequestRouter: Sendable {
         at now: Instant
     ) -> [RouterEvent] {
         var events: [RouterEvent] = []
-        if !stall.hasOpened || since + NodeSettings.lineKeepTime <= now {
+        // It recruits no more holders, so their poll would stay due.
+        request.wantedFrom = []
+        let isUnhurried = request.awaitsRoom && request.load.isBackground
+        let keepTime = isUnhurried ? NodeSettings.backgroundKeepTime : NodeSettings.lineKeepTime
+        if !stall.hasOpened || since + keepTime <= now {
             events.append(.releaseSeats)
         }
         if since + NodeSettings.waitReportTime <= now, !request.hasReportedMissing {
@@ -244,12 +275,10 @@ package struct RequestRouter: Sendable {
 
     /// Returns a request if the nodes that could replace its stages should be probed for liveness
     /// now, and schedules the next probe.
-    mutating func takeSpareTurn(of id: RequestID, every interval: Interval, at now: Instant)
-        -> RoutedRequest?
-    {
+    mutating func takeSpareTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
         guard let request = requests[id], request.nextSpares <= now, request.lineSince == nil
         else { return nil }
-        requests.update(id) { $0.nextSpares = now + interval }
+        requests.update(id) { $0.nextSpares = now + NodeSettings.spareAskInterval }
         return request
     }
 
@@ -260,6 +289,9 @@ package struct RequestRouter: Sendable {
         requests.update(id) { $0.nextWanted = now + NodeSettings.wantedLayersInterval }
         return request
     }
+
+    /// Forgets the nodes that were asked to load layers, whose poll would otherwise stay due.
+    mutating func stopRecruiting(for id: RequestID) { requests.update(id) { $0.wantedFrom = [] } }
 
     /// Returns a request if it should now ask nodes to free memory for its model. One request asks
     /// for all of the same model, and only after this node has tried to load the layers itself.

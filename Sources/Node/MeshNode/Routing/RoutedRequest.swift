@@ -44,6 +44,11 @@ package struct RoutedRequest: Sendable {
     /// since.
     var lineSince: Instant?
     var turnCount = 0
+    var refusalCount = 0
+    /// Whether admission control holds the request back, so that it searches only in its turn.
+    var awaitsRoom = false
+    /// Whether the request had a complete chain before it last lost stages.
+    var hasOpened = false
     let beganAt: Instant
     private(set) var patience: Interval
     /// When a request's search for stages times out.
@@ -146,6 +151,8 @@ package struct RoutedRequest: Sendable {
         if !isDisturbed, hasOpened { patienceEnd = now + patience }
         if !isDisturbed { disturbedAt = now }
         isDisturbed = true
+        self.hasOpened = hasOpened
+        refusalCount += losses.count(where: \.cause.isFull)
         needsStages = true
         nextSearch = now
         for (loss, sequence) in zip(losses, sequences) where loss.cause.rest != nil {
@@ -160,10 +167,11 @@ package struct RoutedRequest: Sendable {
     ///
     /// - Parameter chance: A random number from 0 to 255.
     mutating func waitForTurn(chance: Int, at now: Instant) {
-        let longest = NodeSettings.turnTimes.upperBound.milliseconds
+        let longest =
+            (awaitsRoom && load.isBackground
+            ? NodeSettings.backgroundTurnTime : NodeSettings.turnTimes.upperBound).milliseconds
         let time = min(longest, NodeSettings.turnTimes.lowerBound.milliseconds << UInt64(turnCount))
         turnCount = min(turnCount + 1, 8)
-        wantedFrom = []
         nextSearch = now + .milliseconds(Int(time) * (256 + chance) / 256)
     }
 

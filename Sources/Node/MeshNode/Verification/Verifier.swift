@@ -60,10 +60,15 @@ package struct Verifier: Sendable {
         return check.lanes.filter { $0.id != replica }
     }
 
+    func isRepeating(_ id: RequestID) -> Bool {
+        place(of: id).map { $0.index > 0 } ?? attributions.contains { $0.rerun == id }
+    }
+
     private func place(of replica: RequestID) -> (check: RequestID, index: Int)? {
-        for (id, check) in zip(checks.keys, checks.values) {
-            if let index = check.lanes.firstIndex(where: { $0.id == replica }) {
-                return (id, index)
+        let all = checks.values
+        for place in all.indices {
+            if let index = all[place].lanes.firstIndex(where: { $0.id == replica }) {
+                return (checks.keys[place], index)
             }
         }
         return nil

@@ -1,65 +1,68 @@
-import Pipelines
-import Primitives
+package import Primitives
 
 /// The steps waiting at a stage, and the policy that selects tokens for the next batch.
 ///
 /// Short steps go first, so that no client's next token waits for another's long prompt. Long steps
 /// run in chunks, and a step that several batches have skipped leads the next one. Clients get
-/// equal shares of each batch, however many requests each has.
-struct StepQueue: Sendable {
+/// equal shares of each batch, however many requests each has. Background prompts come last, and
+/// take only small chunks while the stage has an interactive request.
+package struct StepQueue: Sendable {
     /// A step that is waiting at a stage, and how many of its tokens have run.
-    struct Entry: Sendable {
-        var step: Step
-        var group: StepGroup
+    package struct Entry: Sendable {
+        package var step: Step
+        package var group: StepGroup
         /// Identifies the network of the client that sent a step. Each network gets an equal share
         /// of a stage's batches.
         var network: UInt64
+        var isBackground: Bool
+        /// Whether a background prompt runs in small chunks even beside other background requests.
+        var isChunked: Bool
         /// The prefix cache key for each token of a waiting step: the hash of the request's
         /// activations up to that token. Empty if unknown.
-        var digests: [Digest] = []
+        package var digests: [Digest] = []
         /// Whether a waiting step must run as one batch, because its tokens attend to later ones.
-        var isIndivisible = false
+        package var isIndivisible = false
         /// The positions at which a batch has to end, so that the recurrent state can be saved.
-        var stops: [Int] = []
+        package var stops: [Int] = []
         /// How many of a waiting step's tokens have already been computed or found in the prefix
         /// cache.
-        var rowCount = 0
+        package var rowCount = 0
         /// The output activations of a waiting step's tokens that have already been processed.
-        var output: [UInt8] = []
-        var microseconds: UInt64 = 0
+        package var output: [UInt8] = []
+        package var microseconds: UInt64 = 0
         /// The activations and count of tokens that a prefix cache hit skipped, but that recurrent
         /// layers must still run, without output, before a step's own.
-        var earlierRows: ArraySlice<UInt8> = []
-        var earlierRowCount = 0
+        package var earlierRows: ArraySlice<UInt8> = []
+        package var earlierRowCount = 0
         /// How many batches have run without this waiting step since it was last in one. At a
         /// threshold, it goes first in the next batch.
-        var passedCount = 0
+        package var passedCount = 0
 
-        var leftCount: Int { step.rowCount - rowCount }
+        package var leftCount: Int { step.rowCount - rowCount }
         /// Maps a range of a step's input tokens to indexes in its output activations, which cover
         /// only the step's last tokens.
-        func outputPlace(of rows: Range<Int>) -> Range<Int> {
+        package func outputPlace(of rows: Range<Int>) -> Range<Int> {
             let skipped = step.rowCount - step.outputCount
             return max(0, rows.lowerBound - skipped)..<max(0, rows.upperBound - skipped)
         }
-        var isShort: Bool {
+        package var isShort: Bool {
             earlierRowCount == 0 && step.rowCount <= Limits.shortStepRowCount
         }
 
         /// The input activations of a waiting step's next `count` tokens, to put into a batch.
-        func nextRows(_ count: Int, rowByteCount: Int) -> ArraySlice<UInt8> {
+        package func nextRows(_ count: Int, rowByteCount: Int) -> ArraySlice<UInt8> {
             guard earlierRowCount == 0 else { return earlierRows.prefix(count * rowByteCount) }
             return step.rows[rowCount * rowByteCount..<(rowCount + count) * rowByteCount]
         }
 
         /// How many of a waiting step's next `count` tokens need their output activations returned.
-        func nextOutputCount(_ count: Int) -> Int {
+        package func nextOutputCount(_ count: Int) -> Int {
             earlierRowCount > 0 ? 0 : outputPlace(of: rowCount..<rowCount + count).count
         }
 
         /// Records that a batch has run the next `count` tokens of a waiting step, and collects
         /// their output.
-        mutating func advance(by count: Int, output: [UInt8]) {
+        package mutating func advance(by count: Int, output: [UInt8]) {
             guard earlierRowCount > 0 else {
                 rowCount += count
                 self.output += output
@@ -71,45 +74,59 @@ struct StepQueue: Sendable {
     }
 
     /// The tokens that one waiting step contributes to a stage's next batch.
-    struct Part: Hashable, Sendable {
+    package struct Part: Hashable, Sendable {
         /// The position in the stage's queue of the waiting step that contributes these tokens to a
         /// batch.
-        var index: Int
-        var rowCount: Int
+        package var index: Int
+        package var rowCount: Int
         /// Whether these tokens of a batch are replayed from a request's earlier steps, to bring
         /// its recurrent layers up to date after a prefix cache hit.
-        var isEarlier = false
+        package var isEarlier = false
     }
 
     /// The steps that are waiting at a stage to be run in a batch, in order of arrival.
-    private(set) var entries: [Entry] = []
+    package private(set) var entries: [Entry] = []
 
     /// How many short (decoding) steps, and how many long (prefill) steps, the clients of one
     /// network may have in a batch.
     private var stepShare = Int.max
+    private var hasInteractive = false
+    private var requestCount = 0
     /// The most tokens of one long step in a batch.
-    var partRowCount = EngineSettings.batchFillRowCount
+    package var partRowCount = PipelineSettings.batchFillRowCount
     /// A request whose step stays out of the next batch.
-    var yielding: RequestID?
+    package var yielding: RequestID?
 
-    mutating func add(
-        _ step: Step, group: StepGroup, network: UInt64, digests: [Digest], isIndivisible: Bool,
-        stops: [Int]
+    package init() {}
+
+    /// - Parameter hasExperts: Whether the model is sparse, which makes small chunks slow.
+    package mutating func add(
+        _ step: Step, group: StepGroup, place: Place, hasExperts: Bool = false,
+        digests: [Digest] = [], isIndivisible: Bool = false, stops: [Int] = []
     ) {
+        let isPartial = group.layers.lower > 0 || !step.isLast
         entries.append(
             Entry(
-                step: step, group: group, network: network, digests: digests,
-                isIndivisible: isIndivisible, stops: stops))
+                step: step, group: group, network: place.party.network,
+                isBackground: place.isBackground,
+                isChunked: isPartial && place.terms.loadLimit != nil && !hasExperts,
+                digests: digests, isIndivisible: isIndivisible, stops: stops))
     }
 
-    mutating func share(among networkCount: Int) {
+    /// Tells the queue of all requests that are open on the stage.
+    package mutating func share(among places: [Place]) {
+        let networkCount = Set(places.map(\.party.network)).count
+        requestCount = places.count
+        hasInteractive = places.contains { !$0.isBackground }
         stepShare = networkCount > 1 ? max(1, Limits.sharedBatchStepCount / networkCount) : .max
     }
 
     /// The indexes of the waiting steps that may join the next batch without exceeding the fair
-    /// share of their client's network, in order of arrival.
+    /// share of their client's network: the interactive ones, then the others, in order of arrival.
     private var admitted: [Int] {
-        let ready = entries.indices.filter { entries[$0].step.request != yielding }
+        let all = entries.indices.filter { entries[$0].step.request != yielding }
+        let ready =
+            all.filter { !entries[$0].isBackground } + all.filter { entries[$0].isBackground }
         guard ready.count > stepShare else { return ready }
         var counts: [[UInt64: Int]] = [[:], [:]]
         return ready.filter { index in
@@ -121,13 +138,13 @@ struct StepQueue: Sendable {
 
     /// Applies a change to each of a stage's waiting steps, then dequeues and returns those with no
     /// tokens left to run.
-    mutating func advance(_ change: (inout Entry) -> Void) -> [Entry] {
+    package mutating func advance(_ change: (inout Entry) -> Void) -> [Entry] {
         for index in entries.indices { change(&entries[index]) }
         return takeComplete()
     }
 
     /// Dequeues and returns a stage's waiting steps whose tokens have all been processed.
-    mutating func takeComplete() -> [Entry] {
+    package mutating func takeComplete() -> [Entry] {
         let complete = entries.filter { $0.leftCount == 0 }
         if !complete.isEmpty { entries.removeAll { $0.leftCount == 0 } }
         return complete
@@ -135,16 +152,16 @@ struct StepQueue: Sendable {
 
     /// Dequeues and returns the steps that carry only hashes for a prefix cache lookup, which
     /// cannot be computed without activations.
-    mutating func takeHashed() -> [Step] {
+    package mutating func takeHashed() -> [Step] {
         let hashed = entries.filter(\.step.isHashed)
         if !hashed.isEmpty { entries.removeAll(where: \.step.isHashed) }
         return hashed.map(\.step)
     }
 
-    mutating func remove(_ id: RequestID) { entries.removeAll { $0.step.request == id } }
+    package mutating func remove(_ id: RequestID) { entries.removeAll { $0.step.request == id } }
 
     /// Empties a stage's queue and returns all the steps that were waiting.
-    mutating func removeAll() -> [Entry] {
+    package mutating func removeAll() -> [Entry] {
         defer { entries = [] }
         return entries
     }
@@ -153,7 +170,7 @@ struct StepQueue: Sendable {
     /// layers and each belong to a different request.
     ///
     /// - Parameter shortLimit: the maximum number of short (decoding) steps.
-    func nextBatch(shortLimit: Int = .max) -> [Part] {
+    package func nextBatch(shortLimit: Int = .max) -> [Part] {
         let admitted = admitted
         guard let lead = lead(among: admitted) else { return [] }
         var parts = [part(lead, room: .max)]
@@ -163,14 +180,15 @@ struct StepQueue: Sendable {
             for index in admitted where index != lead {
                 let entry = entries[index]
                 guard entry.group == entries[lead].group, entry.isShort == isShort else { continue }
+                if chunkRowCount(of: entry) != nil, parts.count > shortCount { break }
                 let room =
                     isShort
-                    ? EngineSettings.batchRowCount - rowCount
+                    ? PipelineSettings.batchRowCount - rowCount
                     : min(
                         max(
-                            EngineSettings.batchFillRowCount - rowCount,
-                            EngineSettings.batchChunkRowCount),
-                        EngineSettings.batchRowCount - rowCount)
+                            PipelineSettings.batchFillRowCount - rowCount,
+                            PipelineSettings.batchChunkRowCount),
+                        PipelineSettings.batchRowCount - rowCount)
                 let next = part(index, room: room)
                 // A short step is never split.
                 guard next.rowCount > 0,
@@ -179,10 +197,20 @@ struct StepQueue: Sendable {
                 if isShort { shortCount += 1 }
                 parts.append(next)
                 rowCount += next.rowCount
-                if !isShort, rowCount >= EngineSettings.batchFillRowCount { return parts }
+                if !isShort, rowCount >= PipelineSettings.batchFillRowCount { return parts }
             }
         }
         return parts
+    }
+
+    /// The small chunk to which a background prompt is held, in a batch without another prompt.
+    ///
+    /// On a shared chain of several stages, each generated token waits for a batch or two at every
+    /// stage. Long batches would stall those requests, and leave their other stages without work.
+    private func chunkRowCount(of entry: Entry) -> Int? {
+        guard entry.isBackground, !entry.isShort else { return nil }
+        if hasInteractive { return PipelineSettings.yieldingChunkRowCount }
+        return entry.isChunked && requestCount > 1 ? PipelineSettings.batchChunkRowCount : nil
     }
 
     private func part(_ index: Int, room: Int) -> Part {
@@ -193,19 +221,20 @@ struct StepQueue: Sendable {
         }
         let start = entry.step.position + entry.rowCount - entry.earlierRowCount
         let stop = entry.stops.first { $0 > start } ?? .max
+        let most = chunkRowCount(of: entry) ?? partRowCount
         return Part(
-            index: index, rowCount: min(leftCount, room, stop - start, partRowCount),
+            index: index, rowCount: min(leftCount, room, stop - start, most),
             isEarlier: entry.earlierRowCount > 0)
     }
 
     private func lead(among admitted: [Int]) -> Int? {
-        admitted.first { entries[$0].passedCount >= EngineSettings.batchPatienceCount }
+        admitted.first { entries[$0].passedCount >= PipelineSettings.batchPatienceCount }
             ?? admitted.first { entries[$0].isShort } ?? admitted.first
     }
 
     /// The model and layers that all waiting steps use; nil unless they all use the same ones and
     /// are all short (decoding) steps.
-    var onlyGroup: StepGroup? {
+    package var onlyGroup: StepGroup? {
         guard let group = entries.first?.group,
             entries.allSatisfy({ $0.isShort && $0.group == group })
         else { return nil }
@@ -214,7 +243,7 @@ struct StepQueue: Sendable {
 
     /// Distributes a finished batch's output and compute time to the waiting steps that took part
     /// in it.
-    mutating func note(_ parts: [Part], outputs: [[UInt8]], microseconds: UInt64) {
+    package mutating func note(_ parts: [Part], outputs: [[UInt8]], microseconds: UInt64) {
         let rowCount = max(1, parts.reduce(0) { $0 + $1.rowCount })
         for index in admitted { entries[index].passedCount += 1 }
         for (part, output) in zip(parts, outputs) {
