@@ -65,6 +65,20 @@ import Wire
         #expect(second.loaded(other.manifest.digest) != nil)
     }
 
+    @Test func `a key that has been replaced changes no models`() {
+        let (first, second) = (add(1), add(2))
+        let new = NodeKeys.seeded(90_001, suite: .simulated)
+        var catalog = CuratedCatalog()
+        catalog.models = [.init(network.model, source: "owner/repository")]
+        catalog.keys.replace(curator, with: new.signingKey)
+        let policy = catalog.signed(sequence: 1, by: curator, and: new)
+        network.with(first) { $0.publish(policy, at: network.now, into: &$1) }
+        network.run(for: .seconds(5))
+        publish(other)
+        #expect(first.node.curatedModelNames == ["other"])
+        #expect(second.node.curatedModelNames == ["network"])
+    }
+
     @Test func `nodes cover all models of the catalog`() {
         let peers = (1...4).map { add($0) }
         publish(network.model, other)
@@ -168,11 +182,15 @@ import Wire
         #expect(others.compactMap { $0.loaded(network.digest)?.count }.sorted() == [2, 3])
     }
 
-    @Test func `a node announces only the layers that today's traffic pays for`() {
+    @Test(arguments: [false, true])
+    func `a node announces only the layers that its traffic limits pay for`(isMonthly: Bool) {
         let peer = add(1)
         func allow(pieceCount: Int) {
             network.with(peer) {
-                $0.setPieceBudget(byteCount: pieceCount * 4_096, at: network.now, into: &$1)
+                $0.setPieceBudget(
+                    byteCount: isMonthly ? nil : pieceCount * 4_096,
+                    downloadLimit: isMonthly ? UInt64(pieceCount) * 4_096 : .max, at: network.now,
+                    into: &$1)
             }
         }
         allow(pieceCount: 0)

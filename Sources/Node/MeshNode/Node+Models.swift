@@ -131,6 +131,7 @@ extension Node {
     public mutating func pieceStored(
         model: Digest, pieceIndex: Int, isWhole: Bool, at now: Instant, into outbox: inout Outbox
     ) {
+        if hub.progressedAt != nil { hub.progressedAt = now }
         let sources = pieceSources(at: now)
         let events = catalog.pieceStored(
             pieceIndex, of: model, isWhole: isWhole, holderCount: sources.count)
@@ -200,11 +201,16 @@ extension Node {
     }
 
     /// Sets how many more bytes of pieces may be downloaded and uploaded. Nil means no limit.
+    ///
+    /// - Parameter downloadLimit: A curated swarm's further limit on downloads alone.
     public mutating func setPieceBudget(
-        byteCount: Int?, at now: Instant, into outbox: inout Outbox
+        byteCount: Int?, downloadLimit: UInt64 = .max, at now: Instant, into outbox: inout Outbox
     ) {
         pieceCore.setBudget(byteCount: byteCount, at: now, into: &outgoing)
-        if isCurated { limitDownloads(to: byteCount.map(UInt64.init(clamping:)) ?? .max, at: now) }
+        if isCurated {
+            limitDownloads(
+                to: min(byteCount.map(UInt64.init(clamping:)) ?? .max, downloadLimit), at: now)
+        }
         settle(at: now, into: &outbox)
     }
 

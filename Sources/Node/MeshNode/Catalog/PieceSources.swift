@@ -49,6 +49,25 @@ struct PieceSources {
         return Array(found.map(\.id).filter { $0 != own }.prefix(NodeSettings.pieceSourceCount))
     }
 
+    /// The neighbors that plan to load a piece, and so may have it already.
+    func downloaders(of model: Digest, pieceIndex: Int) -> [NodeID] {
+        states.filter { known in
+            known.signed.state.pending.contains {
+                $0.model == model && (pieceIndex == 0 || $0.layers.contains(pieceIndex - 1))
+            }
+        }.map(\.signed.state.id)
+    }
+
+    /// How many idle nodes a swarm has for each one whose plans for a model are known here. In a
+    /// large swarm, most known states are older than a new model.
+    func sampleRatio(of model: Digest, nodeCount: Int) -> Double {
+        guard nodeCount > NodeSettings.largeNeighborhoodCount else { return 1 }
+        let idle = states.map(\.state).filter { $0.presence == .idle }
+        let plannedCount = idle.count { ($0.holdings + $0.pending).contains { $0.model == model } }
+        let idleCount = Double(nodeCount) * Double(idle.count + 1) / Double(states.count + 1)
+        return idleCount / Double(plannedCount + 1)
+    }
+
     /// The number of peers that can supply a model piece, capped at the number that one download
     /// uses.
     func count(of model: Digest, pieceIndex: Int) -> Int {
