@@ -135,7 +135,8 @@ let package = Package(
             "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "Tasks", "Accounting", "Trust", "MeshNode", "Pieces", "Circle",
+                "Tasks", "Accounting", "Trust", "MeshNode", "Pieces", "Circle", "Presence",
+                "Policies",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O
@@ -298,7 +299,7 @@ let package = Package(
                 "Workloads", "Runtime", "MeshSession", "TextGeneration", "Generating",
                 "TaskRunning", "Gateway", "HTTP", "Tensors", "Ledger", "FleetAdministration",
                 "Circle", "Networking", "Placement", "Downloads", "Database", "Tables", "Tasks",
-                "ImageDecoding",
+                "ImageDecoding", "Statements",
             ]),
         module(
             "Frontends/Commands",

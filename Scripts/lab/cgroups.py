@@ -1,11 +1,13 @@
-"""Creates cgroups below this process's own, and limits their memory. See cgroups(7)."""
+"""Creates cgroups below this process's own, and limits their resources. See cgroups(7)."""
 
 import contextlib
 import os
 import re
+import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
+from lab.errors import Unavailable
 from lab.waiting import until
 
 
@@ -73,3 +75,22 @@ def limit_memory(group: Path, byte_count: int) -> None:
 def joining(group: Path) -> list[str]:
     """The words before a command that runs in the cgroup, which they create if necessary."""
     return ["sh", "-c", 'mkdir -p "$0" && echo $$ > "$0/cgroup.procs" && exec "$@"', str(group)]
+
+
+@contextlib.contextmanager
+def cpu_quota(name: str, share: float) -> Iterator[Path]:
+    """A cgroup whose threads have a share of one core."""
+    parent = own("cpu")
+    if not parent:
+        raise Unavailable("the CPU controller of cgroup v1")
+    with created(parent / f"bored-{uuid.uuid4().hex[:8]}-{name}") as group:
+        (group / "cpu.cfs_period_us").write_text("20000")
+        (group / "cpu.cfs_quota_us").write_text(str(round(20_000 * share)))
+        yield group
+
+
+def move_thread(pid: int, name: str, group: Path) -> None:
+    """Moves one thread of a process to a v1 cgroup."""
+    (task,) = (task for task in Path(f"/proc/{pid}/task").iterdir()
+               if (task / "comm").read_text().strip() == name)
+    (group / "tasks").write_text(task.name)

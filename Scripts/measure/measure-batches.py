@@ -19,7 +19,6 @@ from lab import cgroups
 from lab.commands import output
 from lab.computers import Hardware
 from lab.core import Lab, command
-from lab.errors import Unavailable
 from lab.isolation import isolated
 from lab.nodes import PORT
 from lab.waiting import until
@@ -45,15 +44,10 @@ def seconds(lab: Lab, peer: str, count: int) -> float:
 
 
 def run(lab: Lab, model: str, count: int = 192, round_count: int = 3) -> None:
-    parent = cgroups.own("cpu")
-    if not parent:
-        raise Unavailable("the CPU controller of cgroup v1")
     lab.add_computer("client")
     for core, name in enumerate(("one", "two")):
-        group = lab.cleanup.enter_context(cgroups.created(parent / f"{lab.directory.name}-{name}"))
-        (group / "cpu.cfs_period_us").write_text("20000")
-        (group / "cpu.cfs_quota_us").write_text("12000")
-        lab.add_computer(name, Hardware(cores=[core])).limits += cgroups.joining(group)
+        quota = lab.cleanup.enter_context(cgroups.cpu_quota(name, 0.6))
+        lab.add_computer(name, Hardware(cores=[core])).limits += cgroups.joining(quota)
     for name in lab.computers:
         command(lab, name, "model", "import", model, "--name", "m")
     peer = f"{lab.computers['one'].address}:{PORT}"

@@ -3,6 +3,8 @@ internal import Primitives
 /// A simulated computer's internet connection, with a rate, a queue and packet loss in each
 /// direction.
 struct AccessLink {
+    enum Kind { case mobile, wifi, dsl, cable, fiber }
+
     private(set) var up: SimulatedBottleneck
     private(set) var down: SimulatedBottleneck
     let isMobile: Bool
@@ -13,14 +15,26 @@ struct AccessLink {
     init(isServer: Bool, random: inout SeededRandom) {
         // Nine in ten computers are behind a router, so 10 of 27 here is a third of the total.
         let draw = isServer ? 26 : random.below(27)
-        isMobile = draw < 10
-        let (upRate, downRate, queue, jitter, loss) =
+        let kind: Kind =
             switch draw {
-            case ..<10: (10_000, 50_000, 250, 10, 5_000)
-            case ..<15: (20_000, 100_000, 250, 4, 2_500)
-            case ..<19: (3_000, 16_000, 400, 0, 0)
-            case ..<24: (20_000, 100_000, 250, 0, 0)
-            default: (200_000, 200_000, 50, 0, 0)
+            case ..<10: .mobile
+            case ..<15: .wifi
+            case ..<19: .dsl
+            case ..<24: .cable
+            default: .fiber
+            }
+        self.init(kind)
+    }
+
+    init(_ kind: Kind) {
+        isMobile = kind == .mobile
+        let (upRate, downRate, queue, jitter, loss) =
+            switch kind {
+            case .mobile: (10_000, 50_000, 250, 10, 5_000)
+            case .wifi: (20_000, 100_000, 250, 4, 2_500)
+            case .dsl: (3_000, 16_000, 400, 0, 0)
+            case .cable: (20_000, 100_000, 250, 0, 0)
+            case .fiber: (200_000, 200_000, 50, 0, 0)
             }
         up = SimulatedBottleneck(
             kilobitsPerSecond: upRate, queue: .milliseconds(queue), jitter: .milliseconds(jitter),

@@ -62,10 +62,8 @@ extension World {
         windowTokenCount: Int? = nil, bookkeeping: (Int) -> Bookkeeping = { _ in .honest }
     ) -> AccountsReport {
         let world = World(settings)
-        let terms = PaymentTerms(
-            currency: "EUR", rates: [.init(from: .first, price: 20_000, payout: 14_000)],
-            gateways: world.nodes.prefix(gatewayCount).map { .init(member: $0.keys.id) })
-        (world.prompterCount, world.accounts.terms) = (clientCount, terms)
+        let terms = world.pay(gateways: world.nodes.prefix(gatewayCount))
+        world.prompterCount = clientCount
         if let windowTokenCount { world.accounts.settings.windowTokenCount = windowTokenCount }
         for (index, node) in world.nodes.enumerated() {
             node.bookkeeping = bookkeeping(index)
@@ -82,6 +80,16 @@ extension World {
             report.pipelineByteCount += node.machine?.sent.pipelines ?? 0
         }
         return report
+    }
+
+    /// Makes the operator pay for the work that some nodes ask for.
+    @discardableResult
+    func pay(gateways: ArraySlice<SimulatedNode>) -> PaymentTerms {
+        let terms = PaymentTerms(
+            currency: "EUR", rates: [.init(from: .first, price: 20_000, payout: 14_000)],
+            gateways: gateways.map { .init(member: $0.keys.id) })
+        accounts.terms = terms
+        return terms
     }
 
     /// Adds a simulated node's latest work and vouchers to its ledger.

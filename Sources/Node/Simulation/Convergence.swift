@@ -31,6 +31,9 @@ extension World {
         // A household's requests wait for the copy, which `runHome` limits.
         guard !settings.isHousehold else { return nil }
         for (index, node) in nodes.enumerated() where node.isAlive && node.pausedUntil <= now {
+            // A step in a stage's queue, perhaps a check's, is slow but not lost. A request that
+            // does hang is found once its node's other steps are through.
+            if let until = queuedUntil[node.keys.id], now < until + .seconds(1) { continue }
             for prompt in node.prompts.values
             where now.since(prompt.progressedAt) > prompt.patience + PipelineSettings.stuckTimeout {
                 return "a prompt at node \(index) hangs"

@@ -98,17 +98,21 @@ extension World {
             (settings.flags, settings.neighbourhoodLimit) = (.transient, Limits.jobWorkerCount)
         }
         if self.settings.isHousehold { joinHousehold(simulated, &settings) }
+        configure?(&settings)
+        let isCurated = settings.curatedSwarm != nil
         simulated.machine = Machine(
             Node(
                 keys: simulated.keys, addresses: [simulated.address], settings: settings,
                 entropy: Bytes32(random: &random), seed: random.next(), at: now))
         simulated.downloads = []
         simulated.machine?.node.setPaymentTerms(accounts.terms)
-        simulated.machine?.node.addModel(
-            model.manifest, pieces: pieceStatuses(of: simulated),
-            isServed: taskTime == nil && !self.settings.isHousehold,
-            at: now,
-            into: &outbox)
+        if !isCurated {
+            simulated.machine?.node.addModel(
+                model.manifest, pieces: pieceStatuses(of: simulated),
+                isServed: taskTime == nil && !self.settings.isHousehold && !simulated.isClient,
+                at: now,
+                into: &outbox)
+        }
         if simulated.isMetered {
             simulated.machine?.node.setLine(isSpared: true, at: now, into: &outbox)
             simulated.machine?.node.setPresence(.meteredLine, at: now, into: &outbox)
@@ -123,7 +127,9 @@ extension World {
         if settings.isHousehold { return [World.address(0, life: 1)] }
         if settings.isInternet {
             // An invite code lists only publicly reachable nodes.
-            let open = nodes.filter { $0.isAlive && $0.router == nil && $0 !== nodes[index] }
+            let open = nodes.filter {
+                $0.isAlive && $0.router == nil && !$0.isClient && $0 !== nodes[index]
+            }
             return open.shuffled(using: &random).prefix(2).map(\.address)
         }
         var contacts: [PeerAddress] = []

@@ -25,7 +25,7 @@ public struct LiarReport: Hashable, Sendable {
 
 extension World {
     private static let honestPrompterCount = 4
-    private static let liesPerMillion = 100_000
+    static let liesPerMillion = 100_000
 
     /// Runs a world in which `percent` percent of the nodes falsify a tenth of their steps. A few
     /// honest nodes send requests for `settings.roughFor`.

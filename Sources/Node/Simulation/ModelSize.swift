@@ -21,10 +21,13 @@ public struct ModelSize: Hashable, Sendable {
     /// The total size of the weights of a model's layers, in bytes.
     public var byteCount: UInt64 { layerByteCounts.reduce(0, +) }
 
+    static let llama8B = ModelSize("llama-3.1-8b", layers: [(32, 123)], endsMegabytes: 591)
+    static let llama70B = ModelSize("llama-3.3-70b", layers: [(80, 481)], endsMegabytes: 1_182)
+
     /// The layer sizes of the large models that can be simulated, in 4-bit quantization at about
     /// 4.5 bits per weight including block scales.
     public static let known = [
-        ModelSize("llama-3.3-70b", layers: [(80, 481)], endsMegabytes: 1_182),
+        llama70B,
         ModelSize("glm-4.5-air", layers: [(1, 137), (45, 1_317)], endsMegabytes: 698),
         ModelSize("gpt-oss-120b", layers: [(36, 1_720)], endsMegabytes: 1_230),
         ModelSize("qwen3.5-122b", layers: [(48, 1_410)], endsMegabytes: 860),

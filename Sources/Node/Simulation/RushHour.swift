@@ -52,6 +52,7 @@ public final class RushHour {
     private static let lookupCount = 200
 
     private let world: World
+    private let load: Double
     private let light: LightNodes
     private let niche: NicheModel
     private var moves = EventQueue<Move>()
@@ -65,7 +66,8 @@ public final class RushHour {
     private var nodeSeconds = 0.0
 
     /// - Parameter settings: Describes the complete nodes. `roughFor` is the measurement's length.
-    public init(_ settings: WorldSettings, lightCount: Int) {
+    public init(_ settings: WorldSettings, lightCount: Int, load: Double = 0.5) {
+        self.load = load
         var settings = settings
         (settings.isInternet, settings.isCalm, settings.hasAccessLinks) = (true, true, false)
         (settings.publicPerMillion, settings.promptInterval) = (1_000_000, .hours(1_000_000))
@@ -125,7 +127,7 @@ public final class RushHour {
             else { return }
             report.chainTimes.append(world.now.since(start))
         }
-        world.watchFinished = { [unowned self] start in
+        world.watchFinished = { [unowned self] _, start, _ in
             if start > measuredFrom { report.responseTimes.append(world.now.since(start)) }
         }
     }
@@ -180,7 +182,7 @@ public final class RushHour {
             world.run(for: Self.slice)
             nodeSeconds += Double(world.nodes.count(where: \.isAlive)) * seconds
             while let (_, move) = moves.next(before: world.now) { make(move) }
-            world.times(Double(completeCount) * seconds / requestTime.seconds / 2) {
+            world.times(Double(completeCount) * seconds / requestTime.seconds * load) {
                 let index = world.random.below(completeCount)
                 if world.startPrompt(at: index, patience: .seconds(15)) { startedCount += 1 }
             }

@@ -39,12 +39,14 @@ extension World {
 
     /// Queues the download of a model piece behind a simulated node's earlier downloads.
     func download(_ pieceIndex: Int, index: Int) {
+        // A piece from a hub is on disk already.
+        guard !nodes[index].hasPiece[pieceIndex] else { return store(pieceIndex, index: index) }
         nodes[index].downloads.append(pieceIndex)
         if nodes[index].downloads.count == 1 { beginDownload(index) }
     }
 
-    /// Starts a simulated node's next download of a model piece, from the source whose uplink is
-    /// free first. A link carries one piece at a time, which takes as long in total as carrying
+    /// Starts a simulated node's next download of a model piece, from the source that delivers
+    /// it first. A link carries one piece at a time, which takes as long in total as carrying
     /// them concurrently.
     private func beginDownload(_ index: Int) {
         let simulated = nodes[index]
@@ -52,12 +54,29 @@ extension World {
             !(simulated.machine?.awaits(piece, of: model.digest) ?? false)
         }
         guard let piece = simulated.downloads.first else { return }
-        let source = nodes.filter { $0.isAlive && !$0.isClient && $0.hasPiece[piece] }
-            .min { ($0.sendsUntil, $0.address) < ($1.sendsUntil, $1.address) }
+        var holders = nodes.filter { $0.isAlive && !$0.isClient && $0.hasPiece[piece] }
+        if settings.isInternet {
+            let known = Set(simulated.machine?.knownStates.map(\.state.id) ?? [])
+            let near = holders.filter { known.contains($0.keys.id) }
+            if !near.isEmpty { holders = near }
+        }
         let bytes = model.manifest.manifest.pieces[piece].byteCount
-        let end =
-            max(now, source?.sendsUntil ?? now)
-            + time(for: bytes, perSecond: settings.lineBytesPerSecond)
+        func arrival(from source: SimulatedNode?) -> Instant {
+            let rate = min(
+                source?.link?.up.bytesPerSecond ?? settings.lineBytesPerSecond,
+                simulated.link?.down.bytesPerSecond ?? .max)
+            return max(now, source?.sendsUntil ?? now) + time(for: bytes, perSecond: rate)
+        }
+        let source = holders.min {
+            (arrival(from: $0), $0.sendsUntil, $0.address)
+                < (arrival(from: $1), $1.sendsUntil, $1.address)
+        }
+        // A real download turns to other pieces and new holders while a source is busy.
+        if settings.isInternet, source?.sendsUntil ?? now > now + .seconds(2) {
+            simulated.downloads.append(simulated.downloads.removeFirst())
+            return after(.seconds(2), on: index) { [unowned self] in beginDownload(index) }
+        }
+        let end = arrival(from: source)
         source?.sendsUntil = end
         fetchedByteCount += bytes
         add(.downloaded(pieceIndex: piece), for: index, after: end.since(now))
@@ -67,9 +86,14 @@ extension World {
         let simulated = nodes[index]
         guard simulated.downloads.first == pieceIndex else { return }
         simulated.downloads.removeFirst()
+        store(pieceIndex, index: index)
+        beginDownload(index)
+    }
+
+    private func store(_ pieceIndex: Int, index: Int) {
+        let simulated = nodes[index]
         simulated.hasPiece[pieceIndex] = true
         simulated.machine?.node.pieceStored(
             model: model.digest, pieceIndex: pieceIndex, isWhole: true, at: now, into: &outbox)
-        beginDownload(index)
     }
 }

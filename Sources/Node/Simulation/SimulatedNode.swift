@@ -49,7 +49,7 @@ final class SimulatedNode {
     var inbox: [(bytes: [UInt8], from: PeerAddress)] = []
     /// The peer records saved on disk, which survive a restart.
     var keptPeers: [NodeRecord] = []
-    let layerMicroseconds: Int
+    var layerMicroseconds: Int
     /// If steps are queued: when the last one ends, and the time that all have taken.
     var computesUntil = Instant.origin
     var busyTime = Interval.zero
@@ -127,9 +127,12 @@ final class Machine {
     var handshakeCount: UInt64 { read { $0.handshakeCount } }
     var metrics: NodeMetrics { read { $0.metrics } }
     var tableCount: Int { read { $0.routingTableCount } }
+    var hubOrder: HubOrder? { read { $0.hubOrder } }
     var topicLoad: TopicLoad { read { $0.topicLoad } }
     var record: NodeRecord { read { $0.record } }
     func hasPeer(_ id: NodeID) -> Bool { read { $0.hasPeer(id) } }
+    func isRelayed(_ id: NodeID) -> Bool { read { $0.isRelayed(id) } }
+    func isCheck(_ id: RequestID) -> Bool { read { $0.isCheck(id) } }
     func isLookingUp(_ id: NodeID) -> Bool { read { $0.isLookingUp(id) } }
     /// Returns the value of one of a simulated node's counters, given its public name and module.
     func count(_ name: String, of module: String) -> Int {

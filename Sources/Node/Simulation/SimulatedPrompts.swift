@@ -116,7 +116,7 @@ extension World {
             let isThere = prompt.cache.rewind(to: last.position + 1 + held)
             precondition(isThere, "a drafted step is no longer than what a cache remembers")
         }
-        let draftCount = random.below(3) == 0 ? 1 + random.below(4) : 0
+        let draftCount = settings.usesDrafts && random.below(3) == 0 ? 1 + random.below(4) : 0
         let rows = randomRows(1 + draftCount)
         addStep(to: &prompt, rows: rows, resultCount: 1 + draftCount, draftCount: draftCount)
         if draftCount > 0, random.below(2) == 0 { addTentativeSteps(to: &prompt) }
@@ -163,11 +163,13 @@ extension World {
         else {
             if let count = wrongTextCount {
                 wrongTextCount = count + 1
-                return finishPrompt(ticket, prompt, index: index)
+                return finishPrompt(ticket, prompt, index: index, isRight: false)
             }
             verdict = .wrong("node \(index) got a wrong result for \(step.request)")
             return
         }
+        // With a second reference, each new step would copy all earlier ones.
+        simulated.prompts.update(ticket) { $0.steps = [] }
         prompt.returnedCount += 1
         longestStall = max(longestStall, now.since(prompt.progressedAt))
         prompt.progressedAt = now
@@ -183,10 +185,12 @@ extension World {
         sendSteps(ticket, index: index)
     }
 
-    private func finishPrompt(_ ticket: RequestID, _ prompt: SimulatedPrompt, index: Int) {
+    private func finishPrompt(
+        _ ticket: RequestID, _ prompt: SimulatedPrompt, index: Int, isRight: Bool = true
+    ) {
         nodes[index].prompts[ticket] = nil
         promptsFinished += 1
-        watchFinished?(prompt.startedAt)
+        watchFinished?(ticket, prompt.startedAt, isRight)
         if prompt.startedAt >= healedAt { healedPrompts.finished += 1 }
         nodes[index].machine?.node.closeRequest(ticket, at: now, into: &outbox)
     }

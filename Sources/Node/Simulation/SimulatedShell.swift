@@ -24,7 +24,8 @@ extension World {
             add(
                 .loaded(model: model, layers), for: index,
                 after: loadTime(layers, of: simulated))
-        case .stage(let work): perform(work, for: index)
+        case .stage(let work):
+            if let runStage { runStage(work, index) } else { perform(work, for: index) }
         case .task(let work): perform(work, for: index)
         case .readChunk(let token, let piece, _):
             let bytes = pieceIndex(piece).map(SimulatedModel.lastChunk)
@@ -136,7 +137,6 @@ extension World {
     private func compute(_ step: Step, index: Int) {
         let simulated = nodes[index]
         var (time, output) = (0, [UInt8]?.none)
-        let rowByteCount = model.hiddenSize * 4
         simulated.caches.update(step.request) { cache in
             let runCount = step.isHashed ? 0 : step.rowCount
             time = simulated.layerMicroseconds * cache.layers.count * runCount
@@ -147,18 +147,27 @@ extension World {
         guard output != nil || !step.isHashed else {
             return add(.stage(.rowsNotKnown(step)), for: index, after: .microseconds(20))
         }
-        output = output?.suffix(step.outputCount * rowByteCount)
-        if simulated.liesPerMillion > 0, let count = output?.count, count > 0,
-            random.chance(perMillion: simulated.liesPerMillion)
-        {
-            output?.replaceSubrange(count - rowByteCount..<count, with: randomRows(1))
-        }
+        output = output.map { reply($0, to: step, from: simulated) }
         let start = settings.queuesSteps ? max(now, simulated.computesUntil) : now
         simulated.computesUntil = start + .microseconds(time)
+        if settings.queuesSteps {
+            let entry = step.request.entry
+            queuedUntil[entry] = max(queuedUntil[entry] ?? now, simulated.computesUntil)
+        }
         simulated.busyTime = simulated.busyTime + .microseconds(time)
         add(
             .stage(.computed(step, output: output, microseconds: UInt32(time))),
             for: index, after: simulated.computesUntil.since(now))
+    }
+
+    /// The part of a step's output that a node passes on, which a dishonest one may falsify.
+    func reply(_ output: [UInt8], to step: Step, from simulated: SimulatedNode) -> [UInt8] {
+        let rowByteCount = model.hiddenSize * 4
+        let wanted = output.suffix(step.outputCount * rowByteCount)
+        guard simulated.liesPerMillion > 0, !wanted.isEmpty,
+            random.chance(perMillion: simulated.liesPerMillion)
+        else { return Array(wanted) }
+        return wanted.dropLast(rowByteCount) + randomRows(1)
     }
 
     // MARK: caches

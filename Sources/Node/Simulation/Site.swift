@@ -40,7 +40,7 @@ struct Site {
     /// Picks a simulated computer's city and kind of NAT at random. Computer 0 never has a router,
     /// because it is the bootstrap peer.
     init(number: Int, publicPerMillion: Int? = nil, random: inout SeededRandom) {
-        city = number % Self.cities.count
+        let routerKind: SimulatedRouter.Kind?
         if let share = publicPerMillion {
             let closed = Self.kinds.filter { $0 ?? .fullCone != .fullCone }
             let isPublic = number == 0 || random.chance(perMillion: share)
@@ -48,6 +48,11 @@ struct Site {
         } else {
             routerKind = number == 0 ? nil : Self.kinds[random.below(Self.kinds.count)]
         }
+        self.init(city: number % Self.cities.count, routerKind: routerKind, random: &random)
+    }
+
+    init(city: Int, routerKind: SimulatedRouter.Kind?, random: inout SeededRandom) {
+        (self.city, self.routerKind) = (city, routerKind)
         lastMile = random.interval(.milliseconds(5), .milliseconds(20))
     }
 

@@ -34,6 +34,8 @@ public final class World {
         case prompt
         case check
         case light(LightNodes.Event)
+        /// A scenario's action, which lapses when the node stops.
+        indirect case action(() -> Void, index: Int, life: Int)
     }
 
     /// The completion of a simulated node's asynchronous job: loading layers, a download or a
@@ -93,11 +95,17 @@ public final class World {
     var taskTime: Interval?
     /// Computes the result of a task for an honest simulated worker.
     var runTask: (TaskBundle) -> TaskResult = TaskResult.simulated
+    /// If steps queue, when the last one that a stage has taken from each entry will be computed.
+    var queuedUntil: [NodeID: Instant] = [:]
     /// An observer that is called with each effect and its node's index, before the effect is
     /// performed.
     var watch: ((NodeEffect, Int) -> Void)?
-    /// Is called with the start of each request that completes.
-    var watchFinished: ((Instant) -> Void)?
+    /// Is called with each request that completes, its start, and whether its results were right.
+    var watchFinished: ((RequestID, Instant, Bool) -> Void)?
+    /// Changes the settings of each node that starts.
+    var configure: ((inout NodeSettings) -> Void)?
+    /// Does a node's work as a stage, if a scenario has its own model of that.
+    var runStage: ((StageWork, Int) -> Void)?
     /// How many simulated requests completed and failed, of those that started after the injected
     /// faults ended.
     var healedPrompts = (finished: 0, failed: 0)
@@ -119,7 +127,7 @@ public final class World {
         // Activations need a realistic size only if links are rate-limited.
         let hasLinks = settings.isInternet && settings.hasAccessLinks
         model =
-            settings.size.map { SimulatedModel($0, hiddenSize: 4, keys: author) }
+            settings.size.map { SimulatedModel($0, hiddenSize: 1, keys: author) }
             ?? SimulatedModel(
                 layerCount: settings.layerCount, hiddenSize: hasLinks ? 1_024 : 4,
                 name: "simulated", keys: author)
@@ -187,6 +195,10 @@ public final class World {
         queue.add(event, at: now + random.interval(interval / 2, interval + interval / 2))
     }
 
+    func after(_ time: Interval, on index: Int, _ action: @escaping () -> Void) {
+        queue.add(.action(action, index: index, life: nodes[index].life), at: now + time)
+    }
+
     /// Runs a simulation, first with injected faults and then without them until the swarm has
     /// recovered, and returns the report.
     public func run() -> WorldReport {
@@ -248,6 +260,8 @@ public final class World {
         case .prompt: prompt()
         case .check: check()
         case .light(let event): lightNodes?.handle(event)
+        case .action(let action, let index, let life):
+            if nodes[index].life == life, nodes[index].isAlive { action() }
         }
     }
 
@@ -265,9 +279,8 @@ extension World {
         let node = nodes[index]
         let from = node.address
         outbox.drain { bytes, address in
-            var copy: [UInt8] = []
-            copy.reserveCapacity(bytes.count)
-            for offset in bytes.indices { copy.append(bytes[offset]) }
+            // The buffer is only read during the call.
+            let copy = unsafe bytes.withUnsafeBufferPointer { unsafe Array($0) }
             send(copy, from: from, to: address)
         }
         scheduleWake(index)

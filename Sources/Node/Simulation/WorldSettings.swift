@@ -57,6 +57,7 @@ public struct WorldSettings: Sendable {
     public var trust = TrustSettings()
     /// Whether simulated requests may be served from the stages' prefix caches.
     public var allowsPrefixCache = true
+    var usesDrafts = true
 
     public init(nodeCount: Int, seed: UInt64) {
         self.nodeCount = nodeCount

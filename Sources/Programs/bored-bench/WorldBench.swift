@@ -36,3 +36,17 @@ enum WorldBench {
         return (Double(user.tv_sec + system.tv_sec) + micros / 1e6, usage.ru_maxrss)
     }
 }
+
+extension WorldBench {
+    /// Spreads an 8B model over a curated swarm in which every node has room for all of it.
+    static func rollout(nodeCount: Int) {
+        var settings = WorldSettings(nodeCount: nodeCount, seed: 1)
+        let size = DaySettings.Model.known[0].size
+        (settings.size, settings.roughFor) = (size, .hours(4))
+        settings.memoryByteCounts = [size.byteCount + 1_000_000]
+        let report = World.rollout(settings)
+        let minutes = [0, 50, 100].map { Int(report.readyTimes.percentile($0)?.seconds ?? 0) / 60 }
+        print("\((report.hubCopyCount * 10).rounded() / 10) copies from the hub")
+        print("\(report.readyTimes.count) nodes ready; first, median and last: \(minutes) minutes")
+    }
+}

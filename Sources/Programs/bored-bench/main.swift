@@ -46,9 +46,23 @@ case "worlds":
         WorldBench.run(
             nodeCount: Int(numbers[0]), seeds: numbers[1]...numbers[1] + numbers[2] - 1,
             roughFor: .seconds(Int(numbers[3]))))
+case "rollout":
+    guard let count = Int(words.dropFirst().first ?? "30"), (2...10_000).contains(count) else {
+        print("bored-bench rollout [NODES]")
+        exit(64)
+    }
+    WorldBench.rollout(nodeCount: count)
+case "lab":
+    let numbers = words.dropFirst().compactMap { Int($0) }.filter { $0 > 0 }
+    guard numbers.count == 3 else {
+        print("bored-bench lab STAGES PROMPT-MICROSECONDS DECODE-MICROSECONDS")
+        exit(64)
+    }
+    LabPrediction.run(
+        stageCount: numbers[0], promptMicroseconds: numbers[1], decodeMicroseconds: numbers[2])
 default:
     print(
         "bored-bench [kernels | threads | sessions | allocations | serving | abandon | fuzz | "
-            + "trust | accounting | devices | statements | worlds]")
+            + "trust | accounting | devices | statements | worlds | rollout | lab]")
     exit(64)
 }

@@ -54,9 +54,9 @@ public struct SessionSettings: Sendable {
     static let relayedChannelRest = Interval.seconds(3)
     /// The relay rate limit for each direction of a circuit, as a burst of packets and the interval
     /// between further ones: about 600 kB/s.
-    static let relayPace = (burst: 1_024, interval: Interval.milliseconds(2))
+    package static let relayPace = (burst: 1_024, interval: Interval.milliseconds(2))
     /// The rate limit in bytes for all the circuits that a node relays, taken together: 2.5 MB/s.
-    static let relayBytePace = (burst: 10_000_000, interval: Interval.nanoseconds(400))
+    package static let relayBytePace = (burst: 10_000_000, interval: Interval.nanoseconds(400))
     /// The rate limit for traffic relayed for others while this node's own activations keep its
     /// uplink busy: about 30 kB/s.
     static let yieldingRelayPace = (burst: 32, interval: Interval.milliseconds(40))

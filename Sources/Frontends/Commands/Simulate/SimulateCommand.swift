@@ -30,12 +30,19 @@ enum SimulateCommand: Command {
             SimulateRushCommand.option,
             .init(.curves, .flag, "use real signatures and key exchange instead of a keyed hash"),
         ] + SimulateInternetCommand.options + SimulateLiarsCommand.options
-            + SimulateHomeCommand.options + [.config, .json],
+            + SimulateHomeCommand.options + SimulateDayCommand.options + [.config, .json],
         notes: [
-            "exit codes: 0 converged (with --like: responded), 2 did not, 3 wrong result."
+            "exit codes: 0 converged (with --like: responded), 2 did not, 3 wrong result.",
+            "With --cars: 2 if a request stalled, 3 if a car went beyond its owner's limits.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
+        if let hours = settings.string(.cars) {
+            return try SimulateDayCommand.run(settings, hours: hours)
+        }
+        if settings.string(.load) != nil, settings.string(.rush) == nil {
+            throw UsageError("--load needs --cars or --rush.")
+        }
         if settings.string(.like) != nil { return try SimulateHomeCommand.run(settings) }
         if let count = try settings.integer(.rush, in: 2...100_000) {
             return try SimulateRushCommand.run(settings, completeCount: count)

@@ -12,6 +12,7 @@ enum SimulateRushCommand {
 
     static func run(_ settings: Settings, completeCount: Int) throws -> Int32 {
         let first = try settings.seed(.seed) ?? 1
+        let load = try SimulateDayCommand.load(settings) ?? 0.5
         var exitCode: Int32 = 0
         for offset in 0..<(try settings.integer(.seeds, in: 1...1_000_000) ?? 1) {
             var world = try SimulateCommand.worldSettings(settings, seed: first &+ UInt64(offset))
@@ -22,7 +23,7 @@ enum SimulateRushCommand {
             if !settings.wantsJSON {
                 Console.line(SimulateCommand.repeatCommand(settings, seed: world.seed))
             }
-            let report = RushHour(world, lightCount: lightCount).run()
+            let report = RushHour(world, lightCount: lightCount, load: load).run()
             if settings.wantsJSON {
                 Console.line(json(report, seed: world.seed).text)
             } else {
@@ -33,12 +34,13 @@ enum SimulateRushCommand {
         return exitCode
     }
 
+    static func spread(_ times: [Interval]) -> String {
+        "median \(decimal(times.percentile(50)?.seconds ?? 0, 2)) s, 95th percentile "
+            + "\(decimal(times.percentile(95)?.seconds ?? 0, 2)) s"
+    }
+
     private static func sentences(_ report: RushHourReport) -> [String] {
-        func spread(_ times: [Interval]) -> String {
-            "median \(decimal(times.percentile(50)?.seconds ?? 0, 2)) s, 95th percentile "
-                + "\(decimal(times.percentile(95)?.seconds ?? 0, 2)) s"
-        }
-        return [
+        [
             "\(report.departureCount) departures; \(decimal(100 * report.load, 0))% of the "
                 + "capacity in use",
             "prompts: \(report.finishedCount) completed, \(report.failedCount) failed",

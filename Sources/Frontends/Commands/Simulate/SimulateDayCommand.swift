@@ -1,0 +1,147 @@
+import JSON
+import Presence
+import Primitives
+import Simulation
+
+/// `bored simulate --cars`: simulates a fleet of parked cars with a real model's sizes.
+enum SimulateDayCommand {
+    static let options: [OptionSpecification] = [
+        .init(
+            .cars, .value("HOURS"),
+            "simulate commuters' cars serving chats and batches during these hours, such as "
+                + "07:00-07:30; --like takes \(names)"),
+        .init(
+            .load, .value("PERCENT"),
+            "demand as a share of the capacity: with --cars, of chats in place of batches; with "
+                + "--rush, in place of 50"),
+    ]
+
+    private static var names: String {
+        DaySettings.Model.known.map(\.size.name).joined(separator: " or ")
+    }
+
+    static func load(_ settings: Settings) throws -> Double? {
+        try settings.number(.load, in: 1...1_000).map { $0 / 100 }
+    }
+
+    static func run(_ settings: Settings, hours text: String) throws -> Int32 {
+        guard let hours = Hours(text) else {
+            throw UsageError("--cars takes hours such as 07:00-07:30 or 0-24, not '\(text)'.")
+        }
+        let used: [OptionName] = [.cars, .load, .like, .nodes, .seed, .seeds, .config, .json]
+        let unused = settings.typedNames.subtracting(used)
+        if let option = settings.command.options.first(where: { unused.contains($0.name) }) {
+            throw UsageError("--\(option.name) can't be combined with --cars.")
+        }
+        let name = settings.string(.like)?.lowercased() ?? DaySettings.Model.known[0].size.name
+        guard let model = DaySettings.Model.known.first(where: { $0.size.name == name }) else {
+            throw UsageError("With --cars, --like takes \(names), not '\(name)'.")
+        }
+        let count = try settings.integer(.nodes, in: 2...10_000) ?? 100
+        guard count >= model.shareCount else {
+            throw UsageError("\(name) needs at least \(model.shareCount) cars. Raise --nodes.")
+        }
+        let first = try settings.seed(.seed) ?? 1
+        var exitCode: Int32 = 0
+        for offset in 0..<(try settings.integer(.seeds, in: 1...1_000_000) ?? 1) {
+            var day = DaySettings(carCount: count, seed: first &+ UInt64(offset), model: model)
+            day.start = .minutes(hours.start)
+            day.length = .minutes((hours.end - hours.start + 1_439) % 1_440 + 1)
+            if let load = try load(settings) { (day.chatLoad, day.batchServerCount) = (load, 0) }
+            if !settings.wantsJSON {
+                Console.line(
+                    "bored simulate --cars \(hours) --nodes \(count) --like \(name) "
+                        + (settings.string(.load).map { "--load \($0) " } ?? "")
+                        + "--seed \(day.seed)")
+            }
+            let report = FleetDay(day).run { time in
+                guard !settings.wantsJSON, time < day.length else { return }
+                let (done, all) = (Int(time.seconds / 60), Int(day.length.seconds / 60))
+                Console.note("(Simulated \(done) of \(all) minutes.)")
+            }
+            if settings.wantsJSON {
+                Console.line(json(report, of: day).text)
+            } else {
+                for sentence in sentences(report, of: day) { Console.sentence("  " + sentence) }
+            }
+            if report.stalledCount > 0 { exitCode = max(exitCode, 2) }
+            if report.violationCount > 0 { exitCode = 3 }
+        }
+        return exitCode
+    }
+
+    private static func sentences(_ report: DayReport, of day: DaySettings) -> [String] {
+        func share(_ use: DayReport.Use) -> String {
+            decimal(100 * report.total.shareOfIdle(use), 1) + "%"
+        }
+        func spread(_ times: [Interval]) -> String {
+            times.isEmpty ? "none" : SimulateRushCommand.spread(times)
+        }
+        func traffic(_ counts: [Int], _ percent: Int) -> String {
+            size(UInt64(counts.percentile(percent) ?? 0))
+        }
+        let total = report.total
+        let parked = DayReport.Use.idle.reduce(total[.withheld]) { $0 + total[$1] }
+        let running = Double(report.runningTokenCount) / max(1, total[.delivered])
+        return [
+            "\(decimal(total[.delivered] / day.length.seconds, 0)) tokens/s delivered, "
+                + "which is \(share(.delivered)) of the idle compute",
+            "the rest: small batches \(share(.smallBatches)), checks \(share(.checks)), lost work "
+                + "\(share(.repeated)), unused \(share(.unused))",
+            "owners' limits withhold \(decimal(100 * total[.withheld] / max(1, parked), 1))% of "
+                + "the parked cars' compute, which is not counted as idle",
+            "requests: \(report.completedCount) correct, \(report.wrongCount) falsified and not "
+                + "caught, \(report.failedCount) failed, \(report.refusedCount) refused, "
+                + "\(report.stalledCount) stalled",
+            "still running: \(counted(report.runningCount, "request")), with "
+                + "\(decimal(100 * running, 0))% of the delivered tokens",
+            "time to a chat's first token: \(spread(report.firstTokenTimes))",
+            "time per later token: \(spread(report.laterTokenTimes))",
+            "time to a refusal: \(spread(report.refusalTimes))",
+            "traffic per car: median \(traffic(report.byteCounts, 50)), most "
+                + "\(traffic(report.byteCounts, 100)); without activations, median "
+                + traffic(report.overheadByteCounts, 50),
+            "energy per car: median \(decimal(report.wattHours.percentile(50) ?? 0, 1)) Wh, most "
+                + "\(decimal(report.wattHours.last ?? 0, 1)) Wh",
+            "departures: \(report.departureCount); cars beyond an owner's limit: "
+                + "\(report.violationCount)",
+        ]
+    }
+
+    private static func json(_ report: DayReport, of day: DaySettings) -> JSONLine {
+        func object(_ tally: DayReport.Tally) -> JSONLine {
+            var line = JSONLine()
+            for use in DayReport.Use.allCases { line.add("\(use)", Int(tally[use])) }
+            return line
+        }
+        var line = JSONLine()
+        line.add("seed", raw: String(day.seed))
+        line.add("nodes", day.carCount)
+        line.add("model", day.model.size.name)
+        line.add("startSeconds", day.start.seconds)
+        line.add("virtualSeconds", day.length.seconds)
+        line.add("deliveredShare", report.total.shareOfIdle(.delivered))
+        for (name, count) in [
+            ("promptsFinished", report.completedCount), ("promptsWrong", report.wrongCount),
+            ("promptsFailed", report.failedCount), ("promptsRefused", report.refusedCount),
+            ("promptsHung", report.stalledCount), ("departures", report.departureCount),
+            ("limitsExceeded", report.violationCount), ("promptsRunning", report.runningCount),
+            ("runningTokens", report.runningTokenCount),
+        ] { line.add(name, count) }
+        for (name, values) in [
+            ("firstTokenSeconds", report.firstTokenTimes.map(\.seconds)),
+            ("laterTokenSeconds", report.laterTokenTimes.map(\.seconds)),
+            ("refusalSeconds", report.refusalTimes.map(\.seconds)),
+            ("bytes", report.byteCounts.map(Double.init)),
+            ("overheadBytes", report.overheadByteCounts.map(Double.init)),
+            ("wattHours", report.wattHours),
+        ] {
+            line.add(name + "Median", raw: values.percentile(50).map { decimal($0, 2) } ?? "null")
+            line.add(name + "95", raw: values.percentile(95).map { decimal($0, 2) } ?? "null")
+        }
+        line.add("tokens", raw: object(report.total).text)
+        line.add("periodSeconds", DayReport.periodLength.seconds)
+        line.add("periods", report.periods.map(object))
+        return line
+    }
+}
