@@ -5,6 +5,7 @@ import Primitives
 import Store
 import TestProcesses
 import Testing
+import Wire
 
 /// Runs a fleet whose key stays offline, through an administrator and an enrollment token.
 @Suite(.serialized, .built("bored")) struct DelegationProcessTests {
@@ -77,5 +78,35 @@ import Testing
         let words = ["fleet", "revoke", ids[1].description, "--data", mesh.data(admin)]
         #expect(try mesh.run(words + ways).code == 0)
         try waitForLog(1, "The membership was revoked")
+    }
+
+    @Test(arguments: [nil, "all", "rules"] as [String?])
+    func `past pay outlives its administrator, and a rewritten past needs a choice`(choice: String?)
+        throws
+    {
+        try fleet(admin, "accept", code(fleet(root, "delegate", "ops")))
+        try mesh.start(
+            0, swarm: swarm, ["--join", code(fleet(root, "token", "image", "--wait", "0.1"))])
+        let (peer, file) = (try mesh.address(0).description, mesh.data(admin) + "/policy.json")
+        func visit(_ index: Int, _ words: String...) throws -> Int32? {
+            let ways = ["--peer", peer, "--wait", "60", "--data", mesh.data(index)]
+            return try mesh.run(["fleet"] + words + ways).code
+        }
+        let payouts: [UInt64] = choice == nil ? [1] : [1, 2]
+        for payout in payouts {
+            let terms = #""currency": "EUR", "price": 3, "payout": \#(payout), "gateways": []"#
+            try Files.write(Array(#"{"payment": {\#(terms)}}"#.utf8), to: file)
+            #expect(try visit(admin, "apply", file, "--since", "2020-01-01") == 0)
+        }
+        #expect(try visit(root, "revoke", "ops") == 0)
+        try fleet(7, "accept", code(fleet(root, "delegate", "new")))
+        if let choice {
+            #expect(try visit(7, "apply", file) == 1)
+            #expect(try visit(root, "revoke", "ops", "--keep", choice) == 0)
+        }
+        #expect(try visit(7, "apply", file) == 0)
+        let policy = Fleet(swarm: swarm).flatMap { DataDirectory.policy(of: $0, in: mesh.data(7)) }
+        let start = try #require(policy?.payment?.rates.first?.from)
+        #expect((start == CalendarDay("2020-01-01")) == (choice != "rules"))
     }
 }

@@ -96,12 +96,18 @@ import Wire
         #expect(try run(gateway, "export", export).field("customers") == "1")
         #expect(try run(admin, "import", export, export).field("added") == "1")
 
+        #expect(try run(admin, "set", "van", "--owner", "Ann").code == 0)
+        #expect(try run(admin, "set", "van", "--owner", "Bob", "--since", "\(day + 1)").code == 0)
         let billed = try run(admin, "statement", "--month", month(of: day), "--output", output)
         #expect(
             ["final", "units", "invoiced", "paid_out", "margin"].map { billed.field($0) ?? "" }
                 == ["true", "301000.000", "0.903000", "0.602000", "0.301000"], "\(billed.output)")
         let invoices = String(decoding: try FileBytes.read(output + "/invoices.csv"), as: UTF8.self)
         #expect(invoices.contains("ffffffffffffffff,\"'=Acme\",301000.000,0.903000"))
+        let owners = try #require(Files.text(output + "/owners.csv")).filter { $0 != "\"" }
+        #expect(owners.contains("Ann,1,0.202000") && owners.contains("Bob,1,0.400000"))
+        let adjusted = try run(admin, "adjust", "ann", "--credit", "1", "--reason", "bonus")
+        #expect(adjusted.field("party") == "\"owner\"", "\(adjusted.output)")
         let statement = "\(output)/statements/\(owner).statement"
         let verified = try run(van, "verify", statement)
         #expect(verified.code == 0, "\(verified.output)")
@@ -119,5 +125,15 @@ import Wire
         #expect(try run(van, "verify", statement).code == 0)
         let future = try run(admin, "statement", "--month", "9999-01", "--output", output)
         #expect(future.code == 0 && future.field("final") == "false", "\(future.output)")
+        try expectNoSecondIssue(afterCollectingFrom: address)
+    }
+
+    /// Books that replace lost ones must not close the same month again.
+    private func expectNoSecondIssue(afterCollectingFrom address: String) throws {
+        let output = mesh.data(admin) + "/again"
+        try Files.remove(mesh.data(admin) + "/fleet/books.db")
+        #expect(try run(admin, "collect", "--peer", address, "--wait", "60").code == 0)
+        let twice = try run(admin, "statement", "--month", month(of: day), "--output", output)
+        #expect(twice.code == 1 && twice.output.contains("started again"), "\(twice.output)")
     }
 }

@@ -1,10 +1,12 @@
 import Customers
+import FleetAdministration
 import Foundation
 import Identity
 import Platform
 import Policies
 import Primitives
 import Statements
+import Store
 import Testing
 import Wire
 
@@ -16,7 +18,15 @@ private final class RandomFleet {
     private(set) var told: [String: Int] = [:]
     /// The months that have been closed, in order.
     private(set) var issued: [BillingMonth] = []
+    /// Each sale of a machine, in order. The first owner of all is Ann.
+    private var sales: [(member: NodeID, day: CalendarDay, buyer: String)] = []
+    /// The sum of each owner's adjustments.
+    private(set) var credits: [String: Int] = [:]
     private var random: SeededRandom
+    /// Decides on sales and updates, which happen beside the other steps.
+    private var market: SeededRandom
+    private var rollout = Rollout()
+    private var models = ["small", "large"]
     private var history = PolicyHistory()
     private var gateway = Office.gateway
     private var revoked: Set<NodeID> = []
@@ -28,7 +38,9 @@ private final class RandomFleet {
 
     init(seed: UInt64) throws {
         (office, random) = (try Office(), SeededRandom(seed: seed))
+        market = SeededRandom(seed: ~seed)
         journal = UsageJournal(in: office.path)
+        for number in [4, 5] { office.give(number, to: "Ann") }
         office.today = Office.newYear
         _ = try CustomerStore(in: office.path)
         apply(to: history)
@@ -36,6 +48,8 @@ private final class RandomFleet {
 
     func step() throws {
         office.today = office.today + random.below(4)
+        if market.below(6) == 0 { try sell() }
+        if market.below(12) == 0 { updateModel() }
         switch random.below(18) {
         case 0:
             apply(to: history, since: random.below(2) == 0 ? nil : office.today + -random.below(40))
@@ -57,7 +71,7 @@ private final class RandomFleet {
             try backup.books?.write(to: booksFile)
             try take(issued.map { "\(office.path)/\($0)" }.shuffled(using: &random))
         case 10: try close()
-        case 11: revoked.insert(administrator.keys.id)
+        case 11: try revoke()
         case 12:
             // A rollback, by the fleet key's holder with a restored backup.
             publish(backup.history.terms, signer: Office.keys)
@@ -65,13 +79,66 @@ private final class RandomFleet {
         }
     }
 
+    func owner(of tab: Voucher.Tab) -> String {
+        sales.last { $0.member == tab.payee && $0.day <= tab.day }?.buyer ?? "Ann"
+    }
+
+    /// Enters the sale of a machine, up to a week late but not in a closed month.
+    private func sell() throws {
+        let (member, buyer) = (
+            Office.member(4 + market.below(2)), ["Ann", "Bob", "Kim"][market.below(3)]
+        )
+        guard buyer != office.owners.owner(of: member) else { return }
+        let day = max(office.today + -market.below(8), issued.last?.next.days.lowerBound ?? .first)
+        office.owners.assign(
+            [member], to: buyer, on: office.today, since: day == office.today ? nil : day)
+        office.owners = try Ownership(decoding: office.owners.encoded)
+        sales.append((member, day, buyer))
+    }
+
+    /// Credits or charges everyone who has ever bought a machine.
+    func adjust() throws {
+        for sale in sales {
+            let micros = market.below(100_000) - 50_000
+            try office.books.add(
+                Adjustment(
+                    id: market.next(), party: .owner(sale.buyer), micros: Int64(micros),
+                    reason: "sale"))
+            credits[sale.buyer, default: 0] += micros
+        }
+    }
+
+    /// Replaces a model by a new version, whose name may be new too and so lack a price.
+    private func updateModel() {
+        var rules = NodeRules()
+        rules.models = [NodeRules.Model(Digest(Bytes32(random: &market)))]
+        rollout = rollout.advanced(to: rules, percent: 100)
+        models[0] = ["small", "small:latest", "smaller"][market.below(3)]
+        let before = office.terms
+        publish(history.terms, signer: administrator)
+        #expect(office.terms == before)
+    }
+
+    /// Revokes the administrator, after which a newcomer must still get all the terms.
+    private func revoke() throws {
+        let before = history.terms
+        revoked.insert(administrator.keys.id)
+        if let orphan = OrphanedPolicy(in: history, refused: nil, revoked: revoked) {
+            let roster = Roster(name: "cars", seed: Office.bytes32(1))
+            history.add(
+                try orphan.revision(keepingTerms: true, in: roster).signed(), revoked: revoked)
+        }
+        #expect(history.terms == before && !history.all.contains { $0.isSigned(byOneOf: revoked) })
+    }
+
     /// Signs a policy, as an administrator who knows only some of the earlier ones.
     private func apply(
         to known: PolicyHistory, since: CalendarDay? = nil, stolen: [PaymentTerms.Gateway] = []
     ) {
-        let payout = UInt64(1 + random.below(3))
+        // At these rates, no pay is rounded.
+        let payout = UInt64(1 + random.below(3)) * 1_000_000_000
         var plan = PaymentPlan(
-            currency: "EUR", price: 3, payout: payout,
+            currency: "EUR", price: 3_000_000_000, payout: payout,
             gateways: random.below(8) == 0 ? [] : [gateway.id])
         plan.stolen = stolen
         plan.prices = ["*", "small"].filter { _ in random.below(2) == 0 }.map {
@@ -105,7 +172,7 @@ private final class RandomFleet {
     private func publish(_ terms: PaymentTerms?, signer: any FleetSigner) {
         let sequence = (history.newest?.sequence ?? 0) + 1
         history.add(
-            SignedPolicy(sequence: sequence, terms: terms, rollout: Rollout(), fleet: signer),
+            SignedPolicy(sequence: sequence, terms: terms, rollout: rollout, fleet: signer),
             revoked: revoked)
         office.terms = history.terms ?? office.terms
     }
@@ -114,7 +181,7 @@ private final class RandomFleet {
         let day = office.today + (random.below(10) == 0 ? random.below(50) - 5 : 0)
         let (customer, model) = (
             CustomerID(rawValue: UInt64(0xa1 + random.below(2))),
-            ["small", "large"][random.below(2)]
+            models[random.below(2)]
         )
         let counts = (0..<3).map { _ in 1 + random.below(900) }
         journal.add(
@@ -158,7 +225,7 @@ private final class RandomFleet {
     }
 }
 
-/// Tests that no sequence of administration loses work, or bills it twice.
+/// Tests that no sequence of administration loses work, bills it twice or pays the wrong owner.
 struct AdministrationPropertyTests {
     /// `BORED_TEST_SEEDS=1000` runs more.
     private static let seedCount =
@@ -172,7 +239,9 @@ struct AdministrationPropertyTests {
         for _ in 0..<60 { try fleet.step() }
         office.today = office.today + 90
         try fleet.take([fleet.export()])
+        try fleet.adjust()
         try fleet.close()
+        var (owed, balances) = (fleet.credits, [String: Int]())
         var (paid, billed) = ([Digest: UInt64](), [String: Int]())
         for month in fleet.issued {
             office.outputName = month.description
@@ -182,13 +251,22 @@ struct AdministrationPropertyTests {
                 {
                     #expect(line.earlier == paid[line.voucher.tabID] ?? 0)
                     paid[line.voucher.tabID] = line.voucher.milliunits
+                    owed[fleet.owner(of: line.voucher.tab), default: 0] += Int(
+                        line.milliunits * line.payout / 1_000_000_000)
                 }
+            }
+            for row in try office.table("owners.csv") {
+                let amounts = row[3...6].compactMap { Int($0.filter { $0 != "." }) }
+                #expect(amounts[1] == balances[row[1], default: 0])
+                owed[row[1], default: 0] -= amounts[2] * 10_000
+                balances[row[1]] = amounts[3]
             }
             for row in try office.table("invoice-lines.csv") where row[4] != "units" {
                 billed["\(row[1].filter(\.isHexDigit)) \(row[3]) \(row[4])", default: 0] += try
                     #require(Int(row[5]))
             }
         }
+        #expect(owed == balances)
         office.outputName = "rest"
         let rest = try office.bill(BillingMonth(containing: office.today), closes: false)
         var unpaid: Int128 = 0

@@ -201,7 +201,7 @@ struct BillingTests {
         #expect(rows.map { $0[2] } == plain + risky.map { "'" + $0 })
         let written = try office.files().keys.sorted()
         #expect(written.filter { $0.hasPrefix("statements/") } == rows.map { $0[7] })
-        #expect(written.count == rows.count + 7)
+        #expect(written.count == rows.count + 8)
         #expect(
             try office.table("invoices.csv").map { [$0[1], $0[2]] } == [
                 ["'0000000000000000", "Own use"], ["'00000000000012e5", "'00000000000012e5"],

@@ -99,4 +99,18 @@ struct FormatVectorTests {
         let signed = statement.signed(by: Self.keys, of: Self.fleet)
         #expect(signed == bytes)
     }
+
+    @Test func `a month with an owner's adjustment has the bytes of another implementation`() throws
+    {
+        let (office, other) = (try Office(), try Office())
+        office.terms = PaymentTerms(currency: "EUR", rates: [], gateways: [])
+        try office.books.add(
+            Adjustment(id: 13, party: .owner("Ann"), micros: 255_000, reason: "bonus"))
+        #expect(try office.bill().paidOut == 255_000)
+        #expect(
+            try office.files()["month.record"] == ByteVectors("collection-2.json")["monthRecord"])
+        #expect(try other.books.importFiles([office.output], on: other.today).problems == [])
+        try other.bill()
+        #expect(try other.table("owners.csv").map { $0[9] } == ["bonus: 0.255000"])
+    }
 }

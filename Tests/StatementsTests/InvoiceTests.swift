@@ -48,6 +48,7 @@ struct InvoiceTests {
                 "small output 1001 1.500000 0.001501", " units 5000.000  0.000000",
             ])
         #expect(totals.invoiced == 611_501 && totals.paidOut == 10_000)
+        #expect(try office.table("invoices.csv").map { $0[7] } == ["0.61"])
         #expect(totals.unpaid.map(\.reason) == [.noPrice])
         office.terms.details?.priceLists[0].prices.append(
             .init(model: "*", input: 1_000_000, cachedInput: 0, output: 0))
@@ -66,7 +67,7 @@ struct InvoiceTests {
     }
 
     @Test func `an owner gets whole cents for all machines, and the rest next month`() throws {
-        office.owners = [Office.member(4): "Depot", Office.member(6): "Depot"]
+        for number in [4, 6] { office.give(number, to: "Depot") }
         try office.add([
             Office.voucher(8_000_000), Office.voucher(1_500_000, to: 6),
             Office.voucher(600_000, to: 6, day: 31),
@@ -89,12 +90,12 @@ struct InvoiceTests {
     }
 
     @Test func `a debt stays with its owner when a machine is sold`() throws {
-        office.owners = [Office.member(4): "Ann"]
+        office.give(4, to: "Ann")
         try office.add([Office.voucher(5_000_000), Office.voucher(5_000_000, day: 31)])
         try office.books.add(
             Adjustment(id: 1, party: .member(Office.member(4)), micros: -2_000_000, reason: "x"))
         try office.bill()
-        office.owners = [Office.member(4): "Bob"]
+        office.give(4, to: "Bob", onDay: 31)
         try office.bill(Office.january.next)
         #expect(
             try office.table("owners.csv").map { [$0[1], $0[5], $0[6]] } == [
@@ -111,6 +112,36 @@ struct InvoiceTests {
         #expect(try office.files() == issued)
     }
 
+    @Test func `a final statement is not replaced by one with other amounts`() throws {
+        try export("small", onDay: 31)
+        try office.bill()
+        let issued = try office.files()
+        try Files.remove(office.path + "/fleet/books.db")
+        try office.add([Office.voucher(1_000)])
+        office.outputName = "again"
+        try office.bill()
+        office.outputName = "output"
+        #expect(throws: DataError.self) { try office.bill() }
+        #expect(try office.files() == issued)
+    }
+
+    @Test(arguments: ["fleet/books.db", "ledger.db"])
+    func `a database that was started again replaces no backup`(name: String) throws {
+        let (data, backup) = (try DataDirectory(office.path), FleetBackup(at: office.path + "/b"))
+        func use() throws {
+            try office.add([Office.voucher(1_000)])
+            try office.book([Office.voucher(1_000)])
+        }
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        try use()
+        _ = try backup.write { try $0(data) }
+        try Files.remove(data.file(name))
+        try use()
+        #expect(throws: DataError.self) { try backup.write { try $0(data) } }
+        _ = try backup.restore(to: { try $0(data) }, replaces: true, at: 1)
+        #expect(try backup.write { try $0(data) }.contains(name))
+    }
+
     @Test func `a backup never replaces one with another key`() throws {
         let (data, backup) = (try DataDirectory(office.path), FleetBackup(at: office.path + "/b"))
         try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
@@ -118,6 +149,42 @@ struct InvoiceTests {
         try data.keep(Roster(name: "cars", seed: Office.bytes32(2)), holding: try data.lockRoster())
         #expect(throws: DataError.self) { try backup.write { try $0(data) } }
         #expect(try DataDirectory.roster(in: office.path + "/b")?.fleet == Office.fleet)
+    }
+
+    @Test(
+        arguments: [
+            ("fleet/roster", 20, true), ("bored-backup", 0, true), ("fleet/books.db", 0, false),
+            ("fleet/books.db", 8_192, false), ("fleet/roster", 20, false),
+            ("bored-backup", 173, true),
+        ])
+    func `a truncated backup replaces nothing`(name: String, byteCount: Int, hasSums: Bool) throws {
+        try export("small", onDay: 31)
+        let (data, folder) = (try DataDirectory(office.path), office.path + "/b/")
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        let list = try FleetBackup(at: folder).write { try $0(data) }.joined(separator: "\n")
+        if !hasSums { try Files.write(Array(list.utf8), to: folder + "bored-backup") }
+        let start = try FileBytes.read(folder + name).prefix(byteCount)
+        try Files.write(Array(start), to: folder + name)
+        #expect(throws: DataError.self) {
+            try FleetBackup(at: folder).restore(to: { try $0(data) }, replaces: true, at: 1)
+        }
+        #expect(!Files.isDirectory(data.file("replaced-1")))
+    }
+
+    @Test func `damage gets neither into a backup nor out of it`() throws {
+        try export("small", onDay: 31)
+        let (data, backup) = (try DataDirectory(office.path), FleetBackup(at: office.path + "/b"))
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        _ = try backup.write { try $0(data) }
+        try Files.write([], to: data.file("fleet/books.db"))
+        #expect(throws: DataError.self) { try backup.write { try $0(data) } }
+        _ = try backup.restore(to: { try $0(data) }, replaces: true, at: 1)
+        var roster = try FileBytes.read(data.file("b/fleet/roster"))
+        roster[10] ^= 1
+        try Files.write(roster, to: data.file("b/fleet/roster"))
+        #expect(throws: DataError.self) {
+            try backup.restore(to: { try $0(data) }, replaces: true, at: 2)
+        }
     }
 
     @Test func `a price that matches no model is reported if another fell back`() throws {
@@ -149,5 +216,28 @@ struct InvoiceTests {
         #expect(throws: DataError.self) { try restore(replaces: false) }
         #expect(
             Files.byteCount(try #require(try restore(replaces: true)) + "/fleet/books.db") != nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `work that a gateway has lost is flagged by customer and day`(isCollectedFirst: Bool)
+        throws
+    {
+        let copies = [
+            Office.voucher(7_000_000), Office.voucher(1_000, day: 3),
+            Office.voucher(9, customer: 0),
+        ]
+        if !isCollectedFirst { try export("small", onDay: 31) }
+        _ = try office.books.add(copies, from: Office.member(4), before: office.today)
+        if isCollectedFirst { try export("small", onDay: 31) }
+        try office.bill(closes: false)
+        #expect(
+            try office.table("unbilled.csv").map { "\($0[3]) \($0[4]) \($0[5]) \($0[8])" } == [
+                "2027-01-01 2000.000 0.004000 missing from the gateway's exports",
+                "2027-01-04 1.000 0.000002 no tokens on that day",
+            ])
+        let pages = UsagePage.pages(
+            of: [], seconds: 1, fleet: Office.fleet, gateway: Office.gateway)
+        _ = try office.books.importFiles([office.export(copies, usage: pages)], on: office.today)
+        #expect(try office.bill().unbilled.map(\.milliunits) == [1_000])
     }
 }

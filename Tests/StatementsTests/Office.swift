@@ -20,7 +20,7 @@ final class Office {
         currency: "EUR", rates: [.init(from: .first, price: 3_000_000, payout: 2_000_000)],
         gateways: [.init(member: gateway.id)])
     var memberNames: [NodeID: String] = [:]
-    var owners: [NodeID: String] = [:]
+    var owners = Ownership()
     var today = newYear + 400
     var outputName = "output"
     private let place: TemporaryDirectory
@@ -85,6 +85,11 @@ final class Office {
         try books.writeStatements(
             for: month, closes: closes, to: output, signer: Self.keys,
             style: StatementStyle(names: memberNames, owners: owners), on: today)
+    }
+
+    /// Sets a member's owner. `day` counts from January 1, 2027.
+    func give(_ number: Int, to owner: String?, onDay day: Int = 0) {
+        owners.assign([Self.member(number)], to: owner, on: Self.newYear + day)
     }
 
     func statementPath(_ number: Int = 4) -> String {

@@ -51,7 +51,14 @@ adjusted += varint(1) + voucher + varint(2_000) + varint(175_000) + varint(1) + 
 policy = bytes.fromhex(
     json.loads(Path(__file__).with_name("policies-2.json").read_text())["policy"]
 )[1:]
+terms = blob(b"EUR") + bytes(3) + bytes(4)
+owner = blob(b"Ann") + bytes(32) + varint(0)
+owner += b"".join(u64(0) + u64(amount) for amount in (255_000, 0, 250_000))
+month = b"bored month\x02" + public(FLEET) + u32(JANUARY) + terms + u32(JANUARY) + bytes(2)
+month += varint(1) + owner
+month += varint(1) + u64(13) + b"\x02" + blob(b"Ann") + u64(255_000) + blob(b"bonus") + varint(0)
 vectors = {
+    "monthRecord": month + sign(FLEET, month),
     "exportWithPolicy": b"bored export\x02" + public(FLEET) + b"\x04" + blob(policy) + bytes(2),
     "export": b"bored export\x02" + public(FLEET) + b"\x03" + blob(page) + b"\x00" + blob(b""),
     "statement": adjusted + sign(FLEET, adjusted),

@@ -19,5 +19,13 @@ def offer(customer: int) -> str:
     return (body + ENTRY.sign(blake(body, "bored signature"))).hex()
 
 
+def with_terms(terms: int) -> str:
+    """The plain offer with bit 7 of its options set, and terms of one byte."""
+    body = bytes.fromhex(PLAIN["openStage"])[:-64]
+    body = body[:-1] + bytes([body[-1] | 128, terms])
+    return (body + ENTRY.sign(blake(body, "bored signature"))).hex()
+
+
 VECTORS = {"openCustomerStage": offer(0x0102030405060708), "invalidCustomerZero": offer(0)}
+VECTORS |= {"openBackgroundStage": with_terms(2 * 8 + 1), "invalidTermsZero": with_terms(0)}
 (FOLDER / "customers.json").write_text(json.dumps(VECTORS, indent=1) + "\n")

@@ -15,8 +15,6 @@ public struct FleetBackup {
     /// Runs a step on the data directory, as the user who owns it. Another user may own the backup.
     public typealias Access = ((DataDirectory) throws -> Void) throws -> Void
 
-    /// The file that is written last, and marks a directory as a complete backup.
-    private static let mark = "bored-backup"
     private static let databases = ["fleet/books.db", "ledger.db", "api-keys.db"]
     private static let names =
         databases + [
@@ -56,7 +54,7 @@ public struct FleetBackup {
     }
 
     private static func isBackup(_ path: String) -> Bool {
-        Files.byteCount(path + "/" + mark) != nil
+        Files.byteCount(path + "/" + BackupManifest.name) != nil
     }
 
     /// Writes the backup while nodes and servers run, and returns the names of its files. An
@@ -72,7 +70,13 @@ public struct FleetBackup {
         try access { directory in
             // This also recovers the usage of an API server that was killed.
             _ = try CustomerStore.existing(in: directory.path)
+            _ = try directory.owners(of: [])
             for name in Self.names where Files.byteCount(directory.file(name)) != nil {
+                guard BackupManifest.isWellFormed(name, in: directory.path) else {
+                    throw DataError(
+                        "\(directory.file(name)) is damaged or can't be read, so nothing was "
+                            + "saved. Check its permissions, or restore an earlier backup.")
+                }
                 guard Self.databases.contains(name) else {
                     sources.append((name, try Source(directory.file(name))))
                     continue
@@ -98,8 +102,7 @@ public struct FleetBackup {
         }
         try Files.makeDirectory(partial, mode: 0o700)
         for (name, source) in sources { try source.copy(to: partial + "/" + name, mode: 0o600) }
-        try Files.write(
-            Array(sources.map { $0.name + "\n" }.joined().utf8), to: partial + "/" + Self.mark)
+        try BackupManifest.write(sources.map(\.name), in: partial)
         guard Self.isBackup(path) else {
             try Files.rename(partial, to: path)
             return sources.map(\.name)
@@ -128,13 +131,22 @@ public struct FleetBackup {
         guard zip(keys(in: path), keys(in: new)).allSatisfy({ $0 == nil || $0 == $1 }) else {
             return "the keys of another data directory"
         }
-        return Self.databases.first {
-            Files.byteCount("\(path)/\($0)") != nil && Files.byteCount("\(new)/\($0)") == nil
-        }.map { "\($0), which this data directory lacks" }
+        for name in Self.databases + ["fleet/owners"]
+        where Files.byteCount("\(path)/\(name)") != nil {
+            guard Files.byteCount("\(new)/\(name)") != nil else {
+                return "\(name), which this data directory lacks"
+            }
+            if Self.databases.contains(name), let old = Database.lineage(of: "\(path)/\(name)"),
+                old != Database.lineage(of: "\(new)/\(name)")
+            {
+                return "an earlier \(name), whose records this data directory may have lost"
+            }
+        }
+        return nil
     }
 
     private static func isOwn(_ name: String) -> Bool {
-        (names + [mark, "fleet"]).contains { name == $0 || name == $0 + ".new" }
+        (names + [BackupManifest.name, "fleet"]).contains { name == $0 || name == $0 + ".new" }
     }
 
     /// Copies the backup into a data directory. Returns the names of its files, and the directory
@@ -145,11 +157,7 @@ public struct FleetBackup {
     public func restore(to access: Access, replaces: Bool, at seconds: UInt64) throws -> (
         names: [String], replaced: String?
     ) {
-        guard let list = Files.text(path + "/" + Self.mark) else {
-            throw DataError(
-                "Cannot read a backup in \(path). Give a directory from bored fleet backup.")
-        }
-        let names = Self.names.filter { list.split(separator: "\n").contains($0[...]) }
+        let names = try BackupManifest.verify(path, knowing: Self.names)
         let sources = try names.map { try Source(path + "/" + $0) }
         var replaced: String?
         try access { directory in
@@ -174,6 +182,10 @@ public struct FleetBackup {
             for (name, source) in zip(names, sources) {
                 try source.copy(
                     to: directory.file(name), mode: Self.publicNames.contains(name) ? 0o644 : 0o600)
+            }
+            try Files.remove(directory.trace(of: "owners"))
+            if try directory.owners(of: []) != Ownership() {
+                try directory.leaveTrace(of: "owners")
             }
             for list in DataDirectory.revocations(in: aside) { try directory.keep(list) }
             if let roster = try directory.roster() {

@@ -42,7 +42,11 @@ public import Primitives
         try execute("PRAGMA synchronous = EXTRA; PRAGMA query_only = \(isReadOnly)")
         guard try version(of: migrations) < migrations.count, !isReadOnly else { return }
         try transaction { () throws(DataError) in
-            for migration in migrations[try version(of: migrations)...] { try execute(migration) }
+            let version = try version(of: migrations)
+            if version == 0 {
+                try execute("PRAGMA application_id = \(Int32.random(in: 1 ... .max))")
+            }
+            for migration in migrations[version...] { try execute(migration) }
             try execute("PRAGMA user_version = \(migrations.count)")
         }
     }
@@ -62,11 +66,26 @@ public import Primitives
 
     /// Writes a consistent copy of a database, which other processes may be using, to a new file.
     public static func copy(_ path: String, to target: String) throws(DataError) {
-        // A read-only connection runs no migrations, and so takes any version of the schema.
-        let any = [String](repeating: "", count: 1_000)
-        let database = try Database(path: path, migrations: any, isReadOnly: true)
+        let database = try reading(path)
         try database.execute("PRAGMA query_only = false")
         try database.run("VACUUM INTO ?", [.text(target)])
+    }
+
+    /// Whether a file is a database with tables, all of whose pages can be read.
+    public static func isIntact(_ path: String) -> Bool {
+        let check = "SELECT 1 FROM pragma_quick_check, sqlite_schema WHERE quick_check = 'ok'"
+        return (try? reading(path).rows(check))?.isEmpty == false
+    }
+
+    /// A random number that a database shares with its copies, and not with one that was started
+    /// in its place. It is 0 for those from version 0.2.0 or earlier, and nil if unreadable.
+    public static func lineage(of path: String) -> Int64? {
+        try? reading(path).rows("PRAGMA application_id").first?[0].integer
+    }
+
+    /// A read-only connection runs no migrations, and so takes any version of the schema.
+    private static func reading(_ path: String) throws(DataError) -> Database {
+        try Database(path: path, migrations: Array(repeating: "", count: 1_000), isReadOnly: true)
     }
 
     /// Runs SQL statements that have no parameters and return no rows.

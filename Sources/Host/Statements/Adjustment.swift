@@ -5,6 +5,8 @@ public struct Adjustment: Hashable, Sendable {
     public enum Party: Hashable, Sendable {
         case customer(CustomerID)
         case member(NodeID)
+        /// An owner, who may have no machine left.
+        case owner(String)
     }
 
     public static let reasonByteCountLimit = 1_024
@@ -22,14 +24,17 @@ public struct Adjustment: Hashable, Sendable {
 
     init(from reader: inout ByteReader) throws(WireError) {
         id = try reader.readUInt64()
-        party =
-            try reader.readUInt8() == 0
-            ? .customer(CustomerID(rawValue: try reader.readUInt64()))
-            : .member(try reader.read32(NodeID.self))
+        switch try reader.readUInt8() {
+        case 0: party = .customer(CustomerID(rawValue: try reader.readUInt64()))
+        case 2: party = .owner(try reader.readString(limit: reader.remaining))
+        default: party = .member(try reader.read32(NodeID.self))
+        }
         micros = Int64(bitPattern: try reader.readUInt64())
         reason = try reader.readString(limit: Self.reasonByteCountLimit)
         guard reason.isPlain else { throw .invalid }
     }
+
+    var owner: String? { if case .owner(let name) = party { name } else { nil } }
 
     var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -39,6 +44,9 @@ public struct Adjustment: Hashable, Sendable {
             writer.write(UInt8(0))
             writer.write(customer.rawValue)
         case .member(let member): writer.write([1] + member.bytes)
+        case .owner(let name):
+            writer.write(UInt8(2))
+            writer.writeString(name)
         }
         writer.write(UInt64(bitPattern: micros))
         writer.writeString(reason)

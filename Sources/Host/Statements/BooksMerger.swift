@@ -7,15 +7,20 @@ import Wire
 /// Adds vouchers, usage and customer names to a fleet's books within one transaction, and counts
 /// them.
 struct BooksMerger {
+    /// Whose copy of a voucher is added.
+    enum Source { case gateway, node, books }
+
     private(set) var counts = ImportCounts()
     private let books: FleetBooks
     private let swarm: SwarmKey
     private let closed: [BillingMonth]
     private let firstOpen: BillingMonth
+    private var hasUnreportedWork: Bool
 
     init(into books: FleetBooks) throws(DataError) {
         self.books = books
         swarm = SwarmKey(name: books.fleet.swarmName)
+        hasUnreportedWork = try books.hasUnreportedWork()
         closed = try books.closedMonths()
         firstOpen = closed.first?.next ?? BillingMonth(containing: .first)
     }
@@ -32,7 +37,8 @@ struct BooksMerger {
                 isAdding = true
                 switch record {
                 case .voucher(let voucher):
-                    try add(voucher)
+                    // A gateway's names and usage precede its vouchers.
+                    try add(voucher, from: signedAt == nil ? .node : .gateway)
                     payers.insert(voucher.payer)
                 case .customer(let name):
                     try add(name)
@@ -64,7 +70,7 @@ struct BooksMerger {
         return [max(own, firstOpen)] + closed.prefix { $0 >= own }
     }
 
-    mutating func add(_ voucher: Voucher) throws(DataError) {
+    mutating func add(_ voucher: Voucher, from source: Source) throws(DataError) {
         let (months, key) = (months(for: voucher.tab.day), voucher.entryKey)
         var stored: [SQLValue]?
         for candidate in months where stored == nil {
@@ -79,14 +85,21 @@ struct BooksMerger {
             return counts.forged += 1
         }
         let highest = stored?[0].count ?? 0
-        if books.terms.rate(of: voucher.payer, on: voucher.tab.day) == nil {
+        if books.terms.rate(of: voucher.payer, on: voucher.tab.day) == nil, !voucher.isOwnUse {
             counts.ignored += 1
         } else if voucher.milliunits > highest {
             counts.added += 1
         } else {
             counts.known += 1
         }
+        if source == .gateway, hasUnreportedWork { try books.noteReported(voucher, of: highest) }
         guard voucher.milliunits > highest else { return }
+        if source == .node, voucher.tab.customer != .owner,
+            !books.terms.prices(on: voucher.tab.day).isEmpty
+        {
+            try books.noteUnreported(voucher, above: highest)
+            hasUnreportedWork = true
+        }
         try books.keep(voucher, earlier: highest, in: months[0])
     }
 

@@ -39,7 +39,8 @@ extension FleetBooks {
         }
     }
 
-    /// Records that the books have come from a backup, which may lack final statements.
+    /// Records that the books have come from a backup or replace lost ones, and so may lack final
+    /// statements.
     public func noteRestored(on day: CalendarDay) throws(DataError) {
         try database.run("INSERT INTO restored VALUES (?)", [SQLValue(day.number)])
     }
@@ -48,7 +49,8 @@ extension FleetBooks {
     public enum Doubt: Hashable, Sendable {
         /// A gateway may have more for the month. The day is that of its latest records, if any.
         case stale(gateway: NodeID, CalendarDay?)
-        /// The books were restored on this day, so the month may already have been issued.
+        /// The books were restored or started again on this day, so the month may already have
+        /// been issued.
         case restored(CalendarDay)
     }
 

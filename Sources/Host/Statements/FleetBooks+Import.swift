@@ -68,7 +68,7 @@ extension FleetBooks {
         throws(DataError) -> ImportCounts
     {
         try merge { merger throws(DataError) in
-            for voucher in vouchers { try merger.add(voucher) }
+            for voucher in vouchers { try merger.add(voucher, from: .node) }
             try noteCollected(from: node, before: day)
         }
     }
@@ -86,7 +86,9 @@ extension FleetBooks {
         return try merge { merger throws(DataError) in
             var payers = Set<NodeID>()
             while let page = try pages.next() {
-                for voucher in page { try merger.add(voucher) }
+                for voucher in page {
+                    try merger.add(voucher, from: records.names.isEmpty ? .node : .gateway)
+                }
                 payers.formUnion(page.map(\.payer))
             }
             for (id, name) in records.names { try merger.keep(name, of: id, seconds: seconds) }

@@ -35,16 +35,22 @@ extension FleetBooks {
         return counts
     }
 
+    /// Throws if the books have closed the month of an issued statement with other payouts.
+    func checkAmounts(of issued: MonthRecord, in folder: String) throws(DataError) {
+        guard let known = try record(of: issued.month)?.owners, known != issued.owners else {
+            return
+        }
+        throw DataError(
+            "The books have closed \(issued.month) with other amounts than \(folder). Keep that "
+                + "directory, and correct the difference with bored fleet adjust.")
+    }
+
     /// Returns false if the books have this statement already.
     private func close(_ record: MonthRecord, from folder: String) throws(DataError) -> Bool {
         let (month, latest) = (record.month, try closedMonths().first)
         if let latest, latest >= month {
-            guard let known = try self.record(of: month)?.owners, known != record.owners else {
-                return false
-            }
-            throw DataError(
-                "The books have closed \(month) with other amounts than \(folder). Correct the "
-                    + "difference with bored fleet adjust.")
+            try checkAmounts(of: record, in: folder)
+            return false
         }
         if let previous = record.previous, latest.map({ $0 < previous }) ?? true {
             throw DataError("\(folder) follows the statement for \(previous). Import that one too.")
@@ -66,7 +72,7 @@ extension FleetBooks {
         var merger = try BooksMerger(into: self)
         try database.forEachRow("SELECT voucher FROM reopened") { row throws(DataError) in
             guard let voucher = try? Voucher(decoding: row[0].blob) else { throw damaged }
-            try merger.add(voucher)
+            try merger.add(voucher, from: .books)
         }
         for (_, entry) in usage { try merger.add(entry.total, from: entry.gateway) }
         try database.execute("DROP TABLE reopened")

@@ -18,7 +18,7 @@ extension FleetBooks {
         style: StatementStyle, on today: CalendarDay
     ) throws(DataError) -> StatementTotals {
         let folder = try StatementFolder(output)
-        let issued = (try? MonthRecord(at: output + "/" + StatementFolder.record, of: fleet))?.month
+        let issued = try? MonthRecord(at: output + "/" + StatementFolder.record, of: fleet)
         var totals = try database.transaction { () throws(DataError) in
             let closed = try closedMonths()
             let (isClosed, previous) = (
@@ -54,7 +54,7 @@ extension FleetBooks {
             if pass.isClosing, pass.writer.totals.isFinal { try close(record, after: pass) }
             return pass.writer.totals
         }
-        if let issued, issued != month {
+        if let issued = issued?.month, issued != month {
             try folder.setAside(issued)
             totals.movedMonth = issued
         }
@@ -93,23 +93,26 @@ extension FleetBooks {
     }
 
     private func read(into pass: inout Pass, from first: BillingMonth?) throws(DataError) {
-        let terms = pass.terms
+        let (terms, hasUnreported) = (pass.terms, try hasUnreportedWork())
         try forEachEntry(from: first, through: pass.month) {
             own, voucher, earlier throws(DataError) in
             let day = voucher.tab.day
             guard let rate = terms.rate(of: voucher.payer, on: day) else {
                 pass.writer.leaveOut(
-                    UnpaidWork(
-                        voucher, earlier: earlier,
-                        because: .init(voucher.payer, on: day, under: terms)))
+                    voucher, earlier: earlier, because: .init(voucher.payer, on: day, under: terms))
                 return pass.unpaidVouchers.append((own, voucher.entryKey))
             }
             guard try pass.includes(own) else { return }
             let isByToken = !pass.prices(on: day).isEmpty
             try pass.writer.add(voucher, earlier: earlier, at: rate, isByToken: isByToken)
+            guard isByToken, voucher.tab.customer != .owner else { return }
+            pass.writer.audit.add(
+                OwnerStatement.Line(voucher, earlier: earlier, payout: rate.payout),
+                reported: hasUnreported ? try reportedTotal(of: voucher) : voucher.milliunits)
         }
         for (own, entry) in try usage(from: first, through: pass.month) {
             let (key, prices) = (entry.total.key, pass.prices(on: entry.total.key.day))
+            pass.writer.audit.add(key)
             let reason: UnpaidWork.Reason? =
                 if !terms.trusts(entry.gateway, on: key.day) {
                     .init(entry.gateway, on: key.day, under: terms)
@@ -134,7 +137,7 @@ extension FleetBooks {
         let last = BillingMonth(containing: .last)
         guard month < last else { return }
         try forEachEntry(from: month.next, through: last) {
-            writer.leaveOut(UnpaidWork($1, earlier: $2, because: .future))
+            writer.leaveOut($1, earlier: $2, because: .future)
         }
         for (_, entry) in try usage(from: month.next, through: last) {
             writer.leaveOut(UnpaidWork(entry, because: .future))
@@ -159,14 +162,17 @@ extension FleetBooks {
         try keep(record)
     }
 
-    /// Throws if a directory has the final statement of a month that is open in these books.
-    private func checkIsKnown(_ issued: BillingMonth?, in output: String, closed: [BillingMonth])
+    /// Throws if a directory has a final statement that these books have not issued.
+    private func checkIsKnown(_ issued: MonthRecord?, in output: String, closed: [BillingMonth])
         throws(DataError)
     {
-        guard let issued, !closed.contains(where: { $0 >= issued }) else { return }
-        throw DataError(
-            "\(output) has a final statement for \(issued) that the books don't know. Run "
-                + "bored fleet import \(output).")
+        guard let issued else { return }
+        guard closed.contains(where: { $0 >= issued.month }) else {
+            throw DataError(
+                "\(output) has a final statement for \(issued.month) that the books don't know. "
+                    + "Run bored fleet import \(output).")
+        }
+        try checkAmounts(of: issued, in: output)
     }
 }
 

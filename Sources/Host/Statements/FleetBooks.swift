@@ -51,6 +51,7 @@ public struct FleetBooks {
         ALTER TABLE closed ADD COLUMN record BLOB;
         DELETE FROM collected;
         """,
+        "CREATE TABLE unreported (tab BLOB PRIMARY KEY, reported INTEGER NOT NULL) WITHOUT ROWID;",
     ]
 
     /// Opens or creates the database of a fleet's vouchers, in the data directory with its key.
@@ -96,6 +97,15 @@ public struct FleetBooks {
     public func customerNames() throws(DataError) -> [CustomerID: String] {
         let rows = try database.rows("SELECT id, name FROM customers")
         return Dictionary(rows.map { (CustomerID(column: $0[0]), $0[1].text) }) { $1 }
+    }
+
+    /// The owners that the final statements name.
+    public func ownerNames() throws(DataError) -> Set<String> {
+        var names = Set<String>()
+        for month in try closedMonths() {
+            names.formUnion(try record(of: month)?.owners?.map(\.name) ?? [])
+        }
+        return names
     }
 
     /// Enters an adjustment for the next month that is closed.

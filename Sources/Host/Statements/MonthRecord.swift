@@ -6,8 +6,9 @@ import Wire
 /// What a month's statement has decided, apart from the members' own statements. Together they let
 /// restored books learn what was issued (Protocol.md, "Collection").
 struct MonthRecord: Hashable {
+    /// Only the second version has adjustments for owners.
     private static let format = SignedFile(
-        magic: "bored month", versions: 1...1, name: "month's record")
+        magic: "bored month", versions: 1...2, name: "month's record")
 
     var month: BillingMonth
     var terms: PaymentTerms
@@ -38,7 +39,8 @@ struct MonthRecord: Hashable {
     }
 
     func signed(by signer: any FleetSigner, of fleet: Fleet) -> [UInt8] {
-        Self.format.signed(encoded, version: 1, by: signer, of: fleet)
+        let version: UInt8 = adjustments.contains { $0.owner != nil } ? 2 : 1
+        return Self.format.signed(encoded, version: version, by: signer, of: fleet)
     }
 }
 

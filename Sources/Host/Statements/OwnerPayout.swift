@@ -1,17 +1,12 @@
 import Primitives
+import Wire
 
 /// What a bank transfers to one owner for a month, for all of that owner's machines. Money is in
 /// millionths of the currency.
 struct OwnerPayout: Hashable {
-    /// The currencies whose smallest coin is a whole unit (ISO 4217). Others are paid in
-    /// hundredths.
-    private static let wholeCurrencies: Set = [
-        "BIF", "CLP", "DJF", "GNF", "ISK", "JPY", "KMF", "KRW", "PYG", "RWF", "UGX", "VND", "VUV",
-        "XAF", "XOF", "XPF",
-    ]
-
     var name: String
     /// One of the owner's machines, which a remainder follows if the owner's name goes out of use.
+    /// It is `here` if the owner has only adjustments.
     var member: NodeID
     var machineCount = 0
     var earned: Int128 = 0
@@ -20,34 +15,60 @@ struct OwnerPayout: Hashable {
 
     /// What is less than the smallest coin, or what the owner owes after an adjustment.
     var carriedOut: Int128 { earned + carriedIn - payable }
+}
 
-    static func decimalCount(of currency: String) -> Int {
-        wholeCurrencies.contains(currency) ? 0 : 2
-    }
+/// Sums a month's pay and the last month's balances by owner.
+struct OwnerPayouts {
+    private var owners: [String: OwnerPayout] = [:]
 
-    /// Sums the members' pay and last month's balances by owner, in order of name.
-    static func all(
-        earned: [NodeID: Int128], after previous: [OwnerPayout], currency: String,
-        style: StatementStyle
-    ) -> [OwnerPayout] {
-        var owners: [String: OwnerPayout] = [:]
-        for (member, amount) in earned.sorted(by: { $0.key < $1.key }) {
-            let name = style.owner(of: member)
+    /// Divides a member's pay among the owners of its days. Its adjustments go to the owner at the
+    /// end of the month.
+    mutating func add(_ statement: OwnerStatement, style: StatementStyle) {
+        let member = statement.member
+        var (shares, sum) = ([String: Int128](), Money())
+        for line in statement.lines {
+            // Rounding the running sum makes the shares add up to the statement's amount.
+            let before = sum.micros
+            sum += Money(milliunits: line.milliunits, rate: line.payout)
+            let name = style.owner(of: member, on: line.voucher.tab.day)
+            shares[name, default: 0] += Int128(sum.micros - before)
+        }
+        for adjustment in statement.adjustments {
+            let name = style.owner(of: member, on: statement.month.days.upperBound)
+            shares[name, default: 0] += Int128(adjustment.micros)
+        }
+        for (name, amount) in shares.sorted(by: { $0.key < $1.key }) {
             var payout = owners[name] ?? OwnerPayout(name: name, member: member)
+            payout.member = min(payout.member, member)
             payout.machineCount += 1
             payout.earned += amount
             owners[name] = payout
         }
-        let named = Set(style.owners.values)
+    }
+
+    /// The payouts in order of name.
+    func all(after previous: [OwnerPayout], in record: MonthRecord, style: StatementStyle)
+        -> [OwnerPayout]
+    {
+        var owners = owners
+        let (named, day) = (style.owners.names, (record.previous ?? record.month).days.upperBound)
         for old in previous where old.carriedOut != 0 {
-            // A machine's buyer doesn't take over the seller's debt.
+            // A balance moves only if its name was replaced, and an owner's debt not even then.
             let wasUnowned = [style.names[old.member], old.member.description].contains(old.name)
-            let stays = named.contains(old.name) || old.carriedOut < 0 && !wasUnowned
-            let name = stays ? old.name : style.owner(of: old.member)
+            let isOwn =
+                wasUnowned
+                ? style.owners[old.member].contains { $0.owner == nil } : old.carriedOut < 0
+            let stays = isOwn || old.member == .here || named.contains(old.name)
+            let name = stays ? old.name : style.owner(of: old.member, on: day)
             owners[name, default: OwnerPayout(name: name, member: old.member)].carriedIn +=
                 old.carriedOut
         }
-        let coin: Int128 = decimalCount(of: currency) == 0 ? 1_000_000 : 10_000
+        for adjustment in record.adjustments {
+            guard let name = adjustment.owner else { continue }
+            owners[name, default: OwnerPayout(name: name, member: .here)].earned += Int128(
+                adjustment.micros)
+        }
+        let coin = Coin(of: record.terms.currency).micros
         for (name, payout) in owners.sorted(by: { $0.key < $1.key }) {
             owners[name]?.payable = max(0, payout.earned + payout.carriedIn) / coin * coin
         }

@@ -70,6 +70,7 @@ public struct StatementCheck: Hashable, Sendable {
     }
 
     private mutating func leaveOut(_ voucher: Voucher, because reason: UnpaidWork.Reason) {
+        guard !voucher.isOwnUse else { return }
         let work = UnpaidWork(voucher, earlier: 0, because: reason)
         guard let index = unpaid.firstIndex(where: { $0.reason == reason }) else {
             return unpaid.append(work)

@@ -4,19 +4,20 @@ import Wire
 /// Formats the rows of a statement's CSV files.
 struct StatementTables {
     enum File: String, CaseIterable {
-        case invoices, invoiceLines = "invoice-lines", payouts, owners, unpaid
+        case invoices, invoiceLines = "invoice-lines", payouts, owners, unpaid, unbilled
 
         var name: String { rawValue + ".csv" }
 
         fileprivate var columns: String {
             switch self {
-            case .invoices: "month,customer,name,units,amount,currency,status"
+            case .invoices: "month,customer,name,units,amount,currency,status,payable"
             case .invoiceLines:
                 "month,customer,name,model,item,quantity,price,amount,currency,status,note"
             case .payouts: "month,member,name,units,amount,currency,status,statement"
             case .owners:
-                "month,owner,machines,earned,carried_in,payable,carried_out,currency,status"
+                "month,owner,machines,earned,carried_in,payable,carried_out,currency,status,note"
             case .unpaid: "month,gateway,name,first_day,last_day,model,units,tokens,reason"
+            case .unbilled: "month,customer,name,day,units,paid_out,currency,status,reason"
             }
         }
     }
@@ -46,6 +47,7 @@ struct StatementTables {
         hasDecimalComma ? String(text.map { $0 == "." ? "," : $0 }) : text
     }
     private func money(_ micros: Int128) -> String { number(Figures.money(micros)) }
+    private func coins(_ micros: Int128) -> String { number(Coin(of: currency).text(micros)) }
     private func units(_ milliunits: Int128) -> String { number(Figures.units(milliunits)) }
 
     private func party(_ id: some CustomStringConvertible, _ name: String) -> [String] {
@@ -58,8 +60,9 @@ struct StatementTables {
 
     mutating func addInvoice(_ lines: [Invoices.Line], to customer: CustomerID, name: String) {
         let work = lines.filter { $0.item == .units }.reduce(0) { $0 + $1.quantity }
+        let amount = lines.reduce(0) { $0 + $1.micros }
         add(
-            party(customer, name) + [units(work), money(lines.reduce(0) { $0 + $1.micros })],
+            party(customer, name) + [units(work), money(amount)], rest: [coins(amount)],
             to: .invoices)
         for line in lines {
             let isAdjustment = line.item == .adjustment
@@ -86,15 +89,14 @@ struct StatementTables {
             rest: [StatementFolder.file(of: statement.member)], to: .payouts)
     }
 
-    mutating func add(_ owner: OwnerPayout) {
-        let payable = money(owner.payable).dropLast(
-            OwnerPayout.decimalCount(of: currency) == 0 ? 7 : 4)
+    mutating func add(_ owner: OwnerPayout, adjustments: [Adjustment]) {
+        let notes = adjustments.map { "\($0.reason): \(money(Int128($0.micros)))" }
         add(
             [
                 SpreadsheetText.name(owner.name), "\(owner.machineCount)", money(owner.earned),
                 money(owner.carriedIn),
-                String(payable), money(owner.carriedOut),
-            ], to: .owners)
+                coins(owner.payable), money(owner.carriedOut),
+            ], rest: [SpreadsheetText.name(notes.joined(separator: "; "))], to: .owners)
     }
 
     mutating func add(_ work: UnpaidWork, gatewayName: String) {
@@ -104,5 +106,12 @@ struct StatementTables {
                 SpreadsheetText.name(work.model),
                 units(work.milliunits), "\(work.tokenCount)", work.reason.text,
             ], to: .unpaid)
+    }
+
+    mutating func add(_ work: UnbilledWork, customerName: String) {
+        let cells = [
+            work.day.description, units(work.milliunits), money(Int128(work.paidOut.micros)),
+        ]
+        add(party(work.customer, customerName) + cells, rest: [work.reason], to: .unbilled)
     }
 }

@@ -14,14 +14,15 @@ public struct StatementTotals: Hashable, Sendable {
     public var lateMilliunits: Int128 = 0
     /// What a statement leaves out.
     public var unpaid: [UnpaidWork] = []
-    /// The customers for whom work was done on days with token prices, but who have no tokens.
-    public var unmeteredCount = 0
+    /// What a statement pays for, but seems not to bill.
+    public var unbilled: [UnbilledWork] = []
     /// What is to be transferred to owners, in whole coins.
     public var payable: Int128 = 0
     public var invoiced: Int128 = 0
     public var paidOut: Int128 = 0
     public var customerCount = 0
     public var memberCount = 0
+    var adjustsOwners = false
     /// The month whose final statement was in the output directory, and is now in a subdirectory.
     public var movedMonth: BillingMonth?
     /// The names of the prices that no tokens have used, if some were billed at that of `*`.
@@ -31,22 +32,23 @@ public struct StatementTotals: Hashable, Sendable {
     public var margin: Int128 { invoiced - paidOut }
 
     /// Whether a statement neither bills nor pays anybody.
-    public var isEmpty: Bool { customerCount == 0 && memberCount == 0 }
+    public var isEmpty: Bool { customerCount == 0 && memberCount == 0 && !adjustsOwners }
 }
 
 /// The names that a statement gives a fleet's members, and how it writes numbers.
 public struct StatementStyle: Sendable {
     public var names: [NodeID: String]
-    public var owners: [NodeID: String]
+    public var owners: Ownership
     public var hasDecimalComma = false
 
-    public init(names: [NodeID: String] = [:], owners: [NodeID: String] = [:]) {
+    public init(names: [NodeID: String] = [:], owners: Ownership = Ownership()) {
         (self.names, self.owners) = (names, owners)
     }
 
     /// A member without an owner stands for itself.
-    func owner(of member: NodeID) -> String {
-        owners[member] ?? names[member].flatMap { $0.isEmpty ? nil : $0 } ?? member.description
+    func owner(of member: NodeID, on day: CalendarDay) -> String {
+        owners.owner(of: member, on: day) ?? names[member].flatMap { $0.isEmpty ? nil : $0 }
+            ?? member.description
     }
 }
 
@@ -54,6 +56,7 @@ public struct StatementStyle: Sendable {
 /// holds the vouchers of only one member at a time.
 struct StatementWriter {
     private(set) var totals: StatementTotals
+    var audit = BillingAudit()
     private let folder: StatementFolder
     private let signer: any FleetSigner
     private let fleet: Fleet
@@ -65,7 +68,7 @@ struct StatementWriter {
     private var invoices = Invoices()
     /// The adjustments of the members whose statements are still to be written.
     private var adjustments: [NodeID: [Adjustment]] = [:]
-    private var earned: [NodeID: Int128] = [:]
+    private var payouts = OwnerPayouts()
     private var unpaid: [[UInt8]: UnpaidWork] = [:]
 
     /// - Parameter record: The month's terms and adjustments, and for a closed month what else was
@@ -85,6 +88,9 @@ struct StatementWriter {
             switch adjustment.party {
             case .customer(let customer): invoices.add(adjustment, to: customer)
             case .member(let member): adjustments[member, default: []].append(adjustment)
+            case .owner:
+                totals.paidOut += Int128(adjustment.micros)
+                totals.adjustsOwners = true
             }
         }
     }
@@ -122,6 +128,11 @@ struct StatementWriter {
         if let price { usedPrices.insert(price.model) }
     }
 
+    mutating func leaveOut(_ voucher: Voucher, earlier: UInt64, because reason: UnpaidWork.Reason) {
+        guard !style.isOwnUse(voucher) else { return }
+        leaveOut(UnpaidWork(voucher, earlier: earlier, because: reason))
+    }
+
     mutating func leaveOut(_ work: UnpaidWork) {
         unpaid[work.key] = unpaid[work.key].map { $0 + work } ?? work
     }
@@ -144,15 +155,16 @@ struct StatementWriter {
                 lines, to: id, name: id == .owner ? "Own use" : customerNames[id] ?? id.description)
             totals.invoiced += lines.reduce(0) { $0 + $1.micros }
             totals.customerCount += 1
-            if lines.allSatisfy({ $0.item == .units && $0.price == nil }) {
-                totals.unmeteredCount += 1
-            }
+        }
+        totals.unbilled = audit.findings(in: record.month)
+        for work in totals.unbilled {
+            tables.add(work, customerName: customerNames[work.customer] ?? "")
         }
         let owners =
             record.owners
-            ?? OwnerPayout.all(
-                earned: earned, after: previous, currency: totals.currency, style: style)
-        for owner in owners { tables.add(owner) }
+            ?? payouts.all(after: previous, in: record, style: style)
+        let byOwner = Dictionary(grouping: record.adjustments, by: \.owner)
+        for owner in owners { tables.add(owner, adjustments: byOwner[owner.name] ?? []) }
         if usedPrices.contains(PaymentDetails.Price.anyModel) {
             totals.unmatchedPrices = record.terms.prices(on: record.month.days.upperBound)
                 .map(\.model).filter { !usedPrices.contains($0) }
@@ -179,7 +191,7 @@ struct StatementWriter {
         guard statement.amount.micros < .max else { throw .amountTooLarge }
         try folder.add(statement.signed(by: signer, of: fleet), for: member)
         tables.add(statement, name: style.names[member] ?? "")
-        earned[member] = statement.totalMicros
+        payouts.add(statement, style: style)
         totals.paidOut += statement.totalMicros
         totals.memberCount += 1
     }

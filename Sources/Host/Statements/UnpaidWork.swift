@@ -79,3 +79,17 @@ public struct UnpaidWork: Hashable, Sendable {
         return sum
     }
 }
+
+extension Voucher {
+    /// Whether a member has worked for itself, and not for a customer. Nobody owes it for that.
+    var isOwnUse: Bool { tab.customer == .owner && payer == tab.payee }
+}
+
+extension StatementStyle {
+    /// Whether a machine has worked for itself, or for another one of its owner's.
+    func isOwnUse(_ voucher: Voucher) -> Bool {
+        let tab = voucher.tab
+        return tab.customer == .owner
+            && owner(of: voucher.payer, on: tab.day) == owner(of: tab.payee, on: tab.day)
+    }
+}

@@ -3,6 +3,7 @@ import Gateway
 import JSON
 import Platform
 import Primitives
+import Statements
 import Synchronization
 import Wire
 
@@ -45,8 +46,31 @@ extension CustomerAccounts {
         line.add("customer", customer.name)
         line.add("month", String(days.lowerBound.description.dropLast(3)))
         line.add("quota", quota(of: customer))
-        line.add("data", rows.map(Self.json))
+        let terms = terms()
+        if let terms {
+            line.add("currency", terms.currency)
+            line.add("amount", raw: try terms.amount(for: rows).map(Figures.money) ?? "null")
+            let prices = terms.prices(on: .ofQuotas)
+            // A key that is limited to some models does not learn the names of the others.
+            let own = (customer.models + rows.map(\.key.model)).compactMap { prices[model: $0] }
+            line.add(
+                "prices",
+                prices.filter { customer.models.isEmpty || own.contains($0) }.map(Self.json))
+            if prices.isEmpty, let rate = terms.rates.last(where: { $0.from <= .ofQuotas }) {
+                line.add("unit_price", raw: Money.text(ofRate: rate.price))
+            }
+        }
+        line.add("data", rows.map { Self.json($0, under: terms) })
         return line.text
+    }
+
+    private static func json(_ price: PaymentDetails.Price) -> JSONLine {
+        var line = JSONLine()
+        line.add("model", price.model)
+        line.add("input", raw: Money.text(ofRate: price.input))
+        line.add("cached_input", raw: Money.text(ofRate: price.cachedInput))
+        line.add("output", raw: Money.text(ofRate: price.output))
+        return line
     }
 
     private func quota(of customer: Customer) -> JSONLine {
@@ -62,7 +86,7 @@ extension CustomerAccounts {
         return line
     }
 
-    private static func json(_ row: UsageRow) -> JSONLine {
+    private static func json(_ row: UsageRow, under terms: PaymentTerms?) -> JSONLine {
         var line = JSONLine()
         line.add("day", row.key.day.description)
         line.add("model", row.key.model)
@@ -71,6 +95,9 @@ extension CustomerAccounts {
         line.add("prompt_tokens", row.tokens.inputCount + row.tokens.cachedCount)
         line.add("cached_tokens", row.tokens.cachedCount)
         line.add("completion_tokens", row.tokens.outputCount)
+        if let price = terms?.prices(on: row.key.day)[model: row.key.model] {
+            line.add("price", json(price))
+        }
         return line
     }
 }

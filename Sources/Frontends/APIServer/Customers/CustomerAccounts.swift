@@ -2,23 +2,30 @@ import Gateway
 public import Platform
 import Primitives
 import Synchronization
+public import Wire
 
 /// The customers of an API server: their keys and quotas in memory, and the thread that keeps them
 /// in step with the data directory. Only the initializer and `finish` wait for the database.
 public final class CustomerAccounts: Sendable {
     let registry: CustomerRegistry
+    /// Reads the fleet's payment terms, if there are any.
+    let terms: @Sendable () -> PaymentTerms?
     private let sync: CustomerSync
     private let thread: WorkerThread
 
     /// Reads the customers in a data directory, and starts following changes to them.
     ///
     /// - Parameter log: Is told when the API key database fails, and when it works again.
-    public init(directory: String, log: @escaping @Sendable (String) -> Void) throws(SystemError) {
+    public init(
+        directory: String, terms: @escaping @Sendable () -> PaymentTerms?,
+        log: @escaping @Sendable (String) -> Void
+    ) throws(SystemError) {
         let registry = CustomerRegistry(directory: directory)
         let sync = CustomerSync(registry, log: log)
         sync.round()
         thread = try WorkerThread(name: "bored-customers") { sync.round() }
         self.registry = registry
+        self.terms = terms
         self.sync = sync
     }
 

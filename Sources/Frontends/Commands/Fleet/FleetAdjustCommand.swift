@@ -22,7 +22,8 @@ enum FleetAdjustCommand: Command {
             .json,
         ],
         notes: [
-            "NAME is a name or an ID from invoices.csv or payouts.csv. To undo an adjustment, "
+            "NAME is a name or an ID from invoices.csv, payouts.csv or owners.csv. Write "
+                + "owner:NAME if a customer or member has an owner's name. To undo an adjustment, "
                 + "enter its opposite.",
             "example: bored fleet adjust acme --credit 12.50 --reason 'outage on January 9'",
         ])
@@ -48,13 +49,16 @@ enum FleetAdjustCommand: Command {
         try FleetKeyDirectory(settings).use { directory in
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
             let books = try directory.books(of: roster)
-            let party = try party(word.lowercased(), among: try books.customerNames(), roster)
+            let party =
+                try party(word.lowercased(), among: try books.customerNames(), roster)
+                ?? owner(word.lowercased(), in: books, directory)
             let isCustomer = if case .customer = party { true } else { false }
             let change = isCustomer == (credit == nil) ? Int64(micros) : -Int64(micros)
             let id = SystemEntropy.bytes(8).reduce(0) { $0 << 8 | UInt64($1) }
             try books.add(Adjustment(id: id, party: party, micros: change, reason: reason))
             var line = JSONLine()
-            line.add("party", isCustomer ? "customer" : "member")
+            let payee = if case .owner = party { "owner" } else { "member" }
+            line.add("party", isCustomer ? "customer" : payee)
             line.add("amount", raw: Figures.money(Int128(change)))
             let sentence =
                 "The next statement \(change > 0 ? "raises" : "lowers") the "
@@ -67,7 +71,7 @@ enum FleetAdjustCommand: Command {
 
     private static func party(
         _ word: String, among customers: [CustomerID: String], _ roster: Roster
-    ) throws -> Adjustment.Party {
+    ) throws -> Adjustment.Party? {
         var found = customers.filter { $1.lowercased() == word || $0.description == word }.keys.map(
             Adjustment.Party.customer)
         if let ids = try? roster.ids(meantBy: word, at: WallTime.now().seconds) {
@@ -79,16 +83,27 @@ enum FleetAdjustCommand: Command {
                 found.append(.member(id))
             }
         }
-        guard found.count == 1 else {
+        guard found.count <= 1 else {
             throw CommandError(
-                found.isEmpty
-                    ? "No customer or member is named '\(word)'. The books know a customer once "
-                        + "its gateway's export is imported. For an owner, name one of the "
-                        + "machines."
-                    : "Several customers or members are named '\(word)'. Give the ID from "
-                        + "invoices.csv or payouts.csv."
-            )
+                "Several customers or members are named '\(word)'. Give the ID from "
+                    + "invoices.csv or payouts.csv.")
         }
-        return found[0]
+        return found.first
+    }
+
+    private static func owner(_ word: String, in books: FleetBooks, _ directory: DataDirectory)
+        throws -> Adjustment.Party
+    {
+        func find(in names: Set<String>) -> String? {
+            names.filter { [$0.lowercased(), "owner:" + $0.lowercased()].contains(word) }.min()
+        }
+        guard
+            let name = try find(in: directory.owners(of: []).names) ?? find(in: books.ownerNames())
+        else {
+            throw CommandError(
+                "No customer, member or owner is named '\(word)'. The books know a customer once "
+                    + "its gateway's export is imported.")
+        }
+        return .owner(name)
     }
 }

@@ -64,7 +64,7 @@ enum FleetRestoreCommand: Command {
             Console.note(
                 "(Run bored fleet renew to catch up with the fleet, and bored fleet import with "
                     + "the statements and exports since the backup. Repeat any later bored fleet "
-                    + "set or adjust.)")
+                    + "adjust or set, and give a new owner's first day with --since.)")
         }
         if names.contains("api-keys.db") {
             Console.note(

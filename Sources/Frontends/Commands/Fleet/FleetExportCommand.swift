@@ -88,7 +88,7 @@ enum FleetImportCommand: Command {
             let policies = settings.operands.flatMap {
                 ExportFile.policies(in: $0, of: roster.fleet)
             }
-            .filter { $0.signature.delegation.map { !revoked.contains($0.id) } ?? true }
+            .filter { !$0.isSigned(byOneOf: revoked) }
             try directory.keep(policies, of: roster.fleet)
             return try directory.books(of: roster)
                 .importFiles(

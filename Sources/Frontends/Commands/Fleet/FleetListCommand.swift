@@ -29,15 +29,15 @@ enum FleetListCommand: Command {
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
             try? FleetAccess(to: roster, from: directory, settings, looksAround: false)
                 .update(&roster)
-            return (roster, try directory.statementStyle(of: roster).owners)
+            return (roster, try directory.owners(of: roster.members))
         }
         show(roster, owners: owners, settings)
         return 0
     }
 
-    static func show(_ roster: Roster, owners: [NodeID: String] = [:], _ settings: Settings) {
+    static func show(_ roster: Roster, owners: Ownership = Ownership(), _ settings: Settings) {
         guard !settings.wantsJSON else {
-            let members = roster.members.map { json($0, owner: owners[$0.id]) }
+            let members = roster.members.map { json($0, owners: owners[$0.id]) }
             return Console.line(json(roster.name, roster.fleet, members: members).text)
         }
         var lines = ["fleet     \(roster.name)", "key       \(roster.fleet.key)"]
@@ -58,7 +58,7 @@ enum FleetListCommand: Command {
             lines.append(
                 (cells + [
                     nodes.isEmpty ? "" : "used by \(nodes)",
-                    owners[member.id].map { "owned by \($0)" } ?? "",
+                    text(owners[member.id]),
                 ]).filter { !$0.isEmpty }
                     .joined(separator: "  "))
         }
@@ -68,6 +68,13 @@ enum FleetListCommand: Command {
         Console.note(
             "(\(counted(expiringCount, "membership")) will expire within "
                 + "\(MembershipStatus.warningDayCount) days. Renew with bored fleet renew.)")
+    }
+
+    private static func text(_ owners: [Ownership.Period]) -> String {
+        owners.reversed().map {
+            ($0.owner.map { "owned by \($0)" } ?? "no owner")
+                + ($0.from == .first ? "" : " since \($0.from)")
+        }.joined(separator: ", before that ")
     }
 
     static func json(_ name: String, _ fleet: Fleet, members: [String]) -> JSONLine {
@@ -83,12 +90,23 @@ enum FleetListCommand: Command {
 
     /// Formats a fleet member as a JSON object. Escaping only the fields that need it makes the
     /// list of a large fleet much faster.
-    static func json(_ member: Roster.Member, owner: String?, more: JSONLine = JSONLine()) -> String
-    {
+    static func json(
+        _ member: Roster.Member, owners: [Ownership.Period], more: JSONLine = JSONLine()
+    ) -> String {
         var texts = more
         texts.add("name", member.name)
         texts.add("region", member.region)
-        if let owner { texts.add("owner", owner) }
+        if let owner = owners.last?.owner { texts.add("owner", owner) }
+        if owners.count > 1 {
+            texts.add(
+                "owners",
+                owners.map { period -> JSONLine in
+                    var object = JSONLine()
+                    object.add("since", period.from.description)
+                    object.add("owner", period.owner ?? "")
+                    return object
+                })
+        }
         let until = member.until == .max ? "" : dateText(member.until)
         let nodes = member.nodes.map { "\"\($0.description)\"" }.joined(separator: ",")
         return "{\"id\":\"\(member.id.description)\",\(texts.text.dropFirst().dropLast()),"

@@ -1,14 +1,22 @@
 import FleetAdministration
 import Identity
+import MeshSession
 import Platform
 import Primitives
+import Runtime
 import Store
+import Wire
 
 /// `bored fleet revoke`: revokes a member under all its IDs and notifies the fleet.
 enum FleetRevokeCommand: Command {
     static let specification = CommandSpecification(
         "fleet revoke", "revoke a member of the fleet", operands: "MEMBER", operandCount: 1...1,
-        options: Admission.ways,
+        options: [
+            .init(
+                .keep, .value("PART"),
+                "of an administrator's policy: all, or rules to drop its payment terms",
+                variable: "keep-policy")
+        ] + Admission.ways,
         notes: [
             "MEMBER is a name or an ID from bored fleet list, or a node's ID from bored health. "
                 + "If a node joined with a code from bored fleet invite, revoking it also revokes "
@@ -31,23 +39,32 @@ enum FleetRevokeCommand: Command {
 
     static func revoke(_ typed: String, _ settings: Settings) throws {
         let word = typed.trimmingSpaces.lowercased()
+        let takeover = try PolicyTakeover(settings)
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
             var roster = try directory.currentRoster(at: WallTime.now().seconds)
             let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
-            var isSigned = false
-            func sign(_ roster: inout Roster, _ seen: Set<NodeID>) throws -> Revocations {
-                isSigned = true
-                let list = try revoke(word, in: &roster, seen: seen)
+            func save(_ list: Revocations) throws {
                 try directory.keep(roster, holding: lock)
                 try directory.keep(list)
-                return list
             }
+            var isReached = false
             do {
-                try access.update(&roster, seeking: word, publishing: sign)
-            } catch  where !isSigned {
+                var visit = try access.visit(through: access.peers())
+                let seen = try visit.update(&roster, seeking: word)
+                try visit.fetchPolicy()
+                isReached = true
+                let ids = try roster.ids(meantBy: word, at: WallTime.now().seconds)
+                // The policy is signed first, because its history counts only until the revocation.
+                let policy = visit.policy(orphanedBy: ids).flatMap { takeover.sign($0, in: roster) }
+                if let policy { try directory.keep([policy], of: roster.fleet) }
+                let list = try revoke(word, in: &roster, seen: seen)
+                try save(list)
+                try visit.publish(list)
+                if let policy { _ = try visit.handOver(policy) } else { try visit.session.leave() }
+            } catch  where !isReached {
                 // The local node spreads the saved list when it next starts.
-                _ = try sign(&roster, [])
+                try save(revoke(word, in: &roster, seen: []))
                 throw error
             }
             FleetListCommand.show(roster, settings)

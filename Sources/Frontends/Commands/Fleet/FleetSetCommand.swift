@@ -1,6 +1,7 @@
 import FleetAdministration
 import Platform
 import Primitives
+import Statements
 import Store
 
 /// `bored fleet set`: renames a member, or says who owns it.
@@ -12,10 +13,13 @@ enum FleetSetCommand: Command {
             .init(.name, .value("NAME"), "the member's new name", variable: "member-name"),
             .init(
                 .owner, .value("NAME"), "who gets the members' pay, or none",
-                variable: "member-owner"), .data, .config, .json,
+                variable: "member-owner"),
+            .init(.since, .value("DAY"), "the owner's first day, in UTC", variable: "owner-since"),
+            .data, .config, .json,
         ],
         notes: [
-            "MEMBER is a name or an ID from bored fleet list.",
+            "MEMBER is a name or an ID from bored fleet list. Without --since, a machine's first "
+                + "owner gets the pay for all its days, and a later one from today on.",
             "example: bored fleet set van bus --owner 'Depot North'",
         ])
 
@@ -40,21 +44,44 @@ enum FleetSetCommand: Command {
         guard name == nil || settings.operands.count == 1 else {
             throw UsageError("--name renames one member at a time.")
         }
+        let today = CalendarDay(unixSeconds: now)
+        let since = try text(.since).map { text in
+            guard let day = CalendarDay(text), day <= today, owner != nil else {
+                throw UsageError(
+                    "--since takes a date up to today, such as 2027-01-10, and needs --owner.")
+            }
+            return day
+        }
         try FleetKeyDirectory(settings).use { directory in
             let lock = try directory.lockRoster()
-            var (roster, owners) = (try directory.currentRoster(at: now), try directory.owners())
+            var roster = try directory.currentRoster(at: now)
+            var owners = try directory.owners(of: roster.members)
+            var starts = Set<CalendarDay>()
             // Another spelling of an owner's name would split the payout.
-            let spelled = owners.values.first { $0.lowercased() == owner?.lowercased() } ?? owner
+            let spelled = owners.names.first { $0.lowercased() == owner?.lowercased() } ?? owner
             for word in settings.operands {
                 let ids = try roster.ids(meantBy: word.trimmingSpaces.lowercased(), at: now)
                 if let name { try roster.rename(ids, to: name, at: now) }
-                for id in ids where owner != nil {
-                    owners[id] = owner?.lowercased() == "none" ? nil : spelled
-                }
+                guard let spelled else { continue }
+                let new = spelled.lowercased() == "none" ? nil : spelled
+                let isChange = ids.contains { owners.owner(of: $0) != new }
+                let start = owners.assign(ids, to: new, on: today, since: since)
+                if isChange { starts.insert(start) }
             }
             try directory.keep(roster, holding: lock)
             try directory.keep(owners: owners, holding: lock)
             FleetListCommand.show(roster, owners: owners, settings)
+            guard !settings.wantsJSON else { return }
+            guard since == nil else {
+                return Console.note("(Closed months stay as paid. See bored fleet adjust.)")
+            }
+            for start in starts.sorted() {
+                let rule =
+                    start == .first
+                    ? "A machine's first owner gets its pay for all open months."
+                    : "The pay for days before today stays with the previous owner."
+                Console.note("(\(rule) To choose the first day, repeat this with --since DAY.)")
+            }
         }
         return 0
     }

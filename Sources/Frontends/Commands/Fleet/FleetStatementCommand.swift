@@ -62,11 +62,12 @@ enum FleetStatementCommand: Command {
                     + totals.unmatchedPrices.joined(separator: ", ")
                     + ", and some at that of *. Check the models' names in invoice-lines.csv.)")
         }
-        if totals.unmeteredCount > 0 {
+        if !totals.unbilled.isEmpty {
+            let customers = counted(Set(totals.unbilled.map(\.customer)).count, "customer")
             Console.note(
-                "(Work was done for \(counted(totals.unmeteredCount, "customer")) without tokens "
-                    + "to bill. Unless those requests failed, import a new export of the gateway. "
-                    + "An older release exports no tokens.)")
+                "(\(Figures.units(totals.unbilledMilliunits)) units for \(customers) are paid, but "
+                    + "their tokens seem to be missing. unbilled.csv has the days. Import a new "
+                    + "export of the gateway, or charge for lost tokens with bored fleet adjust.)")
         }
         guard doubts.isEmpty || totals.isEmpty else {
             throw CommandError(
@@ -92,8 +93,8 @@ enum FleetStatementCommand: Command {
                 + "\(names[gateway] ?? gateway.short): run bored fleet export there, and import "
                 + "the file."
         case .restored(let day):
-            "The books were restored on \(day): if this month was issued before, run bored fleet "
-                + "import with its directory."
+            "The books were restored or started again on \(day): if this month was issued before, "
+                + "run bored fleet import with its directory."
         }
     }
 
@@ -107,6 +108,7 @@ enum FleetStatementCommand: Command {
             invoiced  \(money(totals.invoiced)) to \(counted(totals.customerCount, "customer"))
             paid out  \(money(totals.paidOut)) to \(counted(totals.memberCount, "member"))
             margin    \(money(totals.margin))
+            payable   \(money(totals.payable)) to owners, after balances and rounding
             """
     }
 
@@ -119,6 +121,7 @@ enum FleetStatementCommand: Command {
         line.add("late_units", raw: Figures.units(totals.lateMilliunits))
         line.add("withheld_units", raw: Figures.units(totals.milliunits(unpaid: { $0 != .future })))
         line.add("unpaid_units", raw: Figures.units(totals.unpaidMilliunits))
+        line.add("unbilled_units", raw: Figures.units(totals.unbilledMilliunits))
         line.add("payable", raw: Figures.money(totals.payable))
         line.add("invoiced", raw: Figures.money(totals.invoiced))
         line.add("paid_out", raw: Figures.money(totals.paidOut))
@@ -135,6 +138,7 @@ extension StatementTotals {
     }
 
     fileprivate var unpaidMilliunits: Int128 { milliunits { _ in true } }
+    fileprivate var unbilledMilliunits: Int128 { unbilled.reduce(0) { $0 + $1.milliunits } }
 }
 
 extension Settings {

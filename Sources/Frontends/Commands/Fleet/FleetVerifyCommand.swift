@@ -60,7 +60,7 @@ enum FleetVerifyCommand: Command {
         }
         var lines = [
             "\(statement.isFinal ? "Final" : "Provisional") statement for member "
-                + "\(statement.member.short), \(statement.month), signed by the fleet's key.",
+                + "\(statement.member.short), \(statement.month), signed for the fleet.",
             row("day       ", ["units paid", "missing", "restored"]),
         ]
         for (day, work) in check.days.sorted(by: { $0.key < $1.key }) {
