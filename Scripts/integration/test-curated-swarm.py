@@ -245,9 +245,45 @@ def check_new_catalog(swarm: Swarm) -> None:
     for machine in swarm.machines[:-1]:
         swarm.await_status(machine, "Serving " + model["name"])
     swarm.await_coverage()
-    stored = {path.stem for path in (swarm.folder("home") / "models/manifests").iterdir()}
-    check("a new catalog replaces the old model, also on disk",
-          swarm.ask("home", "--join", "curated", "--wait", "60")["text"] and stored == {model["digest"]})
+    check("a new catalog replaces the old model", swarm.ask("home", "--join", "curated", "--wait", "60")["text"])
+
+
+def check_earnings(swarm: Swarm) -> None:
+    def each(name: str) -> list[Any]:
+        return [json.loads(command(swarm.lab, machine, name, "--json")) for machine in swarm.machines]
+
+    def is_booked() -> bool:
+        parts = [report["total"]["curated"] for report in each("earnings")]
+        return any(part["tokens"] and part["traffic_bytes"] and part["disk_bytes"] for part in parts)
+
+    wait_for("the work to be in bored earnings", is_booked)
+    check("volunteers see their work", any(counters["curated"]["tokens"] for counters in each("counters")))
+
+
+def check_closing(swarm: Swarm) -> None:
+    """The curator replaces the key, and closes the swarm with a backup on another computer."""
+    lab = swarm.lab
+    original, restored = (Path(lab.data(machine), "curator") for machine in ("curator", "v2"))
+
+    def refusal(*words: str) -> str:
+        done = lab.run("v2", "curate", *words, "--data", lab.data("v2"))
+        return done.stderr if done.returncode == 1 else ""
+
+    check("a lost key is not made anew", "backup" in refusal() and not (restored / "key").exists())
+    shutil.copytree(original, restored, dirs_exist_ok=True)
+    command(lab, "curator", "curate", "--replace-key")
+    check("a replaced key signs nothing", "has been replaced" in refusal("--close", "--yes"))
+    shutil.copytree(original, restored, dirs_exist_ok=True)
+    command(lab, "curator", "curate", "--min-version", "0.0.7")
+    check("closing needs consent, after a preview", "Removes Hugging" in refusal("--close"))
+    pieces = [path for path in (swarm.folder("curator") / "models/pieces").iterdir() if not path.suffix]
+    closed = json.loads(command(lab, "v2", "curate", "--close", "--yes", "--json"))
+    check("a backup builds on the newest catalog", closed["minVersion"] == "0.0.7")
+    swarm.await_status("curator", "has closed it")
+    check("retired layers stay", pieces and all(path.exists() for path in pieces))
+    for machine in set(swarm.machines) - {"v2"}:
+        lab.nodes[machine].stop()
+    check("a key is not replaced unseen", "when one does" in refusal("--replace-key", "--force"))
 
 
 def check_restart_and_leave(swarm: Swarm) -> None:
@@ -265,6 +301,10 @@ def check_restart_and_leave(swarm: Swarm) -> None:
     check("lower limits apply to what is already used", size <= 10 << 20)
     seen = lab.health("home", "--join", "curated")
     check("the owner still reaches the swarm", swarm.node("curator")["id"] in str(seen))
+    Path(lab.data("home"), "curated").write_text("bored")
+    wait_for("the damage to be reported",
+             lambda: "code is damaged" in lab.run("home", "status", "--data", lab.data("home")).stdout)
+    check("a damaged code deletes nothing", (swarm.folder("home") / "key").exists())
     command(lab, "home", "leave")
     check("leaving frees the disk, and keeps the fleet",
           not swarm.folder("home").exists() and "Your fleet" in command(lab, "home", "status"))
@@ -280,6 +320,7 @@ def run(lab: Lab, is_full: bool) -> None:
     expected = swarm.ask("hub", "--alone", "--model", name)["text"]
     answer = swarm.ask("home", "--model", repository, "--join", "curated", "--wait", "60")
     check("a chain gives one computer's text", answer["text"] == expected and len(answer["chain"]) > 1)
+    check_earnings(swarm)
     check_sources(swarm)
     check_api(swarm, repository, name)
     check_household(swarm, name)
@@ -289,6 +330,7 @@ def run(lab: Lab, is_full: bool) -> None:
         check_liars(swarm, expected)
         check_new_catalog(swarm)
     check_restart_and_leave(swarm)
+    check_closing(swarm)
 
 
 def main() -> None:

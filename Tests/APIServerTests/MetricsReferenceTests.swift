@@ -40,6 +40,7 @@ struct MetricsReferenceTests {
         text.add(images: ImageCounters())
         text.add(HealthReport())
         text.add(MemberStatus())
+        text.add(CuratedCounters())
         var energy = EnergyCounters()
         (energy.positions, energy.millijoules) = (1, 1)
         text.add(energy, price: 1)

@@ -77,7 +77,11 @@ def owner(tab: Tab, address: str, pictures: str | None) -> None:
 
 def changes(tab: Tab) -> None:
     """Each report differs from the previous one in what the page must hide or say."""
+    volunteer = report({"2027-02-01": 2}, is_paid=False)
+    for each in volunteer["total"], volunteer["days"][0]:
+        each["curated"] = period(1, is_paid=False) | {"disk_bytes": 500_000_000}
     reports = {
+        "a volunteer": (volunteer, "#earnings dd"),
         "outside a fleet": (report({"2027-02-01": 1}, is_paid=False), "#earnings dt"),
         "no work": (report({}, problem="The disk is full."), "#earnings > p"),
         "damaged": (None, "#earnings-problem"),

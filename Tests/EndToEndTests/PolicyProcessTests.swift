@@ -128,6 +128,11 @@ import Wire
         let update = try add(layerCount: 3, to: 2)
         let refused = try offer(update)
         #expect(refused.code == 1 && savedPolicy(0)?.sequence == 1, "\(refused.output)")
+        #expect(refused.output.contains("removes model tiny"), "\(refused.output)")
+        #expect(try apply("{\"models\": [{\"digest\": \(update)}]}").code == 1)
+        // A restored administrator does not remove a model that it has never seen.
+        try Files.remove(mesh.data(0) + "/policy")
+        #expect(try apply("{}", through: 1).code == 1)
         try join(2, as: "bus", through: 1)
         try start(2)
         try wait(for: "the second node") { try offer(update).code == 0 }
@@ -147,6 +152,9 @@ import Wire
         #expect(try apply(payment).output.contains("Signed policy 1"))
         let rate = try #require(savedPolicy(0)?.payment?.rates.first)
         #expect(rate.price == 20_000 && rate.payout == 14)
+        let raised = payment.replacing("0.02", with: "0.03")
+        let preview = try apply(raised, "--since", "\(rate.from)", "--dry-run").output
+        #expect(preview.contains("price 0.02 EUR, payout 0.000014 EUR -> price 0.03"), "\(preview)")
         let untidy = """
             \u{FEFF}{"limits": {"memory": "2 GiB", "threads": null}, "hours": "22 - 7",\r
             "payment": {"currency": " eur", "price": 0.020, "payout": 1.4e-5,
@@ -183,5 +191,24 @@ import Wire
         }
         #expect(try fleet(["rollback"]).output.contains("no previous rules"))
         #expect(savedPolicy(0) == nil)
+    }
+
+    @Test func `a customer sees the prices of its models, and its amount so far`() throws {
+        let code = try fleet(["invite", "--name", "shop"]).output
+        #expect(try mesh.run(["fleet", "join", code, "--data", mesh.clientData]).code == 0)
+        let file = """
+            {"payment": {"currency": "EUR", "payout": 1, "gateways": ["shop"], "prices":
+            {"boredling": {"input": 100000, "output": 0}, "secret": {"input": 1, "output": 1}}}}
+            """
+        #expect(try apply(file).code == 0)
+        try DataDirectory(mesh.clientData).keep(try #require(savedPolicy(0)))
+        let server = try CustomerServer(mesh)
+        let key = try server.add("acme", "--model", "boredling")
+        _ = try server.complete(key, promptCount: 5)
+        try wait(for: "the amount") {
+            try server.send("/v1/usage", key).json()["amount"]?.number == 0.5
+        }
+        let prices = try server.send("/v1/usage", key).json()["prices"]?.array
+        #expect(prices?.map { $0["model"]?.string } == ["boredling"])
     }
 }

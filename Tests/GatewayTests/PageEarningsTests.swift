@@ -20,6 +20,7 @@ import Testing
         "overflow, light": "0",
         "overflow, dark": "0",
         "overflow, phone": "0",
+        "a volunteer": "3,001 | 24 | 18,000 | 0.5 | 80 MB | 12 | 9,000 | 40 MB | 500 MB",
         "outside a fleet": "Units | Requests | Tokens | Hours | Traffic",
         "no work": "Work is not being recorded. The disk is full. | "
             + "This computer has not worked for others in that time.",

@@ -22,6 +22,43 @@ struct CuratedCatalogTests {
         #expect(versions.map(catalog.admits) == [false, false, false, true, true])
     }
 
+    private func keys(_ seed: UInt8) -> NodeKeys {
+        NodeKeys(onlySigningWith: Bytes32([UInt8](repeating: seed, count: 32)))
+    }
+
+    @Test func `only the newest key signs catalogs and endorses keys`() throws {
+        let swarm = CuratedSwarm(curator: curator.signingKey)
+        var stages = [try CuratedCatalog(in: SignedPolicy(decoding: vector("policy")))]
+        for seed: UInt8 in [2, 3] {
+            stages.append(stages[stages.count - 1])
+            stages[stages.count - 1].keys.replace(keys(seed - 1), with: keys(seed).signingKey)
+        }
+        let (known, policy) = (stages[2], stages[2].signed(sequence: 8, by: curator, and: keys(3)))
+        #expect(try policy.encoded == vector("policyWithReplacedKeys"))
+        let longer = try SignedPolicy(decoding: vector("policyWithLaterBytes"))
+        for (index, stage) in stages.enumerated() {
+            #expect(stage.accepts(policy, in: swarm) && stage.accepts(longer, in: swarm))
+            for seed: UInt8 in [1, 2, 3] {
+                var grown = stage
+                grown.keys.replace(keys(seed), with: keys(9).signingKey)
+                for offered in [
+                    stage.signed(sequence: 9, by: curator, and: keys(seed)),
+                    grown.signed(sequence: 9, by: curator, and: keys(9)),
+                ] {
+                    #expect(known.accepts(offered, in: swarm) == (index == 2 && seed == 3))
+                }
+            }
+        }
+        let changes: [(UInt64, [UInt8])] = [
+            (9, policy.rules), (8, policy.rules + [0]), (8, policy.rules.dropLast()), (9, []),
+        ]
+        for (sequence, rules) in changes {
+            let changed = SignedPolicy(
+                sequence: sequence, payment: nil, rules: rules, fleet: curator)
+            #expect(!known.accepts(changed, in: swarm))
+        }
+    }
+
     @Test func `a catalog can't give one name to two models`() throws {
         var catalog = try CuratedCatalog(in: SignedPolicy(decoding: vector("policy")))
         catalog.models += catalog.models

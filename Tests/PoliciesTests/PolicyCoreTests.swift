@@ -106,4 +106,17 @@ private final class Members: VirtualNetwork<NodeID, Member> {
         members.run(for: .minutes(1))
         #expect(own.core.nextDeadline == .never)
     }
+
+    @Test func `a revoked administrator's policy is set aside, and not passed on`() {
+        let (members, keys) = (Members(count: 3), NodeKeys.seeded(901, suite: .simulated))
+        let term = Delegation(
+            to: keys.signingKey, role: .administrator, until: .max, fleet: Members.holder)
+        let late = SignedPolicy(sequence: 1, payment: nil, rules: [], fleet: Delegate(keys, term))
+        members.nodes[0].core.offer(late, at: members.now)
+        members.nodes[1].core.revokedIDs = [term.id]
+        for index in [0, 2] { members.connect(1, index) }
+        members.run(for: .seconds(10))
+        #expect(members.nodes[1].core.refused == late && members.nodes[1].core.isBehind)
+        #expect(members.nodes.dropFirst().allSatisfy { $0.core.policy == nil })
+    }
 }

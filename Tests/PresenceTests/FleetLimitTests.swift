@@ -5,6 +5,16 @@ import Wire
 
 /// Tests how the hours and traffic limit of a fleet's policy combine with the owner's.
 @Suite struct FleetLimitTests {
+    @Test func `work ends before a large allowance does, and the node then saves traffic`() {
+        var (core, signals) = (PresenceCore(policy: PresencePolicy(), at: .origin), Signals())
+        core.policy.fleet = FleetLimits(hours: [], dailyByteLimit: 1_024 << 20)
+        for (mebibytes, isSpent) in [(991 as UInt64, false), (992, true), (0, false)] {
+            signals.trafficByteCount = mebibytes << 20
+            _ = core.observe(signals, at: .origin)
+            #expect((core.presence == .dataBudgetSpent) == isSpent && core.isLineSpared == isSpent)
+        }
+    }
+
     @Test(arguments: [PresencePolicy.Mode.always, .auto, .circle])
     func `a node works only when both its owner and its fleet allow it`(mode: PresencePolicy.Mode) {
         var policy = PresencePolicy()

@@ -139,7 +139,7 @@ struct PresenceWatchTests {
         try verdicts.wait(for: [.dataBudgetSpent])
         second.finish()
         let third = try watch(directory, verdicts, budget)
-        #expect(third.first == [.verdict(.dataBudgetSpent)])
+        #expect(third.first == [.verdict(.dataBudgetSpent), .line(isSpared: true)])
         third.finish()
     }
 

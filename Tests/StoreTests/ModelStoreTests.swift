@@ -237,6 +237,35 @@ struct ModelStoreTests {
         #expect(scratch.read("models/pieces/\(other.entry.root).chunks") == nil)
     }
 
+    @Test func `retired pieces stay for a week, unless their room is needed`() throws {
+        let (store, samples) = (store, (1...6).map { Sample(1_000, seed: $0) })
+        let (pieces, day) = (samples.map(\.entry), UInt64(86_400))
+        let models = [pieces[0...3], pieces[3...5]].map {
+            ModelManifest(
+                name: "m", license: "", layerCount: $0.count - 1, hiddenSize: 8, shape: [],
+                pieces: Array($0))
+        }
+        for model in models { try store.add(SignedManifest(model, keys: .seeded(4))) }
+        for sample in samples[0...3] {
+            _ = try store.begin(sample.entry, chunkDigests: sample.digests)
+            _ = try store.store(sample.chunk(0), chunk: 0, of: sample.entry)
+        }
+        func trim(to listed: ModelManifest..., awaiting: [PieceEntry] = [], at now: UInt64)
+            -> UInt64
+        {
+            store.trimRetired(beside: listed, awaiting: awaiting, quota: 5_000, atUnixSeconds: now)
+        }
+        #expect(trim(to: models[1], at: day) == 3_000)
+        // A model that has come back gets another whole week.
+        #expect(trim(to: models[0], models[1], at: 2 * day) == 0)
+        #expect(trim(to: models[1], at: 9 * day) == 3_000)
+        #expect(trim(to: models[1], awaiting: Array(pieces[4...]), at: 15 * day) == 2_000)
+        #expect(store.pieceByteCount == 3_000)
+        #expect(trim(to: models[1], at: 16 * day) == 0)
+        #expect(store.models().map(\.manifest) == [models[1]])
+        #expect(pieces.filter(store.isComplete) == [pieces[3]])
+    }
+
     @Test func `a manifest that is damaged is no model`() throws {
         let store = store
         let signed = SignedManifest(

@@ -24,13 +24,9 @@ extension DataDirectory {
         return roster
     }
 
-    /// The names and owners of a fleet's members. A machine that has renewed its invitation keeps
-    /// the owner that it had.
+    /// The names and owners of a fleet's members.
     public func statementStyle(of roster: Roster) throws -> StatementStyle {
-        var owners = try owners()
-        for member in roster.members {
-            for node in member.nodes where owners[node] == nil { owners[node] = owners[member.id] }
-        }
+        let owners = try owners(of: roster.members)
         let gateways = Self.policies(of: roster.fleet, in: path).terms?.details?.names ?? [:]
         let names = roster.members.filter { !$0.name.isEmpty }.map { ($0.id, $0.name) }
         return StatementStyle(names: gateways.merging(names) { $1 }, owners: owners)
@@ -41,6 +37,12 @@ extension DataDirectory {
         guard let terms = Self.policies(of: roster.fleet, in: path).terms else {
             throw FleetError.noPaymentTerms
         }
-        return try FleetBooks(in: path, fleet: roster.fleet, terms: terms)
+        let wereLost = isLost("books.db")
+        let books = try FleetBooks(in: path, fleet: roster.fleet, terms: terms)
+        if wereLost {
+            try books.noteRestored(on: CalendarDay(unixSeconds: SystemClock.wallSeconds()))
+        }
+        try leaveTrace(of: "books.db")
+        return books
     }
 }

@@ -17,7 +17,7 @@ public enum Exposure: Hashable, Sendable {
             return
         }
         let isClosed =
-            !node.hasChosenMesh && CuratedSwarmFiles(in: folder).invitation != nil
+            !node.hasChosenMesh && CuratedSwarmFiles(in: folder).hasJoined
             && !DataDirectory.hasInvited(in: folder)
         self = isClosed ? .local : .open
     }

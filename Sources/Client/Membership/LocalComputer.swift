@@ -73,7 +73,7 @@ public struct LocalComputer {
         let before = Files.stamp(node.path + "/node.json")
         let isFixed = scope == .dataDirectory && node.runningNode()?.fixingOption != nil
         // An older node knows only one way to leave.
-        let request = change == .leaveOwn && curated.invitation == nil ? .leave : change
+        let request = change == .leaveOwn && !curated.hasJoined ? .leave : change
         if let services {
             try services.change(change)
         } else if !isFixed, try node.changeSwarm(request.line) {

@@ -28,7 +28,7 @@ public enum SwarmChange: Hashable, Sendable {
 
     /// Whether the change is about the curated swarm of the node in a data directory.
     func isCurated(in folder: String) -> Bool {
-        self == .leave ? CuratedSwarmFiles(in: folder).invitation != nil : code?.curatedSwarm != nil
+        self == .leave ? CuratedSwarmFiles(in: folder).hasJoined : code?.curatedSwarm != nil
     }
 
     /// Saves a change of the computer's own swarm. Throws if the code does not admit its node.

@@ -24,6 +24,12 @@ struct LocalReports: Sendable {
         data.askCounters().map { EnergyCounters(in: $0, watts: electricity.watts) }
     }
 
+    /// What this computer has done for a curated swarm, or nil if it serves none.
+    func curated() -> JSONLine? {
+        ControlClient(path: data.path).askCuratedCounters()?.listing.counts
+            .reduce(into: JSONLine()) { $0.add($1.name, raw: String($1.value)) }
+    }
+
     /// The local node's recent earnings, as JSON.
     func earnings() throws -> String {
         let today = CalendarDay(unixSeconds: WallTime.now().seconds)

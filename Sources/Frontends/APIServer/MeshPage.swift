@@ -50,6 +50,7 @@ extension MeshView {
             }
             line.add("energy", cost)
         }
+        if let curated = LocalReports(gateway).curated() { line.add("curated", curated) }
         return GatewayReply(body: line.text)
     }
 }

@@ -1,6 +1,7 @@
 import MeshNode
 public import MeshSession
 public import Primitives
+public import Runtime
 public import Sensors
 import Wire
 
@@ -46,6 +47,13 @@ extension MetricsText {
                 "energy_price_per_million_tokens", .gauge, "Electricity cost per million tokens.",
                 [.init(cost)])
         }
+    }
+
+    public mutating func add(_ curated: CuratedCounters) {
+        add([ModuleCounters(CuratedCounters.module, curated)])
+        add(
+            "curated_disk_bytes", .gauge, "Size of the layers stored for the curated swarm.",
+            [.init(Double(curated.diskByteCount))])
     }
 
     /// Appends a node's counters as Prometheus metrics. For example, `packetsReceived` in

@@ -118,6 +118,7 @@ extension MetricsServer.Shared {
         let modules = node.askCounters() ?? []
         text.add(EnergyCounters(in: modules), price: price)
         text.add(modules.filter { $0.name != EnergyCounters.module })
+        if let curated = node.askCuratedCounters() { text.add(curated) }
         return text.text
     }
 }

@@ -65,6 +65,8 @@ extension Ledger {
             ) { row in
                 let (day, milliunits) = (row[0].day, row[2].count)
                 guard let payer = row[1].nodeID, let rate = terms.rate(of: payer, on: day) else {
+                    // Nobody owes a member for its own prompts.
+                    if row[1].nodeID.map(members.contains) == true { return }
                     return earnings[day, default: Earnings()].unpaidMilliunits &+= milliunits
                 }
                 var paid = Earnings()

@@ -22,6 +22,7 @@ public final class CounterBoard: Sendable {
         var socket = DatagramSocket.Counters()
         var engine = EngineCounters()
         var next = Instant.origin
+        var curated: CuratedCounters?
     }
 
     private let latest = Mutex(Latest())
@@ -33,7 +34,7 @@ public final class CounterBoard: Sendable {
     /// Refreshes the snapshot of a node's counters that the control socket reports, at most once
     /// per `RuntimeSettings.metricsInterval`.
     func update(
-        _ node: borrowing Node, _ socket: DatagramSocket.Counters, _ engine: StageEngine,
+        _ node: borrowing Node, _ socket: borrowing DatagramSocket, _ engine: StageEngine,
         at now: Instant
     ) {
         latest.withLock { latest in
@@ -41,9 +42,15 @@ public final class CounterBoard: Sendable {
             latest = Latest(
                 node: node.metrics, reach: node.record.reach, isCutOff: node.isCutOffFromInternet,
                 wasDialedLocally: node.wasDialedLocally,
-                group: node.groupSentence, diskCache: engine.disk, socket: socket,
+                group: node.groupSentence, diskCache: engine.disk, socket: socket.counters,
                 engine: engine.counters,
                 next: now + RuntimeSettings.metricsInterval)
+            guard node.isCurated else { return }
+            var curated = CuratedCounters()
+            curated.requests = UInt64(node.acceptedStageCount)
+            curated.tokens = latest.engine.rowsRun
+            curated.trafficByteCount = socket.trafficByteCount
+            latest.curated = curated
         }
     }
 
@@ -76,11 +83,18 @@ public final class CounterBoard: Sendable {
 
     /// The counters of the UDP socket, each protocol module and the inference engine. Empty before
     /// the event loop's first iteration.
-    var modules: [ModuleCounters] {
+    func modules(with energy: EnergyCounters) -> [ModuleCounters] {
         let latest = latest.withLock { $0 }
         guard let node = latest.node else { return [] }
+        var curated = latest.curated
+        curated?.busyMilliseconds = energy.busyMilliseconds
+        curated?.millijoules = energy.millijoules
+        let last = curated.map { [ModuleCounters(CuratedCounters.module, $0)] } ?? []
         return [ModuleCounters("socket", latest.socket)] + node.modules
-            + [ModuleCounters("engine", latest.engine)]
+            + [
+                ModuleCounters("engine", latest.engine),
+                ModuleCounters(EnergyCounters.module, energy),
+            ] + last
     }
 }
 

@@ -14,6 +14,8 @@ final class StorePatrol: Sendable {
     /// How much one round hashes, which is a fraction of a hard disk's time.
     private static let roundByteCount = 32 << 20
 
+    /// The size of the layers that give way to any download, and so count as spare room.
+    let retiredByteCount = Mutex<UInt64>(0)
     fileprivate let nextRound = Mutex(Instant.origin)
     private let state: Mutex<(watch: DamageWatch, scrubber: PieceScrubber, nextSearch: Instant)>
 
@@ -42,7 +44,8 @@ extension NodeLoop {
         patrol.nextRound.withLock { next in
             let isQueued = disk.submit { [answers] in
                 let damaged = patrol.findDamage(loaded: loaded, at: now)
-                answers.post(.patrolled(damaged: damaged, spareByteCount: store.spareByteCount))
+                let spare = store.spareByteCount + patrol.retiredByteCount.withLock { $0 }
+                answers.post(.patrolled(damaged: damaged, spareByteCount: spare))
                 patrol.nextRound.withLock { $0 = SystemClock.now() + StorePatrol.interval }
             }
             if isQueued { next = .never }

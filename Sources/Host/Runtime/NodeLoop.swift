@@ -51,6 +51,7 @@ public struct NodeLoop: ~Copyable {
     let disk: WorkerThread
     private let loader: LayerLoader
     var memory: MemoryWatch
+    var retirement: RetirementWatch
     var nextTidying = Instant.origin
     public let engine: StageEngine
     let leader: GroupLeader
@@ -74,6 +75,8 @@ public struct NodeLoop: ~Copyable {
     /// socket, so that the next policy can still arrive.
     var fleetDailyByteLimit: UInt64?
     private var toldPieceBudget = Int.max
+    /// How many more bytes of pieces a curated swarm's monthly limit lets the node download.
+    public private(set) var downloadLimit = UInt64.max
     private var isDiskBehind = false
     /// The node's events that the event loop has yet to return to its caller.
     private var pendingEvents: [NodeEvent] = []
@@ -148,7 +151,7 @@ public struct NodeLoop: ~Copyable {
         tasks = TaskEngine(settings, store: store, doorbell: events.doorbell)
         (self.routerPort, self.board, self.ledger) = (routerPort, board, ledger)
         (self.compute, self.disk, self.loader) = (compute, disk, loader)
-        memory = MemoryWatch(settings)
+        (memory, retirement) = (MemoryWatch(settings), RetirementWatch(settings))
         (self.answers, self.engine, self.leader, self.helper) = (answers, engine, leader, helper)
         address = socket.address
         (self.store, directory, warn) = (store, settings.directory, settings.warn)
@@ -245,12 +248,13 @@ public struct NodeLoop: ~Copyable {
         if pendingEvents.isEmpty { socket.send(&outbox) }
         watch?.note(
             isWorking: node.isWorkingForOthers, trafficByteCount: socket.trafficByteCount)
-        if watch != nil { board.update(node, socket.counters, engine, at: now) }
+        if watch != nil { board.update(node, socket, engine, at: now) }
         routerPort?.note(doubtCount: node.portMappingDoubtCount)
         tellPieceBudget(at: now)
         updateLedger(at: now)
         checkWeights(at: now)
         tidyDiskCache(at: now)
+        trimRetiredModels(at: now)
         patrolStore(at: now)
         storeWatch?.look(for: node, on: disk, at: now, answers: answers)
         return takeEvents()
@@ -279,7 +283,8 @@ public struct NodeLoop: ~Copyable {
             socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
         }
         let limit = min(dailyByteLimit ?? .max, fleetDailyByteLimit ?? .max)
-        let kept = UInt64(Limits.pieceBudgetReserve)
+        let kept =
+            UInt64(Limits.pieceBudgetReserve) + (limit - PresencePolicy.workingPart(of: limit))
         let isResting = node.isCurated && node.presence != .idle
         let left = isResting ? 0 : Int(clamping: limit - min(limit, watch.todayByteCount + kept))
         guard left / Limits.chunkByteCount != toldPieceBudget / Limits.chunkByteCount else {
@@ -287,7 +292,8 @@ public struct NodeLoop: ~Copyable {
         }
         toldPieceBudget = left
         boxedNode.value.setPieceBudget(
-            byteCount: limit == .max ? nil : left, at: now, into: &outbox)
+            byteCount: limit == .max ? nil : left, downloadLimit: downloadLimit, at: now,
+            into: &outbox)
         socket.send(&outbox)
     }
 
@@ -733,8 +739,17 @@ extension NodeLoop {
     /// Today's traffic, which counts toward the daily limit.
     public var todayByteCount: UInt64 { watch?.todayByteCount ?? 0 }
 
-    /// How many more bytes of pieces the daily traffic limit allows.
-    public var pieceBudget: Int { toldPieceBudget }
+    /// How many more bytes of pieces the traffic limits let the node download.
+    public var pieceBudget: Int { min(toldPieceBudget, Int(clamping: downloadLimit)) }
+
+    /// The bytes of models that have come from hubs and peers since the node started.
+    public var downloadedByteCount: UInt64 { socket.outsideByteCount + node.fetchedByteCount }
+
+    public mutating func limitDownloads(to byteCount: UInt64) {
+        guard byteCount != downloadLimit else { return }
+        (downloadLimit, toldPieceBudget) = (byteCount, .max)
+        tellPieceBudget(at: SystemClock.now())
+    }
 
     /// Counts a download from a hub toward the daily traffic limit.
     public mutating func charge(trafficByteCount: Int) {

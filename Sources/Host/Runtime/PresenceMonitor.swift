@@ -82,12 +82,7 @@ struct PresenceMonitor: ~Copyable {
                             name: PresenceReport.groupSignal, value: group, source: "peers"))
                 }
                 return report.json
-            case .counters:
-                let modules = board.modules
-                return CounterText.json(
-                    modules.isEmpty
-                        ? [] : modules + [ModuleCounters(EnergyCounters.module, energy.counters)]
-                )
+            case .counters: return CounterText.json(board.modules(with: energy.counters))
             case .look: return "{}"
             case .pause(let end): return Self.answer { try directory?.pause(until: end) }
             case .resume: return Self.answer { try directory?.resume() }

@@ -6,18 +6,24 @@ public import Platform
 
 /// The files with which a data directory lends its computer to a curated swarm.
 ///
-///     curated       the swarm's invite code
-///     curated-node  the data directory of the second node, which serves that swarm
+///     curated         the swarm's invite code
+///     curated-node    the data directory of the second node, which serves that swarm
+///     curated-ledger  that node's ledger and `CuratedUsage`, which stay after the computer leaves
 public struct CuratedSwarmFiles: Sendable {
     public let codePath: String
     public let nodePath: String
+    public let ledgerPath: String
 
     public init(in folder: String) {
         (codePath, nodePath) = (folder + "/curated", folder + "/curated-node")
+        ledgerPath = folder + "/curated-ledger"
     }
 
     /// The code of the curated swarm that the computer has joined, if any.
     public var invitation: Invitation? { Self.code(at: codePath) }
+
+    /// Whether the computer is in a curated swarm, even if its code is damaged.
+    public var hasJoined: Bool { Files.byteCount(codePath) != nil }
 
     /// What the second node last said of itself. One that was killed leaves this behind.
     public var node: RunningNode? {
@@ -66,6 +72,14 @@ public struct CuratedSwarmFiles: Sendable {
 }
 
 extension DataDirectory {
+    /// Where the second node in this directory keeps its ledger.
+    public func curatedLedger() -> DataDirectory {
+        let files = CuratedSwarmFiles(in: Files.parent(of: path))
+        guard files.nodePath == path else { return self }
+        try? Files.makeDirectory(files.ledgerPath)
+        return (try? DataDirectory(files.ledgerPath)) ?? self
+    }
+
     /// Joins or leaves a curated swarm from another process than the node's.
     public func lend(to invitation: Invitation?) throws(DataError) {
         let files = CuratedSwarmFiles(in: path)

@@ -12,8 +12,8 @@ public import Platform
 ///     circle         the secret of the node's circle, outside a fleet
 ///     shared-models  the models that the circle has asked for, pinned or released
 ///     inventories    the models of the circle's other nodes, and deletions that await them
-///     curated        with curated-node/: see CuratedSwarmFiles
-///     curator/       the key and catalog of `bored curate`
+///     curated        with curated-node/ and curated-ledger/: see CuratedSwarmFiles
+///     curator/       the keys and catalog of `bored curate`
 ///     phone-key      the API key of `bored page --share`
 ///     node.json      how to reach the running node; absent if none runs
 ///     lock           locked by the running node

@@ -15,6 +15,12 @@ extension Limits {
     static let scrubInterval = Interval.hours(7 * 24)
     /// A piece that has not been hashed for this long is hashed when it is loaded.
     static let pieceTrustTime = Interval.hours(30 * 24)
+    /// How long a volunteer keeps the layers of a model that has left the catalog.
+    static let retiredModelTime = Interval.hours(7 * 24)
+    /// The number of such models that it keeps. The one that left first is deleted.
+    static let retiredModelCount = 2 * modelsPerNode
+    /// The number of days for which a volunteer's disk use and downloads are remembered.
+    static let curatedUsageDayCount = 400
     /// The number of damaged pieces that a store remembers.
     static let damageLogCount = 1_024
 }

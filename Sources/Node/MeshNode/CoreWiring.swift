@@ -160,6 +160,7 @@ extension CoreWiring {
         CoreWiring(
             messages: Messages(accepts: { $0.module == .policies }) { node, message, now, _ in
                 if message.kind == .policy, !node.takesSignatures(from: message.peer) { return }
+                if node.isCatalogOfReplacedKey(message.bytes) { return }
                 node.policies.revokedIDs = node.revocations.members
                 node.policies.receive(
                     message.bytes, from: message.peer, at: now, into: &node.outgoing)

@@ -10,6 +10,9 @@ public import Wire
 extension Node {
     public var isCurated: Bool { settings.curatedSwarm != nil }
     public var curatedModelNames: [String] { curatedCatalog?.names ?? [] }
+    /// The pieces that the node has decided to download.
+    public var awaitedPieces: [PieceEntry] { catalog.awaitedPieces.map(\.piece) }
+    public var fetchedByteCount: UInt64 { pieceCore.counters.bytesFetched }
 
     /// The next piece to get from a hub. It stays the same until `finish` is called for it, or the
     /// node no longer needs it.
@@ -65,7 +68,7 @@ extension Node {
         // Orders run one at a time, so a client uses the hub only for what it must wait for.
         guard let listed = curatedCatalog?[model],
             !isTransient || (settings.usesHubAsClient && piece == listed.manifest.pieces[0]),
-            hub.isOpen(for: model, at: now),
+            !entersRace(at: now), hub.isOpen(for: model, at: now),
             pieceCore.missingChunkCount(of: piece.root) == nil
         else {
             hub.pieces.remove(piece.root)
@@ -73,6 +76,16 @@ extension Node {
         }
         hub.pieces.insert(piece.root)
         return true
+    }
+
+    /// Whether a message has a catalog that the curator's current key has not countersigned.
+    func isCatalogOfReplacedKey(_ message: [UInt8]) -> Bool {
+        guard let swarm = settings.curatedSwarm,
+            case .policy(let offered) = try? PolicyMessage(decoding: message)
+        else { return false }
+        // `curatedCatalog` lags behind until the node has handled the policy's event.
+        let known = policy.flatMap { try? CuratedCatalog(in: $0) } ?? CuratedCatalog()
+        return !known.accepts(offered, in: swarm, suite: settings.suite)
     }
 
     mutating func followCatalog(in policy: SignedPolicy, at now: Instant) {
@@ -84,7 +97,8 @@ extension Node {
             forget(deleted: old.manifest.digest, at: now)
             hub.forget(old.manifest.digest)
             hub.pieces.subtract(old.manifest.pieces.map(\.root))
-            emit(.deleteModel(old.manifest.digest))
+            // A volunteer's driver keeps the layers for a while, in case the model comes back.
+            if isTransient { emit(.deleteModel(old.manifest.digest)) }
         }
         curatedCatalog = listed
         for model in listed.models { pieceCore.offer(model.signed) }

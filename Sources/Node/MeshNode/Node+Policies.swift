@@ -39,6 +39,12 @@ extension Node {
     /// Whether a connected peer may have a newer policy of the fleet than this node.
     public var isCatchingUpWithPolicy: Bool { policies.isCatchingUp }
 
+    /// Whether a connected peer claims a newer policy, which it has not delivered or was refused.
+    public var isBehindOnPolicy: Bool { policies.isBehind }
+
+    /// The highest policy of a revoked administrator that a peer has offered.
+    public var refusedPolicy: SignedPolicy? { policies.refused }
+
     /// The number of connected peers that have confirmed having the same policy as this node.
     public var policyPeerCount: Int { policies.agreeingPeerCount }
 

@@ -39,19 +39,24 @@ extension Node {
                 $0 != id && !curatedCatalog.admits(knownRecord(of: $0)?.software)
             }
         }
-        var open = OpenStages()
-        for other in router.ids where other != request.id {
-            let isBackground = router[other]?.load.isBackground == true
-            open.add(pipelines.client.chain(of: other), isBackground: isBackground)
-        }
+        let open = openStages(beside: request.id)
         var planner = ChainPlanner(
-            for: request, chain: chain, holders: holders, open: open,
+            for: request, chain: chain, holders: holders, open: open, refused: router.refusedLoads,
             links: links(to: holders.nodeIDs + chain.map(\.node), at: now),
             policy: verifier.policy, rivals: rivals, at: now)
-        if chain.isEmpty, accounting.journal.isPaying {
+        if chain.isEmpty, accounting.journal.isPaying, !planner.isCrowded {
             planner.shares = WorkShares(pay: accounting.client.recentPay, open: open)
         }
         return planner
+    }
+
+    func openStages(beside request: RequestID) -> OpenStages {
+        var open = OpenStages()
+        for other in router.ids where other != request {
+            let stages = pipelines.client.liveStages(of: other)
+            open.add(stages, isBackground: stages.first?.terms.isBackground == true)
+        }
+        return open
     }
 
     func links(to peers: [NodeID], at now: Instant) -> LinkTable {

@@ -14,6 +14,7 @@ public struct CuratedCatalog: Hashable, Sendable {
         }
 
         public var manifest: ModelManifest { signed.manifest }
+        public var byteCount: UInt64 { manifest.pieces.reduce(0) { $0 + $1.byteCount } }
         /// The repository without its commit.
         public var origin: String { ModelName.origin(String(source.prefix { $0 != "@" })) ?? "" }
 
@@ -40,12 +41,18 @@ public struct CuratedCatalog: Hashable, Sendable {
 
     public var minimumVersion = SoftwareVersion(0, 0, 0)
     public var models: [Model] = []
+    public var keys = CuratorKeys()
 
     public init() {}
 
     /// Reads the catalog in a curator's policy. Later fields are ignored.
     public init(in policy: SignedPolicy) throws(WireError) {
         var reader = ByteReader(policy.rules)
+        try self.init(from: &reader)
+    }
+
+    /// Reads up to the countersignature.
+    private init(from reader: inout ByteReader) throws(WireError) {
         minimumVersion = SoftwareVersion(
             try reader.readUInt8(), try reader.readUInt8(), try reader.readUInt8())
         for _ in 0..<(try reader.readCount(limit: Limits.modelsPerNode)) {
@@ -55,9 +62,13 @@ public struct CuratedCatalog: Hashable, Sendable {
             guard model.source.isPlain, !names.contains(model.manifest.name) else { throw .invalid }
             models.append(model)
         }
+        if !reader.isAtEnd { keys = try CuratorKeys(from: &reader) }
     }
 
-    public func signed(sequence: UInt64, by curator: NodeKeys) -> SignedPolicy {
+    /// - Parameter current: The last of `keys`, if there are any.
+    public func signed(sequence: UInt64, by curator: NodeKeys, and current: NodeKeys? = nil)
+        -> SignedPolicy
+    {
         var writer = ByteWriter()
         writer.write(minimumVersion.numbers)
         writer.writeVarint(models.count)
@@ -65,9 +76,36 @@ public struct CuratedCatalog: Hashable, Sendable {
             model.signed.write(into: &writer)
             writer.writeString(model.source)
         }
+        if keys.count > 0 {
+            keys.write(into: &writer)
+            writer.write((current ?? curator).sign(Self.message(sequence, writer.bytes)).bytes)
+        }
         return SignedPolicy(sequence: sequence, payment: nil, rules: writer.bytes, fleet: curator)
     }
 
+    private static func message(_ sequence: UInt64, _ rules: [UInt8]) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(sequence)
+        return Array("bored catalog".utf8) + writer.bytes + rules
+    }
+
+    /// Whether a policy may replace this catalog: no key that has been replaced can make one that
+    /// does. The policy's own signature and sequence are not checked.
+    public func accepts(
+        _ policy: SignedPolicy, in swarm: CuratedSwarm, suite: CryptoSuite = .sodium
+    ) -> Bool {
+        var reader = ByteReader(policy.rules)
+        guard let next = try? CuratedCatalog(from: &reader), let key = next.keys.current else {
+            return keys.count == 0
+        }
+        let before = policy.rules.dropLast(reader.remaining)
+        guard let signature = try? reader.readBytes(64) else { return false }
+        let rules = Array(before + policy.rules.suffix(reader.remaining))
+        return next.keys.extend(keys, of: swarm, suite: suite)
+            && suite.verify(Signature(signature), of: Self.message(policy.sequence, rules), by: key)
+    }
+
+    public var isClosed: Bool { models.isEmpty }
     public var names: [String] { models.map(\.manifest.name) }
 
     public subscript(digest: Digest) -> Model? { models.first { $0.manifest.digest == digest } }

@@ -147,12 +147,12 @@ public struct PaymentPlan: Hashable, Sendable {
 
 extension PaymentTerms {
     /// `start`, and the later days on which a rate or a price list begins.
-    fileprivate func daysOfChange(from start: CalendarDay) -> [CalendarDay] {
+    public func daysOfChange(from start: CalendarDay) -> [CalendarDay] {
         let days = rates.map(\.from) + (details?.priceLists ?? []).map(\.from)
         return [start] + Set(days).sorted().filter { $0 > start }
     }
 
-    fileprivate func rate(on day: CalendarDay) -> Rate? { rates.last { $0.from <= day } }
+    public func rate(on day: CalendarDay) -> Rate? { rates.last { $0.from <= day } }
 
     /// The latest day on which the terms must have been changed.
     fileprivate var latestChange: CalendarDay? {

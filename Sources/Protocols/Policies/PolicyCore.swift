@@ -30,6 +30,9 @@ public struct PolicyCore: MessageCore, Sendable {
     public private(set) var counters = PolicyCounters()
     /// The fleet's revoked IDs, which may include administrators. Their policies are refused.
     public var revokedIDs: Set<NodeID> = []
+    /// The highest policy that was refused only because its signer is revoked. It is neither
+    /// followed nor passed on, but an operator can review it.
+    public private(set) var refused: SignedPolicy?
     private var version = PolicyVersion(of: nil)
     private let fleet: Fleet?
     private let suite: CryptoSuite
@@ -52,6 +55,9 @@ public struct PolicyCore: MessageCore, Sendable {
     public var isCatchingUp: Bool {
         download != nil || peers.values.contains { $0.version == nil }
     }
+
+    /// Whether a connected peer claims a newer policy than this node's.
+    public var isBehind: Bool { peers.values.contains { $0.version ?? version > version } }
 
     /// The number of connected peers that have confirmed having the same policy as this node.
     public var agreeingPeerCount: Int { peers.values.count { $0.version == version } }
@@ -81,10 +87,10 @@ public struct PolicyCore: MessageCore, Sendable {
         let newer = PolicyVersion(of: offered)
         var grown = history
         guard let fleet, grown.add(offered, revoked: revokedIDs) else { return }
-        let isRevoked = offered.signature.delegation.map { revokedIDs.contains($0.id) } ?? false
-        guard !isRevoked, offered.isOf(fleet, suite: suite) else {
-            counters.forged += 1
-            return
+        guard offered.isOf(fleet, suite: suite) else { return counters.forged += 1 }
+        guard !offered.isSigned(byOneOf: revokedIDs) else {
+            if newer > PolicyVersion(of: refused) { refused = offered }
+            return counters.forged += 1
         }
         history = grown
         events.append(newer > version ? .adopted(offered) : .historyGrew)

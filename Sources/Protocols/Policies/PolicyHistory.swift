@@ -32,7 +32,7 @@ public struct PolicyHistory: Hashable, Sendable {
         for old in all.dropFirst() where earlier.count < Limits.earlierPolicyCount {
             guard let own = old.paymentTerms, case let merged = terms?.merging(own) ?? own,
                 merged != terms, merged.isWithinLimits,
-                old.signature.delegation.map({ !revoked.contains($0.id) }) ?? true
+                !old.isSigned(byOneOf: revoked)
             else { continue }
             terms = merged
             earlier.append(old)
@@ -49,6 +49,10 @@ extension SignedPolicy {
         var payment = terms
         payment?.details = nil
         self.init(sequence: sequence, payment: payment, rules: writer.bytes, fleet: fleet)
+    }
+
+    public func isSigned(byOneOf administrators: Set<NodeID>) -> Bool {
+        signature.delegation.map { administrators.contains($0.id) } ?? false
     }
 
     public var rendezvousSecret: RendezvousSecret? {

@@ -15,7 +15,10 @@ public struct FleetLimits: Hashable, Sendable {
         switch reason {
         case .outsideHours where !hours.isEmpty:
             signals.minuteOfDay.map { minute in !hours.contains { $0.contains(minute) } }
-        case .dataBudgetSpent: dailyByteLimit.map { signals.trafficByteCount ?? 0 >= $0 }
+        case .dataBudgetSpent:
+            dailyByteLimit.map {
+                signals.trafficByteCount ?? 0 >= PresencePolicy.workingPart(of: $0)
+            }
         default: nil
         }
     }

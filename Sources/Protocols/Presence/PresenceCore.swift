@@ -46,10 +46,12 @@ public struct PresenceCore: Sendable {
         standings = Array(repeating: .clear, count: PresencePolicy.reasons.count)
     }
 
-    /// Whether the node should save traffic because its internet connection is metered, even if a
-    /// different reason is reported for suspending work.
+    /// Whether the node should save traffic because its internet connection is metered or today's
+    /// allowance is spent, even if a different reason is reported for suspending work.
     public var isLineSpared: Bool {
-        PresencePolicy.reasons.firstIndex(of: .meteredLine).map { standings[$0].holds } ?? false
+        zip(PresencePolicy.reasons, standings).contains {
+            ($0 == .meteredLine || $0 == .dataBudgetSpent) && $1.holds
+        }
     }
 
     /// Feeds new sensor readings to idle detection. Returns true if its verdict (idle, or a reason

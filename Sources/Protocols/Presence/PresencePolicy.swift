@@ -128,7 +128,9 @@ extension PresencePolicy {
         case .meteredLine: return judge(signals.isMetered, unless: runsOnMeteredLine) { $0 }
         case .dataBudgetSpent:
             guard let dailyByteLimit else { return .off }
-            return judge(signals.trafficByteCount, unless: false) { $0 >= dailyByteLimit }
+            return judge(signals.trafficByteCount, unless: false) {
+                $0 >= Self.workingPart(of: dailyByteLimit)
+            }
         case .userActive:
             guard let userIdleMinimum else { return .off }
             return judge(signals.userIdleSeconds, unless: false) {
@@ -139,6 +141,12 @@ extension PresencePolicy {
             return judge(signals.foreignLoadPercent, unless: false) { $0 > ceiling }
         case .idle, .leaving, .paused: return .off
         }
+    }
+
+    /// Work ends a little before a daily limit, which leaves room for handing requests over and for
+    /// staying in the swarm until midnight.
+    public static func workingPart(of limit: UInt64) -> UInt64 {
+        limit - min((limit >> 20) / 32, 128) << 20
     }
 
     private func judge<Value>(

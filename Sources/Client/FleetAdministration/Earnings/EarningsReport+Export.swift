@@ -33,14 +33,24 @@ extension EarningsReport {
             for (name, value) in fields(of: earnings) { line.add(name, raw: value ?? "null") }
             return line
         }
+        func period(_ earnings: Earnings, _ part: CuratedPart?, on day: CalendarDay? = nil)
+            -> JSONLine
+        {
+            var line = object(earnings, on: day)
+            guard let part else { return line }
+            var curated = object(part.earnings)
+            curated.add("disk_bytes", raw: String(part.diskByteCount))
+            line.add("curated", curated)
+            return line
+        }
         func nullable(_ text: String?) -> String { text.map { JSONText.quoted($0) } ?? "null" }
         let (first, last) = (range.lowerBound, range.upperBound)
         var line = JSONLine()
         line.add("since", raw: nullable(first == .first ? nil : first.description))
         line.add("until", raw: nullable(last == .last ? nil : last.description))
         line.add("currency", raw: nullable(currency))
-        line.add("total", object(total))
-        line.add("days", days.map { object($0.earnings, on: $0.day) })
+        line.add("total", period(total, curatedTotal))
+        line.add("days", days.map { period($0.earnings, curatedDays[$0.day], on: $0.day) })
         line.add("unpaid_units", raw: Self.units(total.unpaidMilliunits))
         line.add(
             "rates",

@@ -11,11 +11,20 @@ public import Wire
 
 /// What `bored earnings` and the web UI show: a data directory's earnings on a range of days.
 public struct EarningsReport {
+    public struct CuratedPart {
+        public var earnings = Earnings()
+        /// The size of the stored layers at the end of a day. A total has the largest.
+        public var diskByteCount: UInt64 = 0
+    }
+
     public let directory: String
     public let range: ClosedRange<CalendarDay>
     /// A node's earnings on the days for which its ledger has an entry, oldest first.
     public private(set) var days: [(day: CalendarDay, earnings: Earnings)] = []
     public private(set) var total = Earnings()
+    /// The part of those days, and of the total, that went to a curated swarm.
+    public private(set) var curatedDays: [CalendarDay: CuratedPart] = [:]
+    public private(set) var curatedTotal: CuratedPart?
     public private(set) var electricity: Electricity
     /// What the node's fleet pays, or nil if no fleet has set a rate.
     public private(set) var terms: PaymentTerms?
@@ -36,20 +45,41 @@ public struct EarningsReport {
     ) throws(DataError) {
         (self.directory, self.range, electricity) = (directory, range, given)
         try Self.checkAccess(to: directory)
-        problem = ControlClient(path: directory).askPresence()?.ledgerProblem
+        let files = CuratedSwarmFiles(in: directory)
+        try Self.checkAccess(to: files.ledgerPath)
+        problem =
+            ControlClient(path: directory).askPresence()?.ledgerProblem
+            ?? ControlClient(path: files.nodePath).askPresence()?.ledgerProblem
         let ledger = try Ledger.existing(in: directory, lockWait: lockWait)
         let memberships = try Self.membership(in: directory) + (ledger?.memberships() ?? [])
         let terms = memberships.lazy.compactMap {
             DataDirectory.policies(of: $0.fleet, in: directory).terms
         }.first
         (self.terms, isInFleet) = (terms, !memberships.isEmpty)
-        guard let ledger else { return }
-        let saved = try ledger.electricity()
+        let curated = try Ledger.existing(in: files.ledgerPath, lockWait: lockWait)
+        let saved = try (ledger ?? curated)?.electricity()
         electricity = Electricity(
-            watts: given.watts ?? saved.watts, price: given.price ?? saved.price)
-        days = try ledger.earnings(on: range, of: Set(memberships.map(\.member)), terms: terms)
-            .map { (day: $0.key, earnings: $0.value) }.sorted { $0.day < $1.day }
+            watts: given.watts ?? saved?.watts, price: given.price ?? saved?.price)
+        try read(curated, CuratedUsage(in: files.ledgerPath))
+        var all =
+            try ledger?.earnings(on: range, of: Set(memberships.map(\.member)), terms: terms) ?? [:]
+        for (day, part) in curatedDays { all[day, default: Earnings()] += part.earnings }
+        days = all.map { (day: $0.key, earnings: $0.value) }.sorted { $0.day < $1.day }
         for (_, earnings) in days { total += earnings }
+    }
+
+    private mutating func read(_ ledger: Ledger?, _ usage: CuratedUsage) throws(DataError) {
+        let work = try ledger?.earnings(on: range, of: [], terms: nil) ?? [:]
+        var sum = CuratedPart()
+        for day in Set(work.keys).union(usage.days.keys) where range.contains(day) {
+            let part = CuratedPart(
+                earnings: work[day] ?? Earnings(),
+                diskByteCount: usage.days[day]?.diskByteCount ?? 0)
+            curatedDays[day] = part
+            sum.earnings += part.earnings
+            sum.diskByteCount = max(sum.diskByteCount, part.diskByteCount)
+        }
+        if !curatedDays.isEmpty { curatedTotal = sum }
     }
 
     /// The rates that apply on the report's days, and those that are announced.

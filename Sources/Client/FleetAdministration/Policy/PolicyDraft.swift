@@ -8,6 +8,10 @@ public struct PolicyDraft: Equatable {
     public private(set) var rollout = Rollout()
     public private(set) var payment: PaymentTerms?
 
+    init(rollout: Rollout, payment: PaymentTerms?) {
+        (self.rollout, self.payment) = (rollout, payment)
+    }
+
     /// Decodes a fleet's newest policy. Without one, the contents are empty.
     init(_ history: PolicyHistory) throws(FleetError) {
         guard let policy = history.newest else { return }

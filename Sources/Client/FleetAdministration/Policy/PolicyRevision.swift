@@ -20,6 +20,13 @@ public struct PolicyRevision {
         needsSignature = isForeign || !history.earlier.isEmpty
     }
 
+    /// A revision that replaces a policy's payment terms, and keeps its rules if they can be read.
+    init(replacing policy: SignedPolicy, terms: PaymentTerms?, in roster: Roster) {
+        old = PolicyDraft(
+            rollout: (try? Rollout(decoding: policy.rules)) ?? Rollout(), payment: terms)
+        (draft, oldSequence, self.roster, needsSignature) = (old, policy.sequence, roster, true)
+    }
+
     /// Whether there is something to sign. Another administrator's policy is re-signed, in case
     /// that administrator is revoked, and so is one that lacks a part of the payment history.
     public var isChanged: Bool { draft != old || needsSignature }
@@ -31,6 +38,8 @@ public struct PolicyRevision {
         guard policy.encoded.count <= SignedPolicy.byteCountLimit else {
             throw .paymentConflict(.historyFull)
         }
+        // An administrator's sequence numbers have a limit.
+        guard policy.isOf(roster.fleet) else { throw .needsFleetKey }
         return policy
     }
 }

@@ -28,14 +28,10 @@ public struct FleetVisit: ~Copyable {
     /// Updates a fleet's roster with the revocations that its nodes know and the certificates that
     /// they present. Throws if no node responds.
     ///
-    /// - Parameters:
-    ///   - word: The ID or ID prefix of a node to contact even in a large fleet.
-    ///   - sign: Given the updated roster and the IDs that responded, returns a revocation list to
-    ///     send to the fleet.
-    public mutating func update(
-        _ roster: inout Roster, seeking word: String,
-        publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations?
-    ) throws {
+    /// - Parameter word: The ID or ID prefix of a node to contact even in a large fleet.
+    /// - Returns: The IDs of the nodes that responded, and of their certificates.
+    public mutating func update(_ roster: inout Roster, seeking word: String) throws -> Set<NodeID>
+    {
         guard try session.health(within: timeout) != nil else { throw FleetError.noResponse(peers) }
         let ids = try seek(word) + session.loop.node.knownStates.map(\.state.id)
         let presented = presented(by: ids)
@@ -43,17 +39,16 @@ public struct FleetVisit: ~Copyable {
         for member in session.loop.node.circleMembers where roster.isHome {
             roster.name(member.id, member.name)
         }
-        let seen = Set(presented.flatMap { [$0, $1.member] })
         catchUp(&roster)
-        if let list = try sign(&roster, seen) {
-            session.loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }
-            // Allow time to retransmit a lost packet.
-            try session.wait(for: .seconds(1))
-            guard session.loop.node.peerCount > 0 else {
-                throw FleetError.onlyRevokedNodes
-            }
-        }
-        try session.leave()
+        return Set(presented.flatMap { [$0, $1.member] })
+    }
+
+    /// Sends a revocation list to the fleet.
+    public mutating func publish(_ list: Revocations) throws {
+        session.loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }
+        // Allow time to retransmit a lost packet.
+        try session.wait(for: .seconds(1))
+        guard session.loop.node.peerCount > 0 else { throw FleetError.onlyRevokedNodes }
     }
 
     /// Adds the revocations that the fleet's nodes know to its roster.

@@ -39,9 +39,6 @@ enum CatalogImport {
                     "\(source) has the same name as another of these models. Choose one.")
             }
         }
-        for model in old.models where !models.contains(where: { $0.manifest == model.manifest }) {
-            Console.note("(\(model.source) leaves the catalog.)")
-        }
         return models
     }
 

@@ -1,5 +1,5 @@
 import Discovery
-import FleetAdministration
+import Glibc
 import Identity
 import JSON
 import Membership
@@ -26,7 +26,18 @@ enum CurateCommand: ModelManagingCommand {
                 .address, .list("HOST[:PORT]"),
                 "DNS name or IP address of a node, to put in the code",
                 variable: "addresses"),
-            CuratedMembership.consentOption, .data, .config, .json,
+            .init(
+                .replaceKey, .flag, "sign with a new key, so that earlier backups can't sign",
+                variable: "curate-replace-key"),
+            .init(
+                .close, .flag, "remove all models, and tell volunteers to leave",
+                variable: "curate-close"),
+            .init(.dryRun, .flag, "show what would change, and sign nothing"),
+            .init(
+                .force, .flag, "sign even if no other node of the swarm responds",
+                variable: "curate-force"),
+            .init(.yes, .flag, "lend this computer and accept the change without being asked"),
+            .data, .config, .json,
         ],
         notes: [
             "example: bored curate HuggingFaceTB/SmolLM2-360M-Instruct",
@@ -39,46 +50,123 @@ enum CurateCommand: ModelManagingCommand {
     static func manage(_ settings: Settings) throws -> Int32 {
         let computer = try settings.computer()
         let (version, given) = (try minimumVersion(settings), try peers(settings))
+        guard settings.operands.isEmpty || !settings.flag(.close) else {
+            throw UsageError("--close removes all models, so name no repository.")
+        }
         guard computer.isRunning else { throw CommandError.noLocalNode }
         let directory = try DataDirectory(try settings.dataDirectory().file("curator"))
         let lock = try directory.lock(otherwise: "Another bored curate is running. Wait for it.")
-        let keys = try directory.keys()
-        let swarm = CuratedSwarm(curator: keys.signingKey)
-        let old = [directory.path, computer.curated.nodePath]
-            .compactMap { DataDirectory.policy(of: swarm.signer, in: $0) }.max {
-                $0.sequence < $1.sequence
-            }
-        guard computer.curated.invitation?.swarm ?? .curated(swarm) == .curated(swarm) else {
-            throw CommandError(
-                "This computer is in a curated swarm whose key is not in \(directory.path). Run "
-                    + "this as "
-                    + "its curator, without sudo, or run bored leave to start another swarm.")
-        }
-        guard old != nil || !settings.operands.isEmpty else {
-            throw UsageError("bored curate needs a repository. See bored curate --help.")
-        }
-        try CuratedMembership.prepare(computer, for: .curated(swarm), settings)
-        var catalog = try old.map(CuratedCatalog.init) ?? CuratedCatalog()
-        catalog.minimumVersion = version ?? (old == nil ? .current() : catalog.minimumVersion)
-        if !settings.operands.isEmpty {
-            catalog.models = try CatalogImport.models(settings, after: catalog, in: directory)
-        }
-        let policy = try sign(catalog, after: old, keys)
-        try directory.keep(policy)
-        let peers = given.isEmpty ? computer.curated.invitation?.peers ?? [] : given
+        let joined = computer.curated.invitation
+        var curator = try Curator(
+            in: directory, joined: joined?.swarm, mayFound: !settings.operands.isEmpty)
+        let peers = given.isEmpty ? (joined ?? directory.invitation)?.peers ?? [] : given
         var code = Invitation(
-            swarm: .curated(swarm), addresses: peers.compactMap { PeerAddress($0) })
+            swarm: .curated(curator.swarm), addresses: peers.compactMap { PeerAddress($0) })
         code.hosts = peers.filter(Invitation.isHost)
-        if computer.curated.invitation == nil { try computer.change(.join(code)) }
-        show(code, catalog, settings)
-        if old == nil {
-            Console.note("(Back up \(directory.path). Only its key can change the catalog.)")
+        let visit = CuratorVisit(code: code, computer: computer, settings: settings)
+        let isNew = curator.policy == nil && joined == nil
+        if joined == nil { try enter(visit, as: curator) }
+        let swarm = isNew ? nil : try look(visit, for: &curator)
+        let change = CatalogChange(
+            old: curator.catalog, new: try draft(for: curator, version, settings), swarm: swarm)
+        for line in change.preview { Console.note(TerminalText.shown(line)) }
+        if settings.flag(.replaceKey) { Console.note("Replaces the curator's key.") }
+        guard !settings.flag(.dryRun) else {
+            if settings.wantsJSON { show(code, change, settings) }
+            Console.note("(Nothing was signed.)")
+            return 0
         }
-        try deliver(policy, code, to: computer, settings)
+        try confirm(change, settings)
+        // A download or a question can take hours.
+        guard try !curator.catchUp(with: visit.localPolicy) else { throw CuratorVisit.overtaken }
+        let policy = try curator.sign(change.new, replacingKey: settings.flag(.replaceKey))
+        try directory.keep(code)
+        if isNew { try computer.change(.join(code)) }
+        show(code, change, settings)
+        if isNew || settings.flag(.replaceKey) {
+            Console.note("(Back up \(directory.path) now. Only its key can change the catalog.)")
+        }
+        if isNew || settings.flag(.force) { try curator.note(follower: visit.node?.id) }
+        try visit.deliver(policy)
         // New addresses restart the node, so they come last.
         try computer.change(.join(code))
         _ = consume lock
         return 0
+    }
+
+    /// Asks for the owner's consent. If the swarm exists, the computer joins, in order to find it.
+    private static func enter(_ visit: CuratorVisit, as curator: Curator) throws {
+        let (settings, exists) = (visit.settings, curator.policy != nil)
+        guard exists || !settings.operands.isEmpty else { throw Curator.noCatalog }
+        if settings.flag(.dryRun) {
+            guard exists else { return }
+            throw CommandError(
+                "This computer has to be in the swarm to see its catalog. Run bored curate without "
+                    + "arguments first.")
+        }
+        try CuratedMembership.prepare(visit.computer, for: visit.code.swarm, settings) { nil }
+        guard exists else { return }
+        try curator.note(follower: nil)
+        try visit.computer.change(.join(visit.code))
+    }
+
+    /// Throws if the command would sign a catalog without knowing the newest one, or can't sign.
+    private static func look(_ visit: CuratorVisit, for curator: inout Curator) throws
+        -> HealthReport?
+    {
+        let (settings, known) = (visit.settings, curator.policy)
+        let signs =
+            !settings.operands.isEmpty || settings.isSet(.minVersion) || settings.flag(.close)
+            || settings.flag(.replaceKey)
+        let needsSwarm = signs && !settings.flag(.force)
+        Console.note("(Asking the swarm for its catalog.)")
+        Console.flush()
+        let swarm = try visit.look(for: &curator, isPatient: needsSwarm)
+        if curator.policy != known {
+            Console.note("(It has a newer one, which was signed with another copy of the key.)")
+        }
+        do { _ = try curator.currentKeys() } catch {
+            if signs { throw error }
+            Console.note("(\(error))")
+        }
+        guard swarm == nil else { return swarm }
+        let silence = "No other node of the swarm responds, so its newest catalog is unknown."
+        // A new key that only this computer knows would split the swarm at the next catalog.
+        guard !settings.flag(.replaceKey) else {
+            throw CommandError("\(silence) Replace the key when one does.")
+        }
+        guard !needsSwarm else {
+            throw CommandError(
+                "\(silence) Try again later, or add --force to build on this computer's copy.")
+        }
+        Console.note("(\(silence))")
+        return nil
+    }
+
+    private static func draft(
+        for curator: Curator, _ version: SoftwareVersion?, _ settings: Settings
+    )
+        throws -> CuratedCatalog
+    {
+        var catalog = curator.catalog
+        guard curator.policy != nil || !settings.operands.isEmpty else { throw Curator.noCatalog }
+        catalog.minimumVersion =
+            version ?? (curator.policy == nil ? .current() : catalog.minimumVersion)
+        if settings.flag(.close) { catalog.models = [] }
+        if !settings.operands.isEmpty {
+            catalog.models = try CatalogImport.models(
+                settings, after: catalog, in: curator.directory)
+        }
+        return catalog
+    }
+
+    /// A script may replace models unasked, since their layers stay, but not with ones that the
+    /// swarm can't hold.
+    private static func confirm(_ change: CatalogChange, _ settings: Settings) throws {
+        guard !settings.flag(.yes), change.isLoss || change.shortage != nil else { return }
+        if isatty(STDIN_FILENO) == 1 { return try CuratedMembership.confirm("Sign this catalog?") }
+        guard change.isLoss, change.shortage != nil || change.new.isClosed else { return }
+        throw CommandError("Nothing has changed. To sign this catalog, add --yes.")
     }
 
     /// The values of `--address`: IP addresses and DNS names, each with a port.
@@ -123,48 +211,17 @@ enum CurateCommand: ModelManagingCommand {
         return SoftwareVersion(numbers[0], numbers[1], numbers[2])
     }
 
-    private static func sign(_ catalog: CuratedCatalog, after old: SignedPolicy?, _ keys: NodeKeys)
-        throws
-        -> SignedPolicy
-    {
-        if let old, try CuratedCatalog(in: old) == catalog { return old }
-        // The clock keeps a catalog newer than those that a restored backup has missed.
-        let sequence = max((old?.sequence ?? 0) + 1, SystemClock.wallSeconds())
-        let policy = catalog.signed(sequence: sequence, by: keys)
-        guard policy.encoded.count <= SignedPolicy.byteCountLimit else {
-            throw CommandError("The catalog is larger than 64 KiB. Name fewer models.")
-        }
-        return policy
-    }
-
     // MARK: results
 
-    private static func deliver(
-        _ policy: SignedPolicy, _ code: Invitation, to computer: LocalComputer, _ settings: Settings
-    ) throws {
-        let failure = CommandError(
-            "The catalog is signed, but no node has it yet. See bored status, and run bored "
-                + "curate again.",
-            exitCode: 2)
-        guard
-            let node = computer.awaitCuratedNode(
-                of: code, atMost: .seconds(30), where: { _ in true })
-        else { throw failure }
-        var choice = SwarmChoice(data: settings.mesh.data)
-        choice.codes = [code.text]
-        let client = try Settings(client: choice)
-        let peers = BootstrapPeers(addresses: [node.reachableAddress], swarm: code.swarm)
-        var visit = FleetVisit(
-            try client.joinMesh(through: peers.addresses, isObserver: true), through: peers,
-            timeout: .seconds(15))
-        do { _ = try visit.exchangePolicy { _, _ in policy } } catch is FleetError { throw failure }
-    }
-
-    private static func show(_ code: Invitation, _ catalog: CuratedCatalog, _ settings: Settings) {
+    private static func show(_ code: Invitation, _ change: CatalogChange, _ settings: Settings) {
+        let catalog = change.new
         let rows = catalog.models.map {
             [$0.manifest.name, $0.manifest.digest.description, $0.source]
         }
         guard settings.wantsJSON else {
+            guard !catalog.isClosed else {
+                return Console.line("The swarm is closed. To reopen it, name its models.")
+            }
             for row in rows { Console.note("\(row[0]) from \(row[2])") }
             let peers = code.peers.isEmpty ? "none" : code.peers.joined(separator: ", ")
             Console.note("Addresses in the code: \(peers)")
@@ -188,6 +245,7 @@ enum CurateCommand: ModelManagingCommand {
                 }
                 return object
             })
+        line.add("removed", change.removed.map(\.source))
         Console.line(line.text)
     }
 }

@@ -4,6 +4,7 @@ import Identity
 import JSON
 import Membership
 import Platform
+import Policies
 import Primitives
 import Store
 
@@ -14,13 +15,13 @@ enum CuratedMembership {
 
     static let disclosure = [
         "Strangers' prompts will run on this computer while it is idle. You don't choose them.",
-        "It downloads the models that the curator chooses: by default up to 20 GiB, with up to "
-            + "10 GiB "
-            + "of traffic a day.",
+        "It downloads the models that the curator chooses, now and later. By default they take up "
+            + "to 20 GiB of disk, and up to a quarter of RAM plus their KV caches.",
+        "By default it uses up to 10 GiB of traffic a day. If it has an open port, that includes "
+            + "relaying strangers' encrypted traffic, even while it is not idle.",
         "Anyone can see this computer's addresses, its speed, and when it is idle, also through "
             + "the "
             + "BitTorrent DHT.",
-
         "If you send a prompt with --join curated, strangers can read it and its response.",
     ]
 
@@ -38,8 +39,11 @@ enum CuratedMembership {
     }
 
     /// Says who can read what, and throws unless the owner agrees.
-    static func requireConsent(for computer: LocalComputer, _ settings: Settings) throws {
+    private static func requireConsent(
+        for computer: LocalComputer, offer: String?, _ settings: Settings
+    ) throws {
         Console.note("Anyone can join a curated swarm.")
+        if let offer { Console.note("- " + TerminalText.shown(offer)) }
         let client = try settings.followingLocalNode()
         let hasChosen =
             try computer.runningNode?.hasChosenMesh ?? client.hasChosenMesh
@@ -49,7 +53,12 @@ enum CuratedMembership {
         }
         guard !settings.flag(.yes) else { return }
         guard isatty(STDIN_FILENO) == 1 else { throw CommandError("To agree, add --yes.") }
-        Console.note("Lend this computer? [y/N]")
+        try confirm("Lend this computer?")
+    }
+
+    /// Asks at the terminal, and throws unless the answer is yes.
+    static func confirm(_ question: String) throws {
+        Console.note(question + " [y/N]")
         Console.flush()
         guard ["y", "yes"].contains(readLine()?.trimmingSpaces.lowercased()) else {
             throw CommandError("Nothing has changed.")
@@ -57,23 +66,44 @@ enum CuratedMembership {
     }
 
     /// Throws if the computer is in another curated swarm, and asks its owner if it is in none.
-    static func prepare(_ computer: LocalComputer, for swarm: Swarm, _ settings: Settings) throws {
+    static func prepare(
+        _ computer: LocalComputer, for swarm: Swarm, _ settings: Settings,
+        offer: () throws -> String?
+    ) throws {
         guard let joined = computer.curated.invitation else {
-            return try requireConsent(for: computer, settings)
+            return try requireConsent(for: computer, offer: offer(), settings)
         }
         guard joined.swarm == swarm else {
             throw CommandError("This computer is in another curated swarm. Run bored leave first.")
         }
     }
 
+    /// What the swarm serves, for an owner who has yet to decide.
+    private static func offer(of code: Invitation, _ settings: Settings) throws -> String? {
+        guard !settings.flag(.yes) else { return nil }
+        guard let catalog = try? settings.visiting(code).visitCuratedSwarm().catalog else {
+            return "Its models are unknown until you have joined, because "
+                + (code.peers.isEmpty ? "its code has no address." : "its node does not respond.")
+        }
+        guard !catalog.isClosed else { throw CommandError.closedSwarm }
+        let models = catalog.models.map { "\($0.origin) (\(size($0.byteCount)))" }
+        return "It serves \(models.joined(separator: ", "))."
+    }
+
     static func join(_ code: Invitation, _ settings: Settings) throws -> Int32 {
         let computer = try settings.computer()
         let time = settings.isSet(.wait) ? try settings.seconds(.wait) : .seconds(90)
-        try prepare(computer, for: code.swarm, settings)
+        try prepare(computer, for: code.swarm, settings) { try Self.offer(of: code, settings) }
+        let isNew = computer.curated.invitation == nil
         try computer.change(.join(code))
         if computer.isRunning { Console.note("(Looking for the swarm.)") }
-        let models = computer.awaitCuratedNode(of: code, atMost: time) { !$0.models.isEmpty }?
-            .models
+        let models = computer.awaitCuratedNode(of: code, atMost: time) {
+            !$0.models.isEmpty || $0.warnings.contains(CuratedNode.closure)
+        }?.models
+        if models == [] {
+            if isNew { try computer.change(.leave) }
+            throw CommandError.closedSwarm
+        }
         var line = JSONLine()
         line.add("swarm", code.swarm.name)
         line.add("models", models ?? [])

@@ -1,3 +1,4 @@
+import Discovery
 import Identity
 import JSON
 import Membership
@@ -12,6 +13,13 @@ import Wire
 
 /// Lets a command see a curated swarm's catalog.
 extension Settings {
+    /// The settings with which a command visits a curated swarm.
+    func visiting(_ code: Invitation) throws -> Settings {
+        var choice = SwarmChoice(data: mesh.data)
+        choice.codes = [code.text]
+        return try Settings(client: choice, looksAround: false)
+    }
+
     /// The catalog in the data directory, or in the local node's if that is newer.
     func savedCatalog(of swarm: CuratedSwarm) throws -> CuratedCatalog? {
         let directory = try dataDirectory()
@@ -24,11 +32,11 @@ extension Settings {
         }
     }
 
-    /// Puts a node or client into the swarm, and deletes the models that have left the catalog,
-    /// whose names others may now have.
+    /// Puts a node or client into the swarm. A client deletes the models that have left the
+    /// catalog, whose names others may now have.
     func addCatalog(of swarm: CuratedSwarm, to loop: inout NodeLoopSettings) throws {
         (loop.node.curatedSwarm, loop.directory) = (swarm, try dataDirectory())
-        guard let catalog = try savedCatalog(of: swarm) else { return }
+        guard let catalog = try savedCatalog(of: swarm), loop.presence == nil else { return }
         let store = try ModelStore(in: dataDirectory())
         for model in store.models() where !model.isKept && catalog[model.manifest.digest] == nil {
             try store.delete(model.manifest.digest)
@@ -37,6 +45,13 @@ extension Settings {
 
     /// The newest catalog. Without a local node that follows it, this asks the swarm.
     func catalog(of swarm: CuratedSwarm) throws -> CuratedCatalog {
+        let catalog = try newestCatalog(of: swarm)
+        // A server waits for the swarm to reopen.
+        guard !catalog.isClosed || command.name == "serve" else { throw CommandError.closedSwarm }
+        return catalog
+    }
+
+    private func newestCatalog(of swarm: CuratedSwarm) throws -> CuratedCatalog {
         if mesh.curatedNodePath != nil, let saved = try savedCatalog(of: swarm) { return saved }
         do { return try visitCuratedSwarm().catalog } catch let error as CommandError {
             // A server may start before the network is up, and keeps looking for peers.
@@ -61,6 +76,7 @@ extension Settings {
     /// The catalog's models as `bored list` shows them.
     func curatedListing() throws -> FleetListing {
         let (catalog, health) = try visitCuratedSwarm()
+        guard !catalog.isClosed else { throw CommandError.closedSwarm }
         var line = JSONLine()
         line.add(
             "models",
@@ -70,7 +86,7 @@ extension Settings {
                 var object = JSONLine()
                 object.add("name", manifest.name)
                 object.add("digest", manifest.digest.description)
-                object.add("bytes", Int(manifest.pieces.reduce(0) { $0 + $1.byteCount }))
+                object.add("bytes", Int(clamping: model.byteCount))
                 object.add("kind", "chat")
                 object.add("layers", manifest.layerCount)
                 object.add(
@@ -84,7 +100,7 @@ extension Settings {
         return FleetListing(json: try JSONValue(parsing: Array(line.text.utf8)))
     }
 
-    private func visitCuratedSwarm() throws -> (catalog: CuratedCatalog, health: HealthReport) {
+    func visitCuratedSwarm() throws -> (catalog: CuratedCatalog, health: HealthReport) {
         let (peers, time) = (try bootstrapPeers(dataDirectory()), try seconds(.wait))
         var session = try joinMesh(
             through: peers.addresses, isObserver: true, watchesSignals: false)
@@ -94,6 +110,8 @@ extension Settings {
             throw CommandError(noResponseFrom: peers)
         }
         try session.wait(atMost: time) { $0.curatedCatalog != nil }
+        // A returning user starts with a saved catalog.
+        try session.wait(atMost: Limits.policyAnswerTime) { !$0.isCatchingUpWithPolicy }
         let catalog = session.loop.node.curatedCatalog
         let records = session.loop.node.knownStates.map(\.record)
         if !records.isEmpty { try? dataDirectory().keep(substitutes: records) }
@@ -103,5 +121,11 @@ extension Settings {
             throw CommandError("No node of the swarm has sent its catalog yet. See bored status.")
         }
         return (catalog, health)
+    }
+}
+
+extension CommandError {
+    static var closedSwarm: CommandError {
+        CommandError("The curator has closed this swarm, so it serves no models.")
     }
 }

@@ -9,6 +9,11 @@ import Store
 import Wire
 
 extension CuratedNode {
+    /// How the report starts while the supervisor has paused the node. Only that knows why.
+    static let pausedText = "Not serving for now"
+    static let closure = RunningNode.Warning(
+        subject, "Its curator has closed it.", "Run bored leave.")
+
     /// What `bored status` says about the swarm.
     static func report(
         on loop: borrowing NodeLoop, usage: String, lookup: ResolveError?, _ settings: Settings
@@ -28,14 +33,23 @@ extension CuratedNode {
                         + "address."
                     : "If that lasts, ask the curator whether the swarm is running.")
         }
+        guard !catalog.isClosed else {
+            let isReadable = loop.node.policy.flatMap { try? CuratedCatalog(in: $0) } != nil
+            return isReadable
+                ? closure
+                : .init(
+                    subject, "This version can't read its catalog.",
+                    "Update BoredMesh, or run bored leave.")
+        }
         guard catalog.admits(settings.software) else {
             return .init(
                 subject,
                 "It needs version \(catalog.minimumVersion) or later, so nothing is served.",
                 "Update BoredMesh, or run bored leave.")
         }
+        // Only the memory can be unset, and then follows what other programs leave.
         let sizes = try [.memory, .disk, .dailyData].map {
-            sizeText(try settings.byteCount($0) ?? 0)
+            sizeText(try settings.byteCount($0) ?? loop.node.ownState.memoryMebibytes << 20)
         }
         var remedy =
             "It may use \(sizes[0]) of memory, \(sizes[1]) of disk and \(sizes[2]) of traffic a "
@@ -44,7 +58,7 @@ extension CuratedNode {
             remedy += " UDP port \(port) was taken, so it uses \(loop.address.port)."
         }
         if loop.node.knownStates.isEmpty, loop.node.presence == .idle {
-            remedy += " If this computer was cloned, run bored leave and bored join for a new key."
+            remedy += " Any other nodes of the swarm are off, or this network blocks them."
         } else if loop.node.record.isHidden {
             remedy +=
                 " No stranger has reached it directly yet. Behind NAT or a firewall, opening UDP "
@@ -56,7 +70,8 @@ extension CuratedNode {
 
     static func usage(of loop: borrowing NodeLoop) -> String {
         "It has used \(loop.todayByteCount >> 20) MiB today, and helped with "
-            + "\(counted(loop.node.acceptedStageCount, "request")) since it started."
+            + "\(counted(loop.node.acceptedStageCount, "request")) since it started (by day: bored "
+            + "earnings)."
     }
 
     private static func activity(of loop: borrowing NodeLoop, _ catalog: CuratedCatalog) -> String {
@@ -69,19 +84,24 @@ extension CuratedNode {
             return parts.isEmpty ? nil : verb + " " + parts.joined(separator: ", ")
         }
         let state = loop.node.ownState
-        let isSpent =
-            loop.pieceBudget < loop.node.hubOrder?.piece.byteCount ?? UInt64(Limits.chunkByteCount)
+        // A node that can't afford a layer has chosen none.
+        let next =
+            loop.node.awaitedPieces.first?.byteCount
+            ?? catalog.models.flatMap(\.manifest.layerPieces).map(\.byteCount).min() ?? 0
         let lack =
-            isSpent
-            ? "Waiting for tomorrow's --curated-traffic to download layers"
-            : "Holding no layers. If that lasts, raise --curated-memory, --curated-disk or "
-                + "--curated-traffic"
+            loop.downloadLimit < next
+            ? "Waiting to download layers: the limit for \(CuratedUsage.monthDayCount) days, which "
+                + "grows with --curated-traffic, is used up"
+            : loop.pieceBudget < loop.node.hubOrder?.piece.byteCount
+                ?? UInt64(Limits.chunkByteCount)
+                ? "Waiting for tomorrow's --curated-traffic to download layers. If that recurs, "
+                    + "raise it"
+                : "Holding no layers. If that lasts, raise --curated-memory, --curated-disk or "
+                    + "--curated-traffic"
         return switch loop.node.presence {
         case .idle:
             text("Serving", state.holdings) ?? text("Downloading", state.pending) ?? lack
-        case .paused:
-            "Not serving while this computer is paused, working for you or not idle (bored "
-                + "presence)"
+        case .paused: pausedText
         case .dataBudgetSpent: "Not serving until tomorrow: --curated-traffic is used up"
         default: "Not serving: \(loop.node.presence.clause)"
         }

@@ -1,6 +1,7 @@
 import Discovery
 import Glibc
 import Identity
+import Ledger
 import MeshNode
 import MeshSession
 import ModelManagement
@@ -27,14 +28,13 @@ enum CuratedNode {
         let store = ModelStore(in: directory)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: settings.swarm)
         if isCopy { log.write("key", "this data directory is a copy, so it has a new key") }
-        let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
-        try directory.noteSequence(first)
-        var given = try NodeCommand.loopSettings(
-            settings, directory, firstSequence: first, log: log)
-        try settings.addMembership(to: &given, for: keys.id)
-        try fit(store, into: given.node.diskByteLimit ?? .max)
+        let ledger = directory.curatedLedger()
+        let given = try loopSettings(settings, for: keys.id, ledger: ledger, log: log)
+        try fit(store, into: given.node.diskByteLimit ?? .max, settings)
+        var meter = try CuratedMeter(of: store, in: ledger, settings)
         var loop = try start(keys, given, store)
         try loop.watchSignals()
+        meter.advance(&loop, at: SystemClock.now())
         log.write("listening", "node \(keys.id.short) on \(loop.address)")
         var running = RunningNode(
             address: loop.address, processID: Int(getpid()), swarm: log.swarm, id: keys.id)
@@ -60,6 +60,7 @@ enum CuratedNode {
             }
             guard nextReport <= SystemClock.now() else { continue }
             nextReport = SystemClock.now() + .milliseconds(500)
+            meter.advance(&loop, at: SystemClock.now())
             // Each change of the report is written to disk.
             if usage.until <= nextReport {
                 usage = (Self.usage(of: loop), nextReport + .seconds(15))
@@ -71,19 +72,43 @@ enum CuratedNode {
             ]
             if running != before { try directory.announce(running, holding: lock) }
         }
+        meter.record(loop)
         try loop.leave()
         directory.withdraw(holding: lock)
         loop.finish()
         return 0
     }
 
-    /// Deletes the pieces that exceed a limit which the owner has lowered.
-    private static func fit(_ store: ModelStore, into limit: UInt64) throws {
+    private static func loopSettings(
+        _ settings: Settings, for node: NodeID, ledger: DataDirectory, log: NodeLog
+    ) throws -> NodeLoopSettings {
+        let directory = try settings.dataDirectory()
+        let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
+        try directory.noteSequence(first)
+        var given = try NodeCommand.loopSettings(
+            settings, directory, firstSequence: first, log: log)
+        try settings.addMembership(to: &given, for: node)
+        given.openLedger = { settings in
+            var elsewhere = settings
+            elsewhere.directory = ledger
+            return LedgerWriter.open(for: elsewhere)
+        }
+        return given
+    }
+
+    /// Deletes the pieces that exceed a limit which the owner has lowered, retired ones first.
+    private static func fit(_ store: ModelStore, into limit: UInt64, _ settings: Settings) throws {
         try store.removeUnused()
+        if let catalog = try settings.curatedSwarm.flatMap(settings.savedCatalog) {
+            store.trimRetired(
+                beside: catalog.models.map(\.manifest), quota: limit,
+                atUnixSeconds: SystemClock.wallSeconds())
+        }
+        var counted: Set<PieceEntry> = []
         var byteCount: UInt64 = 0
         for model in store.models() {
             for (piece, status) in zip(model.manifest.pieces, store.statuses(of: model.manifest))
-            where status != .absent {
+            where status != .absent && counted.insert(piece).inserted {
                 byteCount += piece.byteCount
                 if byteCount > limit { try store.remove(piece) }
             }

@@ -20,7 +20,7 @@ enum CuratedNodeOptions {
     private static let inherited =
         OptionSpecification.policy.map(\.name).filter { ![.run, .dailyData].contains($0) } + [
             .noPortMapping, .noRelay, .dhtRouter, .layers, .cache, .threads, .kernel,
-            .json,
+            .watts, .price, .group, .json,
         ]
 
     /// A curator must not get to use the owner's Hugging Face token or cache.

@@ -3,6 +3,7 @@ import Glibc
 import Membership
 import MeshNode
 import Platform
+import Presence
 import Primitives
 import Runtime
 import Store
@@ -16,6 +17,18 @@ final class CuratedNodeSupervisor {
     private static let yieldTime = Interval.seconds(30)
     private static let restartWaits = Interval.seconds(2)...Interval.minutes(5)
     private static let stopTime = Interval.seconds(10)
+
+    private static let faults = (
+        code: RunningNode.Warning(
+            CuratedNode.subject, "Its saved code is damaged.",
+            "Run bored join with the code again, or bored leave."),
+        node: RunningNode.Warning(
+            CuratedNode.subject, "Its node has failed, and will restart.", "See the node's log.")
+    )
+
+    static func isFault(_ report: RunningNode.Warning) -> Bool {
+        report == faults.code || report == faults.node
+    }
 
     /// What `bored status` says about the swarm.
     private(set) var report: RunningNode.Warning?
@@ -48,11 +61,16 @@ final class CuratedNodeSupervisor {
         let now = SystemClock.now()
         if loop.node.isServing { yieldsUntil = now + Self.yieldTime }
         // The second node judges CPU load for itself, because only it can leave out its own.
-        let mustPause =
-            now < yieldsUntil || ![.idle, .foreignLoad].contains(loop.node.presenceForStrangers)
+        let presence = loop.node.presenceForStrangers
+        let isSuspended = ![.idle, .foreignLoad].contains(presence)
+        let mustPause = now < yieldsUntil || isSuspended
         if nextLook <= now {
             nextLook = now + Self.lookInterval
             look(at: now)
+            if mustPause {
+                let cause = isSuspended ? presence.clause : "this computer is working for you"
+                report?.sentence.replace(CuratedNode.pausedText, with: "Not serving: " + cause)
+            }
             let isSecluded = exposure() == .local
             loop.with { $0.setSecluded(isSecluded, at: $1, into: &$2) }
         }
@@ -96,8 +114,8 @@ final class CuratedNodeSupervisor {
             (child, killAt, isPaused) = (nil, .never, nil)
         }
         guard let code else {
-            (report, nextStart) = (nil, .origin)
-            if Files.isDirectory(files.nodePath) { files.removeNode() }
+            (report, nextStart) = (files.hasJoined ? Self.faults.code : nil, .origin)
+            if report == nil, Files.isDirectory(files.nodePath) { files.removeNode() }
             return
         }
         guard nextStart <= now else { return }
@@ -117,7 +135,6 @@ final class CuratedNodeSupervisor {
         restartWait = isFirst ? waits.lowerBound : min(restartWait * 2, waits.upperBound)
         nextStart = now + restartWait
         log.write("curated", "the swarm's node will be started again: \(reason)")
-        report = .init(
-            CuratedNode.subject, "Its node has failed, and will restart.", "See the node's log.")
+        report = Self.faults.node
     }
 }

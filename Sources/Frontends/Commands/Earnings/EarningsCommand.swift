@@ -36,6 +36,8 @@ enum EarningsCommand: Command {
             Console.line(report.json.text)
         } else {
             for line in columns(report.table) { Console.line(line) }
+            if report.curatedTotal != nil { Console.line("\nOf that, for a curated swarm:") }
+            for line in columns(report.curatedTable) { Console.line(line) }
             if !report.days.isEmpty { Console.line("") }
             for sentence in report.notes { Console.sentence(sentence) }
         }

@@ -9,10 +9,27 @@ extension EarningsReport {
     /// The rows of the table that `bored earnings` prints, with a header and a total.
     var table: [[String]] {
         guard !days.isEmpty else { return [] }
-        var header = ["day", "requests", "tokens", "units", "hours", "traffic", "energy"]
-        if electricity.price != nil { header.append("cost") }
-        if let currency { header.append("pay (\(currency))") }
-        return [header] + days.map { row($0.day.description, $0.earnings) } + [row("total", total)]
+        func paid(_ title: String, _ earnings: Earnings) -> [String] {
+            row(title, earnings) + (currency == nil ? [] : [earnings.money.description])
+        }
+        let header = header + (currency.map { ["pay (\($0))"] } ?? [])
+        return [header] + days.map { paid($0.day.description, $0.earnings) } + [
+            paid("total", total)
+        ]
+    }
+
+    /// The same for a curated swarm's part, with its disk space in place of the pay.
+    var curatedTable: [[String]] {
+        let rows = curatedDays.sorted { $0.key < $1.key }.map { day, part in
+            row(day.description, part.earnings) + [size(part.diskByteCount)]
+        }
+        guard let curatedTotal else { return [] }
+        return [header + ["disk"]] + rows + [row("all", curatedTotal.earnings) + ["-"]]
+    }
+
+    private var header: [String] {
+        ["day", "requests", "tokens", "units", "hours", "traffic", "energy"]
+            + (electricity.price == nil ? [] : ["cost"])
     }
 
     private func row(_ title: String, _ earnings: Earnings) -> [String] {
@@ -28,7 +45,6 @@ extension EarningsReport {
         if electricity.price != nil {
             row.append(cost(of: earnings).map { mark + decimal($0, 4) } ?? "-")
         }
-        if currency != nil { row.append(earnings.money.description) }
         return row
     }
 

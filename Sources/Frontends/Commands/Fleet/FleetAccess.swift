@@ -63,11 +63,9 @@ struct FleetAccess {
     }
 
     /// Visits the fleet for `FleetVisit.update`.
-    func update(
-        _ roster: inout Roster, seeking word: String = "",
-        publishing sign: (inout Roster, Set<NodeID>) throws -> Revocations? = { _, _ in nil }
-    ) throws {
+    func update(_ roster: inout Roster, seeking word: String = "") throws {
         var visit = try visit(through: peers())
-        try visit.update(&roster, seeking: word, publishing: sign)
+        _ = try visit.update(&roster, seeking: word)
+        try visit.session.leave()
     }
 }

@@ -20,7 +20,7 @@ enum FleetApplyCommand: Command {
                 variable: "payment-since"),
             .init(
                 .force, .flag,
-                "replace models by ones that no node has; with --since, also undo the changes "
+                "sign despite a missing model or policy; with --since, also undo the changes "
                     + "of rates since that day",
                 variable: "force-rates"),
         ] + PolicyUpdate.options,
@@ -47,7 +47,8 @@ enum FleetApplyCommand: Command {
             }
             return day
         }
-        return try PolicyUpdate.run(settings, offering: file.models) { draft, roster in
+        let models = { (_: Rollout) in file.models }
+        return try PolicyUpdate.run(settings, offering: models) { draft, roster in
             var (forced, forcing) = (draft, file)
             forcing.replacesPastChanges = true
             try draft.apply(file, in: roster, at: WallTime.now().seconds, since: since)
@@ -86,10 +87,14 @@ enum FleetPolicyCommand: Command {
 enum FleetRollbackCommand: Command {
     static let specification = CommandSpecification(
         "fleet rollback", "return all nodes to the previous models, hours and limits",
-        options: PolicyUpdate.options,
+        options: [
+            .init(
+                .force, .flag, "sign despite a missing model or policy", variable: "force-rollback")
+        ] + PolicyUpdate.options,
         notes: ["The payment terms stay as they are. A second rollback undoes the first."])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try PolicyUpdate.run(settings) { draft, _ in try draft.rollBack() }
+        let models = { (rollout: Rollout) in rollout.previous.models.map(\.digest) }
+        return try PolicyUpdate.run(settings, offering: models) { draft, _ in try draft.rollBack() }
     }
 }

@@ -1,4 +1,5 @@
 import FleetAdministration
+import Platform
 import Policies
 import Presence
 import Primitives
@@ -8,7 +9,32 @@ import Wire
 extension PolicyDraft {
     /// Describes how a fleet's policy differs from an earlier one, with one line per setting.
     func changes(from old: PolicyDraft, in roster: Roster) -> [PolicyChange] {
-        let (before, after) = (old.settings(roster), settings(roster))
+        Self.changes(from: old.settings(roster), to: settings(roster)) + pastChanges(from: old)
+    }
+
+    private typealias Values = [(name: String, value: String)]
+
+    /// The rates and prices that differ on days up to today, for each period between two changes.
+    private func pastChanges(from old: PolicyDraft) -> [PolicyChange] {
+        let today = CalendarDay(unixSeconds: WallTime.now().seconds)
+        let days = Set([old, self].flatMap { $0.payment?.daysOfChange(from: .first) ?? [] })
+            .filter { $0 < today || $0 == today && old.payment != nil }.sorted()
+        return zip(days, days.dropFirst() + [today + 1]).flatMap { day, next in
+            let period = day...next + -1
+            return Self.changes(from: old.amounts(on: period), to: amounts(on: period))
+        }
+    }
+
+    private func amounts(on days: ClosedRange<CalendarDay>) -> Values {
+        let (day, period) = (days.lowerBound, "\(days.lowerBound) to \(days.upperBound)")
+        guard let payment, let rate = payment.rate(on: day) else { return [] }
+        let prices: Values = payment.prices(on: day).map {
+            ("price of \($0.model), \(period)", Self.text($0))
+        }
+        return [("rate, \(period)", Self.text(rate, of: payment, on: day))] + prices
+    }
+
+    private static func changes(from before: Values, to after: Values) -> [PolicyChange] {
         let names =
             after.map(\.name) + before.map(\.name).filter { !after.map(\.name).contains($0) }
         return names.compactMap { name in
@@ -18,7 +44,7 @@ extension PolicyDraft {
         }
     }
 
-    private func settings(_ roster: Roster) -> [(name: String, value: String)] {
+    private func settings(_ roster: Roster) -> Values {
         let rules = rollout.current
         var all: [(name: String, value: String?)] = rules.models.map { model in
             (
@@ -39,12 +65,10 @@ extension PolicyDraft {
         ]
         all.append(("prices from", payment?.details?.priceLists.last.map { "\($0.from)" }))
         for price in payment?.prices(on: .last) ?? [] {
-            let amounts = [price.input, price.cachedInput, price.output].map(Money.text(ofRate:))
-            all.append(
-                (
-                    "price of \(price.model)",
-                    "input \(amounts[0]), cached \(amounts[1]), output \(amounts[2])"
-                ))
+            all.append(("price of \(price.model)", Self.text(price)))
+        }
+        for theft in payment?.details?.thefts ?? [] {
+            all.append(("vouchers of \(theft.member.short) from \(theft.days.lowerBound)", "void"))
         }
         for (index, correction) in (payment?.details?.corrections ?? []).enumerated() {
             all.append(("correction \(index + 1)", "the rates from \(correction.replaced.from) on"))
@@ -67,13 +91,22 @@ extension PolicyDraft {
     }
 
     private static func rate(of terms: PaymentTerms) -> String? {
+        terms.rates.last.map { text($0, of: terms, on: .last) + " from \($0.from)" }
+    }
+
+    private static func text(_ price: PaymentDetails.Price) -> String {
+        let amounts = [price.input, price.cachedInput, price.output].map(Money.text(ofRate:))
+        return "input \(amounts[0]), cached \(amounts[1]), output \(amounts[2])"
+    }
+
+    private static func text(_ rate: PaymentTerms.Rate, of terms: PaymentTerms, on day: CalendarDay)
+        -> String
+    {
         func amount(_ micros: UInt64) -> String {
             "\(Money.text(ofRate: micros)) \(terms.currency)"
         }
-        return terms.rates.last.map {
-            (terms.prices(on: .last).isEmpty ? "price \(amount($0.price)), " : "")
-                + "payout \(amount($0.payout)) from \($0.from)"
-        }
+        return (terms.prices(on: day).isEmpty ? "price \(amount(rate.price)), " : "")
+            + "payout \(amount(rate.payout))"
     }
 }
 
@@ -82,4 +115,6 @@ struct PolicyChange {
     var setting: String
     var old: String
     var new: String
+
+    var text: String { "\(setting): \(old) -> \(new)" }
 }

@@ -24,13 +24,13 @@ struct PolicyUpdate {
     let isDryRun: Bool
     /// The sequence number of the fleet's newest policy, or 0 if it has none.
     var sequence: UInt64 = 0
-    /// The models that the changed policy will list.
-    var models: [Digest] = []
+    /// Given the newest rules, returns the models that the changed policy will list.
+    var models: ((Rollout) -> [Digest])?
     var isChanged = false
     var changes: [PolicyChange] = []
 
     static func run(
-        _ settings: Settings, offering models: [Digest] = [],
+        _ settings: Settings, offering models: ((Rollout) -> [Digest])? = nil,
         change: (inout PolicyDraft, Roster) throws -> Void
     ) throws
         -> Int32
@@ -51,17 +51,17 @@ struct PolicyUpdate {
             let saved = DataDirectory.policies(of: roster.fleet, in: directory.path)
             let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
             let delivery = try Self.exchange(saved, through: access, seeking: models) {
-                history, missing in
+                history, findings in
                 if let newest = history.newest, newest != saved.newest {
                     Console.note("(Continuing from the fleet's newer policy \(newest.sequence).)")
                 }
-                let isStrict = !missing.isEmpty && !isDryRun && !settings.flag(.force)
-                let policy = try sign(after: history, roster) { draft, roster in
-                    let old = draft.rollout.current.models.map(\.digest)
-                    try change(&draft, roster)
-                    let new = draft.rollout.current.models.map(\.digest)
-                    try Self.report(missing, refuses: isStrict && !Set(old).isSubset(of: new))
-                }
+                var revision = try PolicyRevision(of: history, in: roster)
+                try change(&revision.draft, roster)
+                changes = revision.draft.changes(from: revision.old, in: roster)
+                isChanged = revision.isChanged
+                try report(PolicyReview(revision, saved: saved.newest, findings), settings)
+                let policy = isChanged && !isDryRun ? try revision.signed() : nil
+                sequence = policy?.sequence ?? revision.oldSequence
                 if let policy { try directory.keep([policy], of: roster.fleet) }
                 return policy
             }
@@ -70,40 +70,28 @@ struct PolicyUpdate {
         }
     }
 
-    /// Customers lose a model as soon as it leaves the policy, so its successor has to exist.
-    private static func report(_ missing: [Digest], refuses: Bool) throws {
-        guard !missing.isEmpty else { return }
-        let sentence =
-            "No running node was found that stores "
-            + missing.map(\.short).joined(separator: " or ") + ". "
-        guard refuses else { return Console.note("(Warning: \(sentence)Import it on one.)") }
-        throw CommandError(
-            sentence + "Import it on one before it replaces another model, or pass --force.")
-    }
-
-    private mutating func sign(
-        after history: PolicyHistory, _ roster: Roster,
-        _ change: (inout PolicyDraft, Roster) throws -> Void
-    ) throws -> SignedPolicy? {
-        var revision = try PolicyRevision(of: history, in: roster)
-        try change(&revision.draft, roster)
-        changes = revision.draft.changes(from: revision.old, in: roster)
-        isChanged = revision.isChanged
-        let policy = isChanged && !isDryRun ? try revision.signed() : nil
-        sequence = policy?.sequence ?? revision.oldSequence
-        return policy
+    /// Prints a review, and throws if it forbids signing.
+    private func report(_ review: PolicyReview, _ settings: Settings) throws {
+        for note in review.notes { Console.note("(\(note))") }
+        if let objection = review.objections.first, !isDryRun, !settings.flag(.force) {
+            for change in changes { Console.note(change.text) }
+            let override = models == nil ? "" : " To sign anyway, pass --force."
+            throw CommandError("Nothing was signed. \(objection)\(override)")
+        }
+        for objection in review.objections { Console.note("(Warning: \(objection))") }
     }
 
     /// Exchanges policies with the fleet. If no node is found, `revise` gets the saved policy.
     private static func exchange(
-        _ saved: PolicyHistory, through access: FleetAccess, seeking models: [Digest],
-        revise: (PolicyHistory, _ missing: [Digest]) throws -> SignedPolicy?
+        _ saved: PolicyHistory, through access: FleetAccess,
+        seeking models: ((Rollout) -> [Digest])?,
+        revise: (PolicyHistory, PolicyFindings) throws -> SignedPolicy?
     ) throws -> Delivery {
         // An invalid --wait is reported even if no node is found.
         _ = try access.settings.seconds(.wait)
         let peers: BootstrapPeers
         do { peers = try access.peers() } catch is CommandError {
-            _ = try revise(saved, [])
+            _ = try revise(saved, PolicyFindings())
             return .failed("No node of the fleet was found.")
         }
         var visit = try access.visit(through: peers)
@@ -143,9 +131,7 @@ struct PolicyUpdate {
     /// - Parameter isQuiet: Whether to print only warnings, because the result was given as JSON.
     private func show(_ delivery: Delivery, isQuiet: Bool) {
         if !isQuiet {
-            for change in changes {
-                Console.line("\(change.setting): \(change.old) -> \(change.new)")
-            }
+            for change in changes { Console.line(change.text) }
             let outcome = isDryRun ? "Dry run: nothing was signed." : "Signed policy \(sequence)."
             Console.line(isChanged ? outcome : "Nothing changes.")
         }

@@ -17,9 +17,11 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case begin
     case cache
     case calm
+    case cars
     case charge
     case chatTemplate = "chat-template"
     case check
+    case close
     case coarse
     case column
     case commute
@@ -89,6 +91,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case line
     case listen
     case literal
+    case load
     case localSteps = "local-steps"
     case logitBias = "logit-bias"
     case logprobs
@@ -148,6 +151,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case region
     case repetitionPenalty = "repetition-penalty"
     case replace
+    case replaceKey = "replace-key"
     case requests
     case rest
     case run

@@ -102,7 +102,10 @@ struct Checkup {
         // The job sandbox may have been installed since the node started.
         (here.running?.warnings ?? []).filter {
             $0.subject != "jobs" || WebAssemblyWorkload.missingRuntime != nil
-        }.map { Finding($0.subject, .hint, $0.sentence, $0.remedy) }
+        }.map {
+            let isFault = CuratedNodeSupervisor.isFault($0)
+            return Finding($0.subject, isFault ? .fault : .hint, $0.sentence, $0.remedy)
+        }
     }
 
     /// The node's tensor-parallel groups and disk cache. Without a node, commands keep a cache.

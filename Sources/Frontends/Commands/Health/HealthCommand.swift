@@ -85,11 +85,12 @@ enum HealthCommand: Command {
             throw CommandError(
                 "No node of the swarm has sent its catalog yet. See bored status.", exitCode: 2)
         }
+        if catalog.isClosed { Console.note("\(CommandError.closedSwarm)") }
         let absent = catalog.models.map(\.manifest).filter { model in
             !report.models.contains { $0.digest == model.digest }
         }
         for model in absent { Console.note("No node serves \(TerminalText.shown(model.name)).") }
-        return absent.isEmpty
+        return absent.isEmpty && !catalog.isClosed
     }
 
     /// The fleet member that each connected node joined as, by name or else by ID. Empty unless the

@@ -15,7 +15,7 @@ enum LeaveCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let computer = try settings.computer()
         var sentence = "This computer is now in no fleet."
-        if computer.curated.invitation == nil {
+        if !computer.curated.hasJoined {
             try leaveOwnSwarm(computer, settings)
         } else {
             try computer.change(.leave)

@@ -1,9 +1,11 @@
+import FleetAdministration
 import Identity
 import JSON
 import Membership
 import Placement
 import Presence
 import Primitives
+import Statements
 import Store
 
 /// A household's member list, as `bored fleet list` shows it.
@@ -103,14 +105,14 @@ struct MemberListing {
             let heading = ["fleet     \(Roster.homeName)", "key       \(fleet.key)"]
             return Console.line((heading + lines()).joined(separator: "\n"))
         }
-        let owners = (try? FleetKeyDirectory(settings).use { try $0.owners() }) ?? [:]
+        let owners = try? FleetKeyDirectory(settings).use { try $0.owners(of: []) }
         let members = rows.map { row in
             var more = JSONLine()
             more.add("kind", row.kind)
             more.add("state", row.entry.isRevoked ? "revoked" : row.state)
             if let code = row.code { more.add("code", code.description) }
             for (key, seconds) in row.times where seconds > 0 { more.add(key, Int(seconds)) }
-            return FleetListCommand.json(row.entry, owner: owners[row.entry.id], more: more)
+            return FleetListCommand.json(row.entry, owners: owners?[row.entry.id] ?? [], more: more)
         }
         Console.line(FleetListCommand.json(Roster.homeName, fleet, members: members).text)
     }

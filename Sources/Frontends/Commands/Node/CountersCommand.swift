@@ -22,7 +22,8 @@ enum CountersCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        guard let modules = try settings.meantNode().node.askCounters() else {
+        let node = try settings.meantNode().node
+        guard var modules = node.askCounters() else {
             let refusal = settings.mesh.data == nil ? ControlClient.service.refusal : nil
             throw CommandError(
                 refusal
@@ -31,12 +32,19 @@ enum CountersCommand: Command {
         }
         let energy = EnergyCounters(in: modules, watts: try settings.watts())
         let price = try settings.price()
+        let curated = node.askCuratedCounters()
+        if let curated { modules.append(curated.listing) }
         if settings.wantsJSON {
             let cost = price.map { ",\"cost\":" + costJSON(energy, price: $0) } ?? ""
             Console.line(CounterText.json(modules).dropLast() + cost + "}")
         } else {
             for line in columns(summary(modules, energy, price: price)) { Console.line(line) }
             if let sentence = sentence(energy, price: price) { Console.sentence("\n" + sentence) }
+            if let curated {
+                Console.line("\nFor the curated swarm:")
+                let rows = summary(curated, watts: try settings.watts(), price: price)
+                for line in columns(rows) { Console.line(line) }
+            }
             // Scripts pick counters from the listing, so a pipe or a file always gets one.
             if settings.flag(.all) || Terminal.columnCount() == nil {
                 Console.out("\n" + table(modules, includesZeros: settings.flag(.all)))
@@ -60,12 +68,29 @@ enum CountersCommand: Command {
             ["time at work", duration(seconds: Double(energy.busyMilliseconds) / 1_000)],
             ["traffic", "\(sent) sent, \(received) received"],
         ]
+        return rows + summary(energy, price: price)
+    }
+
+    private static func summary(_ curated: CuratedCounters, watts: Double?, price: Double?)
+        -> [[String]]
+    {
+        var energy = EnergyCounters(
+            in: [ModuleCounters(EnergyCounters.module, curated)], watts: watts)
+        energy.positions = curated.tokens
+        return [
+            ["requests", "\(curated.requests)"], ["tokens", "\(curated.tokens)"],
+            ["sent and received", size(curated.trafficByteCount)],
+            ["disk", size(curated.diskByteCount)],
+        ] + summary(energy, price: price)
+    }
+
+    private static func summary(_ energy: EnergyCounters, price: Double?) -> [[String]] {
         guard energy.millijoules > 0 else {
-            return rows + [["energy", energy.positions > 0 ? "unknown; see --watts" : "-"]]
+            return [["energy", energy.positions > 0 ? "unknown; see --watts" : "-"]]
         }
         let wattHours = Double(energy.millijoules) / 3_600_000
         let cost = price.map { wattHours / 1_000 * $0 }
-        return rows + [
+        return [
             ["energy", decimal(wattHours, wattHours < 1 ? 3 : 1) + " Wh"],
             ["cost", cost.map(money) ?? "unknown; see --price"],
         ]

@@ -4,10 +4,12 @@ import Discovery
 import Gateway
 import Glibc
 import HTTP
+import Identity
 import JSON
 import Membership
 import MeshSession
 import Platform
+import Policies
 import Primitives
 import Runtime
 import Store
@@ -43,10 +45,17 @@ enum ServeCommand: Command {
             "keys and quotas, see bored api-key add.",
         ])
 
+    private static func customers(in path: String, of fleet: Fleet?) throws -> CustomerAccounts {
+        try CustomerAccounts(
+            directory: path,
+            terms: { fleet.flatMap { DataDirectory.policies(of: $0, in: path).terms } },
+            log: { Console.note("(\($0))") })
+    }
+
     static func run(_ settings: Settings) throws -> Int32 {
         let key = try key(settings)
         let (data, watts) = (try settings.dataDirectory(), try settings.watts())
-        let customers = try CustomerAccounts(directory: data.path) { Console.note("(\($0))") }
+        let customers = try customers(in: data.path, of: settings.swarm.fleet)
         defer { customers.finish() }
         let listen = try addresses(settings, hasKey: key != nil || customers.requiresKey)
         try settings.mesh.enlist(data)

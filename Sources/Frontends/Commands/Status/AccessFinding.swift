@@ -13,7 +13,7 @@ extension Finding {
         else { return nil }
         let folder = directory.runningNode() == nil ? Installation.path : directory.path
         let lent =
-            CuratedSwarmFiles(in: folder).invitation == nil
+            !CuratedSwarmFiles(in: folder).hasJoined
             ? "" : " Strangers can run the curated swarm's models."
         switch Exposure(of: node, in: folder) {
         case .members: return Finding("access", .good, members(listing) + lent)

@@ -50,11 +50,17 @@ const measures = {
   energy_kwh: ["Energy", (value, period) => estimate(value < 1 ? `${figure(value * 1000)} Wh` : `${figure(value)} kWh`, period)],
   energy_cost: ["Energy cost", (value, period) => estimate(figure(value), period)],
 };
-const shown = (key, period) => measures[key][1](period[key] ?? 0, period);
+for (const key of ["requests", "tokens", "traffic_bytes", "energy_kwh"]) {
+  const [label, format] = measures[key];
+  measures[`curated.${key}`] = [`${label} for the swarm`, (value, period) => format(value, period.curated ?? {})];
+}
+measures["curated.disk_bytes"] = ["Disk for the swarm", measures.traffic_bytes[1]];
+const valueOf = (key, period) => key.split(".").reduce((part, name) => part?.[name], period) ?? null;
+const shown = (key, period) => measures[key][1](valueOf(key, period) ?? 0, period);
 const dateOf = time => new Date(time).toLocaleDateString("en", { month: "short", day: "numeric", timeZone: "UTC" });
 
 function draw() {
-  const keys = Object.keys(measures).filter(key => report.total[key] !== null), choice = $("earnings-measure");
+  const keys = Object.keys(measures).filter(key => valueOf(key, report.total) !== null), choice = $("earnings-measure");
   // Replacing the options would close their list.
   if (keys.join() !== [...choice.options].map(({ value }) => value).join()) {
     const chosen = choice.value;
@@ -69,14 +75,14 @@ function draw() {
 }
 
 function drawChart() {
-  const key = $("earnings-measure").value, [label] = measures[key];
+  const key = $("earnings-measure").value, [label] = measures[key], amount = day => valueOf(key, day) ?? 0;
   const [first, last] = [report.since, report.until].map(Date.parse);
   const days = new Map(report.days.map(day => [Date.parse(day.day), day]));
-  const best = report.days.reduce((one, other) => other[key] > one[key] ? other : one, { [key]: 0 });
+  const best = report.days.reduce((one, other) => amount(other) > amount(one) ? other : one, {});
   const bars = [];
   for (let time = first; time <= last; time += dayMilliseconds) {
-    const day = days.get(time) || {}, bar = make("i", day[key] ? "" : "idle");
-    if (day[key]) bar.style.height = `${100 * day[key] / best[key]}%`;
+    const day = days.get(time) || {}, bar = make("i", amount(day) ? "" : "idle");
+    if (amount(day)) bar.style.height = `${100 * amount(day) / amount(best)}%`;
     bar.title = `${dateOf(time)}: ${shown(key, day)}`;
     bars.push(bar);
   }
