@@ -41,6 +41,27 @@ struct EmbeddedModelTests {
         #expect(store.models(matching: "own").count == 1)
     }
 
+    @Test func `an import outwaits a process that takes the lock again and again`() throws {
+        let store = ModelStore(in: try DataDirectory(scratch.path))
+        _ = unsafe mkdir(store.path, 0o755)
+        let file = unsafe open(store.path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        let checkpoint = try EmbeddedModel.checkpoint()
+        let isDone = Atomic(false)
+        let thread = try PlainThread(name: "rival") {
+            while !isDone.load(ordering: .relaxed) {
+                flock(file, LOCK_EX | LOCK_NB)
+                flock(file, LOCK_UN)
+            }
+            close(file)
+        }
+        let begun = (0..<40).count { _ in
+            (try? PieceImport(checkpoint, name: "own", into: store)) != nil
+        }
+        isDone.store(true, ordering: .relaxed)
+        thread.join()
+        #expect(begun == 40)
+    }
+
     @Test func `a first prompt waits until another import has ended`() throws {
         let path = scratch.path + "/models"
         let (store, outcome) = (ModelStore(path: path), Outcome())

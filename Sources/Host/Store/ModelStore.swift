@@ -297,24 +297,25 @@ public final class ModelStore: Sendable {
         "Check that its disk is mounted and writable, or move it with bored model move DIR."
 
     /// Takes the model store's exclusive lock for importing or removing a model. Throws if it is
-    /// already held.
-    func lockForChange() throws(DataError) -> FileLock {
-        let file = try attempt { () throws(SystemError) in
-            try Files.makeDirectory(path)
-            return try File(path + "/lock", O_RDWR | O_CREAT, mode: .inherited)
+    /// still held after `wait`.
+    func lockForChange(wait: Interval = .zero) throws(DataError) -> FileLock {
+        let end = SystemClock.now() + wait
+        while true {
+            let file = try attempt { () throws(SystemError) in
+                try Files.makeDirectory(path)
+                return try File(path + "/lock", O_RDWR | O_CREAT, mode: .inherited)
+            }
+            if let lock = FileLock(file) { return lock }
+            guard SystemClock.now() < end else { break }
+            usleep(20_000)
         }
-        guard let lock = FileLock(file) else {
-            throw DataError(
-                "Another import or removal of a model is in progress. Try again when it finishes.")
-        }
-        return lock
+        throw DataError(
+            "Another import or removal of a model is in progress. Try again when it finishes.")
     }
 
     /// The same, but outwaits a node that is adding the built-in model or deleting an old version.
     func lockForImport() throws(DataError) -> FileLock {
-        let end = SystemClock.now() + Limits.storeLockWait
-        while isChanging, SystemClock.now() < end { usleep(20_000) }
-        return try lockForChange()
+        try lockForChange(wait: Limits.storeLockWait)
     }
 
     /// Runs a file operation on the model store and converts its error into a user-facing sentence.
