@@ -11,6 +11,7 @@ final class Node: NetworkNode<PeerAddress> {
     var messages: [(from: NodeID, bytes: [UInt8])] = []
     var established: [NodeID] = []
     var closed: [(NodeID, CloseReason)] = []
+    var undelivered: [NodeID] = []
     var unreachable: [NodeID] = []
     var introduced: [NodeRecord] = []
     var silent: [PeerAddress] = []
@@ -40,6 +41,7 @@ final class Node: NetworkNode<PeerAddress> {
             case .recordChanged(let record): changed.append(record)
             case .message(let from, let bytes): messages.append((from, bytes))
             case .closed(let id, let reason): closed.append((id, reason))
+            case .undelivered(let id): undelivered.append(id)
             case .unreachable(let id): unreachable.append(id)
             case .introduced(let record, _): introduced.append(record)
             case .silent(let address): silent.append(address)

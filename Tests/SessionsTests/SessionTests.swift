@@ -79,7 +79,20 @@ struct SessionTests {
         #expect(a.closed.isEmpty && b.closed.isEmpty)
         network.run(for: .seconds(15))
         #expect(a.closed.map(\.1) == [.idle] && b.closed.map(\.1) == [.idle])
+        #expect(a.undelivered.isEmpty && b.undelivered.isEmpty)
         #expect(a.core.nextDeadline == .never)
+    }
+
+    @Test(arguments: [CloseReason.idle, .evicted])
+    func `a message that crosses the peer's close is reported as lost`(reason: CloseReason) {
+        let network = SessionNetwork(seed: 1)
+        let (a, b) = network.pair()
+        network.run(for: .seconds(1))
+        network.with(b) { $0.close(a.id, reason: reason, at: network.now, into: &$1) }
+        #expect(network.send([1], from: a, to: b, .activation) == .accepted)
+        network.run(for: .seconds(1))
+        #expect(b.messages.isEmpty && a.closed.map(\.1) == [reason])
+        #expect(a.undelivered == [b.id])
     }
 
     @Test func `goodbye reaches the peer`() {

@@ -265,6 +265,7 @@ extension Node {
         case .recordChanged(let record): kademlia.learn(record, at: now, into: &outgoing)
         case .message(let peer, let bytes): route(bytes, from: peer, at: now, into: &outbox)
         case .closed(let peer, let reason): closed(peer, reason, at: now)
+        case .undelivered(let peer): pipelines.peerLost(peer, at: now, into: &outgoing)
         case .unanswered(let peer), .stalled(let peer):
             if let record = knownRecord(of: peer) {
                 askForChannel(to: record, at: now, into: &outbox)
@@ -334,7 +335,7 @@ extension Node {
         groups.peerLost(peer)
         if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
         tasks.peerLost(peer, at: now)
-        guard reason != .idle, reason != .evicted else { return }
+        guard !reason.isRoutine else { return }
         // Nodes learn of departures through gossip, but a client sees only the closed session.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {
             directory.suspect(record, at: now)

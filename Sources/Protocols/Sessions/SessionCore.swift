@@ -268,6 +268,9 @@ public struct SessionCore: ~Copyable, Core {
         if sessions.entries[slot].phase == .established {
             context.counters.sessionsClosed += 1
             context.events.append(.closed(sessions.entries[slot].id, reason))
+            if reason.isRoutine, sessions.entries[slot].transport.queuedByteCount > 0 {
+                context.events.append(.undelivered(sessions.entries[slot].id))
+            }
         }
         vacate(slot)
     }

@@ -17,6 +17,9 @@ public enum CloseReason: UInt8, Sendable, CaseIterable {
     /// A session ended because the peer started a new one, after a restart or after losing this
     /// one.
     case replaced = 5
+
+    /// Whether the session ended only to save resources, which says nothing about the peer.
+    public var isRoutine: Bool { self == .idle || self == .evicted }
 }
 
 /// An event that the encrypted transport reports to its node, such as a new session or a message.
@@ -30,6 +33,9 @@ public enum SessionEvent: Sendable {
     case message(from: NodeID, bytes: [UInt8])
     /// An established session with a peer ended, other than by this node's own call to `close`.
     case closed(NodeID, CloseReason)
+    /// A session that ended as `idle` or `evicted` still had unacknowledged messages for its peer.
+    /// They were dropped. This follows the `closed` event.
+    case undelivered(NodeID)
     /// An early attempt at a handshake with a peer got no response. More attempts follow.
     case unanswered(NodeID)
     /// The handshake with a peer failed, and the messages queued for that peer were dropped.
