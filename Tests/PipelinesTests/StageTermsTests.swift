@@ -49,6 +49,28 @@ struct StageTermsTests {
         #expect(stageCounts(after: offers, capabilities: []) == [1, 2, 3, 4, 5, 6])
     }
 
+    @Test(arguments: [false, true])
+    func `a node that has refused an offer gets no cancellation`(isRefusalHeard: Bool) {
+        var entry = PipelineCore(
+            keys: entryKeys, record: record(entryKeys), puzzleBitCount: 0, firstNumber: 1)
+        var stage = PipelineCore(
+            keys: stageKeys, record: record(stageKeys), puzzleBitCount: 0, firstNumber: 1)
+        var sent = MessageQueue()
+        var answered = MessageQueue()
+        let id = entry.client.newRequest()
+        entry.client.open(
+            id, model: group.model,
+            chain: [StageAssignment(record: record(stageKeys), layers: group.layers)],
+            hiddenSize: 2, positionLimit: 8, at: .origin, into: &sent)
+        stage.receive(sent.next()?.bytes ?? [], from: entryKeys.id, at: .origin, into: &answered)
+        let refusal = answered.next()?.bytes ?? []
+        #expect(refusal.first == MessageKind.stageRefused.rawValue)
+        if isRefusalHeard { entry.receive(refusal, from: stageKeys.id, at: .origin, into: &sent) }
+        entry.client.cancel(id, into: &sent)
+        let kind = sent.next()?.bytes.first
+        #expect(kind == (isRefusalHeard ? nil : MessageKind.cancel.rawValue))
+    }
+
     private func place(isBackground: Bool) -> Place {
         Place(of: Party(entryKeys.id), terms: StageTerms(isBackground: isBackground), at: .origin)
     }

@@ -146,7 +146,7 @@ extension NodeSettings {
     /// In such a neighborhood, a state reaches dozens of nodes and some state is always changing. A
     /// node then gossips a large or a small change of its load, and updates its placement, only
     /// this often.
-    static let crowdedLoadIntervals = (large: Interval.seconds(60), small: Interval.seconds(240))
+    static let crowdedLoadIntervals = (large: Interval.minutes(2), small: Interval.minutes(4))
     static let crowdedPlacementGatherTime = Interval.seconds(2)
     /// How often a client polls there, and how long it keeps the state of a quiet node.
     static let crowdedClientRefreshInterval = Interval.seconds(10)

@@ -168,11 +168,12 @@ public struct ChainClient: ~Copyable {
     }
 
     /// Tells a stage that its part in a request is over, with a message of the given kind. A stage
-    /// that is not serving the request is always sent a cancellation.
+    /// that is not serving the request is sent a cancellation, unless it has refused the offer.
     func end(
         _ stage: AssignedStage, _ kind: MessageKind, of id: RequestID,
         into outgoing: inout MessageQueue
     ) {
+        if case .lost(.refused) = stage.standing { return }
         let kind = stage.isServing ? kind : .cancel
         outgoing.send(SeatMessage(id, seat: stage.seat).encode(kind), to: stage.node)
     }
