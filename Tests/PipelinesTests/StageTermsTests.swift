@@ -71,6 +71,35 @@ struct StageTermsTests {
         #expect(kind == (isRefusalHeard ? nil : MessageKind.cancel.rawValue))
     }
 
+    @Test func `a relink that a later one has overtaken changes nothing`() {
+        var entry = PipelineCore(
+            keys: entryKeys, record: record(entryKeys), puzzleBitCount: 0, firstNumber: 1)
+        var stage = PipelineCore(
+            keys: stageKeys, record: record(stageKeys), puzzleBitCount: 0, firstNumber: 1)
+        let holding = Holding(
+            model: group.model, layers: group.layers, layerCount: 6, hasEnds: false)
+        stage.server.setHoldings([holding], acceptsStages: true)
+        var queue = MessageQueue()
+        let id = entry.client.newRequest()
+        entry.client.open(
+            id, model: group.model,
+            chain: [StageAssignment(record: record(stageKeys), layers: group.layers)],
+            hiddenSize: 2, positionLimit: 8, at: .origin, into: &queue)
+        let offer = queue.next()?.bytes ?? []
+        stage.receive(offer, from: entryKeys.id, at: .origin, into: &queue)
+        var seatsInEffect: [UInt8?] = []
+        for seat: UInt8 in [3, 5, 4] {
+            var relink = ByteWriter()
+            relink.write(MessageKind.relinkStage.rawValue)
+            relink.write(id.entry)
+            relink.write(id.number)
+            relink.write([1, 0] + NodeKeys.seeded(3, suite: .simulated).id.bytes + [seat])
+            stage.receive(relink.bytes, from: entryKeys.id, at: .origin, into: &queue)
+            seatsInEffect.append(queue.next()?.bytes.last)
+        }
+        #expect(seatsInEffect == [3, 5, 5])
+    }
+
     private func place(isBackground: Bool) -> Place {
         Place(of: Party(entryKeys.id), terms: StageTerms(isBackground: isBackground), at: .origin)
     }

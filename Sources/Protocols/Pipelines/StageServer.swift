@@ -537,11 +537,13 @@ public struct StageServer: ~Copyable {
     }
 
     /// Handles the entry's notice that this stage has a new previous or next stage in the chain.
+    /// Notices can arrive out of order, but a later neighbor always has a higher seat.
     mutating func receiveRelink(
         _ relink: StageRelink, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
         let id = relink.request
-        guard request(of: SeatMessage(id, seat: relink.seat), from: peer) != nil else {
+        guard let known = request(of: SeatMessage(id, seat: relink.seat), from: peer)?.previousSeat
+        else {
             counters.unknownRequests += 1
             return
         }
@@ -549,12 +551,13 @@ public struct StageServer: ~Copyable {
         switch relink.side {
         case .previous(let node, let seat):
             requests.update(id) { request in
+                guard seat >= known else { return }
                 request.previous = node
                 request.previousSeat = seat
                 // The new predecessor will resend them.
                 request.waitingReplays = OrderedTable()
             }
-            let reply = SeatMessage(id, seat: relink.seat, number: seat)
+            let reply = SeatMessage(id, seat: relink.seat, number: max(seat, known))
             outgoing.send(reply.encode(.stageRelinked), to: peer)
         case .next(let hop):
             let isAuthentic =
@@ -568,6 +571,7 @@ public struct StageServer: ~Copyable {
                 counters.malformed += 1
                 return
             }
+            guard hop.seat >= senders[id]?.hop.seat ?? 0 else { return }
             if let record = hop.record { emit(.meet(record)) }
             var isServed = true
             senders.update(id) { isServed = $0.aim(at: hop, into: &outgoing) }
