@@ -74,6 +74,17 @@ struct OwnershipTests {
         }
     }
 
+    @Test(arguments: [nil, "Ann"] as [String?])
+    func `books that have lost their owners close no further month`(owner: String?) throws {
+        office.give(4, to: owner)
+        try office.add([Office.voucher(1_250)])
+        try office.bill()
+        let doubts = try office.books.doubts(
+            aboutClosing: Office.january.next, style: StatementStyle(names: office.memberNames))
+        let forgotten = doubts.filter { if case .forgotten = $0 { true } else { false } }
+        #expect(forgotten == (owner.map { [.forgotten(owner: $0)] } ?? []))
+    }
+
     @Test func `an owner's own prompts are no debt, but work for a customer or a seller is`() throws
     {
         let laptop = NodeKeys.seeded(7)

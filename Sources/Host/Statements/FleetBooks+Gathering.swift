@@ -52,9 +52,13 @@ extension FleetBooks {
         /// The books were restored or started again on this day, so the month may already have
         /// been issued.
         case restored(CalendarDay)
+        /// The last closed month has paid this owner, but no machine has an owner now.
+        case forgotten(owner: String)
     }
 
-    public func doubts(aboutClosing month: BillingMonth) throws(DataError) -> [Doubt] {
+    public func doubts(aboutClosing month: BillingMonth, style: StatementStyle? = nil)
+        throws(DataError) -> [Doubt]
+    {
         guard try !closedMonths().contains(where: { $0 >= month }) else { return [] }
         func latest(_ sql: String, _ values: [SQLValue] = []) throws(DataError) -> CalendarDay? {
             try database.rows(sql, values).first.flatMap {
@@ -67,6 +71,9 @@ extension FleetBooks {
         var doubts: [Doubt] = []
         if let day = try latest("SELECT max(day) FROM restored"), day > month.days.upperBound {
             doubts.append(.restored(day))
+        }
+        if let style, let owner = try forgottenOwner(in: style) {
+            doubts.append(.forgotten(owner: owner))
         }
         // The nodes have copies of all vouchers, but only a gateway knows the customers' tokens.
         let isByToken = (month.days.lowerBound.number...month.days.upperBound.number).contains {

@@ -99,6 +99,16 @@ public struct FleetBooks {
         return Dictionary(rows.map { (CustomerID(column: $0[0]), $0[1].text) }) { $1 }
     }
 
+    /// An owner that the last closed month has paid, if there are no owners now. That happens when
+    /// the books move to another administrator without the owners.
+    func forgottenOwner(in style: StatementStyle) throws(DataError) -> String? {
+        guard style.owners.names.isEmpty, let last = try closedMonths().max() else { return nil }
+        let machines = Set(style.names.values)
+        return try record(of: last)?.owners?.first {
+            $0.machineCount > 0 && $0.name != $0.member.description && !machines.contains($0.name)
+        }?.name
+    }
+
     /// The owners that the final statements name.
     public func ownerNames() throws(DataError) -> Set<String> {
         var names = Set<String>()

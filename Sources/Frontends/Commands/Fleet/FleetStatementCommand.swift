@@ -40,7 +40,8 @@ enum FleetStatementCommand: Command {
             var style = try directory.statementStyle(of: roster)
             style.hasDecimalComma = settings.flag(.decimalComma)
             let doubts =
-                closes && !settings.flag(.force) ? try books.doubts(aboutClosing: month) : []
+                closes && !settings.flag(.force)
+                ? try books.doubts(aboutClosing: month, style: style) : []
             let totals = try books.writeStatements(
                 for: month, closes: closes && doubts.isEmpty, to: output, signer: roster.signer,
                 style: style, on: today)
@@ -95,6 +96,9 @@ enum FleetStatementCommand: Command {
         case .restored(let day):
             "The books were restored or started again on \(day): if this month was issued before, "
                 + "run bored fleet import with its directory."
+        case .forgotten(let owner):
+            "The last closed month paid \(owner), who is no member, and no machine has an owner "
+                + "now: restore fleet/owners, or run bored fleet set --owner."
         }
     }
 
