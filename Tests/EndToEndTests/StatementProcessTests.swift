@@ -126,6 +126,17 @@ import Wire
         let future = try run(admin, "statement", "--month", "9999-01", "--output", output)
         #expect(future.code == 0 && future.field("final") == "false", "\(future.output)")
         try expectNoSecondIssue(afterCollectingFrom: address)
+        try expectUsageInExport(unlessTermsAre: policy)
+    }
+
+    /// A gateway without terms exports its usage. Only the terms of an older release prevent that.
+    private func expectUsageInExport(unlessTermsAre policy: SignedPolicy) throws {
+        let path = mesh.data(gateway) + "/export"
+        #expect(try run(gateway, "export", path).code == 0)
+        let whole = try FileBytes.read(path).count
+        try DataDirectory(mesh.data(gateway)).keep(policy)
+        #expect(try run(gateway, "export", path).code == 0)
+        #expect(try FileBytes.read(path).count < whole)
     }
 
     /// Books that replace lost ones must not close the same month again.

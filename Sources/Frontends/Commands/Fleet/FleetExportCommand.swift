@@ -46,11 +46,11 @@ enum FleetExportCommand: Command {
         let customers = records.names.map {
             CustomerName($0.name, of: $0.id, seconds: now, fleet: fleet, gateway: member)
         }
-        // An administrator whose policy has no details runs a release that can't read usage.
         let isGateway =
             !customers.isEmpty || terms?.gateways.contains { $0.member == member.id } == true
+        // An administrator whose terms have no details runs a release that can't read usage.
         let usage =
-            terms?.details != nil && isGateway
+            isGateway && (terms == nil || terms?.details != nil)
             ? UsagePage.pages(of: records.usage, seconds: now, fleet: fleet, gateway: member) : []
         let count = try ExportFile.write(
             to: path, fleet: fleet, customers: customers, usage: usage,
