@@ -80,6 +80,33 @@ import Wire
         try waitForLog(1, "The membership was revoked")
     }
 
+    @Test func `an administrator that the roster lacks is revoked by the ID that it lists`() throws
+    {
+        let roster = mesh.data(root) + "/fleet/roster"
+        let token = try code(fleet(root, "token", "image", "--wait", "0.1"))
+        let backup = try FileBytes.read(roster)
+        try fleet(admin, "accept", code(fleet(root, "delegate", "late")))
+        try Files.write(backup, to: roster, mode: 0o600)
+        try mesh.start(0, swarm: swarm, ["--join", token])
+        let listed = try fleet(admin, "list").output.components(separatedBy: "'s ID is ")
+        let (id, peer) = (String(try #require(listed.last).prefix(64)), try mesh.address(0))
+        #expect(try fleet(admin, "status", "--peer", "\(peer)", "--wait", "60").code == 0)
+        #expect(try fleet(root, "revoke", id, "--peer", "\(peer)", "--wait", "60").code == 0)
+        #expect(try fleet(admin, "status", "--peer", "\(peer)", "--wait", "2").code != 0)
+    }
+
+    @Test func `a gateway that only a revoked administrator knew is paid by its full ID`() throws {
+        let (id, file) = (NodeKeys.seeded(5).id, mesh.data(root) + "/policy.json")
+        let terms = #""currency": "EUR", "price": 3, "payout": 1, "gateways": ["\#(id)"]"#
+        try Files.write(Array(#"{"payment": {\#(terms)}}"#.utf8), to: file)
+        let peer = try PeerAddress.deserted().description
+        #expect(try fleet(root, "apply", file, "--peer", peer, "--wait", "0.1").code == 0)
+        let policy = Fleet(swarm: swarm).flatMap {
+            DataDirectory.policy(of: $0, in: mesh.data(root))
+        }
+        #expect(policy?.payment?.gateways.map(\.member) == [id])
+    }
+
     @Test(arguments: [nil, "all", "rules"] as [String?])
     func `past pay outlives its administrator, and a rewritten past needs a choice`(choice: String?)
         throws

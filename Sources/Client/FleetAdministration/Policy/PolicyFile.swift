@@ -202,10 +202,13 @@ public struct PolicyFile {
         }
         let shown = ControlCharacters.escaped(field.text ?? "")
         guard !found.isEmpty else {
+            // Only a revoked administrator may have known a gateway whose work is still unpaid.
+            if let bytes = Bytes32(hexadecimal: word) { return [NodeID(bytes)] }
             let advice = nearest(to: word, among: roster.members.map { $0.name.lowercased() })
             throw field.fault(
                 "names '\(shown)', which is not a member. "
-                    + (advice.map { "Did you mean '\($0)'?" } ?? "See bored fleet list."))
+                    + (advice.map { "Did you mean '\($0)'?" }
+                        ?? "See bored fleet list, or give a former gateway's full ID."))
         }
         guard found.contains(where: { !$0.isRevoked }) else {
             throw field.fault("names '\(shown)', which was revoked. Remove it.")

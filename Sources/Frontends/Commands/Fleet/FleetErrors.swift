@@ -43,7 +43,8 @@ extension FleetError {
                 + "the file 'key' in that computer's data directory. Then use bored fleet invite."
         case .noSingleMember(let word, let count):
             "'\(word)' matches \(count) members. Use an ID from bored fleet list, or the full ID "
-                + "that bored key prints on that computer."
+                + "that bored key prints on that computer. For an administrator, use the ID that "
+                + "bored fleet list prints there."
         case .revocationListFull:
             "The limit of \(Limits.revokedMemberCount) revoked members has been reached. Create a "
                 + "new fleet."

@@ -32,6 +32,9 @@ enum FleetListCommand: Command {
             return (roster, try directory.owners(of: roster.members))
         }
         show(roster, owners: owners, settings)
+        if roster.delegation != nil, !settings.wantsJSON {
+            Console.note("(This administrator's ID is \(roster.keys.id).)")
+        }
         return 0
     }
 

@@ -91,7 +91,8 @@ enum FleetRevokeCommand: Command {
         if roster.members(named: word).isEmpty, ids.count == 1, seen.isDisjoint(with: ids) {
             Console.note(
                 "(No node with this ID responded. If that computer also has a code from bored "
-                    + "fleet invite, revoke that member too.)")
+                    + "fleet invite, revoke that member too. An administrator has another ID, "
+                    + "which bored fleet list prints there.)")
         }
         return try roster.signRevocation(of: ids, at: now)
     }
