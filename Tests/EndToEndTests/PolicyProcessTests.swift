@@ -124,7 +124,14 @@ import Wire
                 ["model", "import", file, "--name", "tiny", "--json", "--data", mesh.data(index)])
             return try #require(imported.field("digest"))
         }
-        #expect(try offer(add(layerCount: 2, to: 1)).code == 0)
+        let first = try add(layerCount: 2, to: 1)
+        #expect(try offer(first).code == 0)
+        let unpriced = try apply(
+            """
+            {"models": [{"digest": \(first)}], "payment": {"currency": "EUR", "payout": 1,
+            "prices": {"other": {"input": 1, "output": 1}}, "gateways": []}}
+            """, "--dry-run", through: 1)
+        #expect(unpriced.output.contains("tiny is not billed"), "\(unpriced.output)")
         let update = try add(layerCount: 3, to: 2)
         let refused = try offer(update)
         #expect(refused.code == 1 && savedPolicy(0)?.sequence == 1, "\(refused.output)")

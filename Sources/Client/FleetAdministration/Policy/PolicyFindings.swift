@@ -8,7 +8,7 @@ public struct PolicyFindings {
     /// Whether a node claims a newer policy than the one that could be fetched.
     public var isBehind = false
     public var orphaned: OrphanedPolicy?
-    /// The models on the fleet's nodes, if the policy's models are to change.
+    /// The models on the fleet's nodes, if the old or the new policy lists any.
     public var models: [FleetModel] = []
     /// The new models that no running node has.
     public var missing: [Digest] = []

@@ -65,11 +65,13 @@ extension FleetVisit {
         try fetchPolicy()
         var findings = PolicyFindings()
         if let rollout = try? Rollout(decoding: session.loop.node.policy?.rules ?? []),
-            let wanted = models?(rollout), wanted != rollout.current.models.map(\.digest)
+            let wanted = models?(rollout), !(wanted.isEmpty && rollout.current.models.isEmpty)
         {
             let fleet = try session.takeStock()
             findings.models = FleetReport(fleet).models
-            findings.missing = try unknownModels(among: wanted, in: fleet)
+            if wanted != rollout.current.models.map(\.digest) {
+                findings.missing = try unknownModels(among: wanted, in: fleet)
+            }
         }
         // A node that has connected meanwhile may know better.
         if session.loop.node.isBehindOnPolicy { try fetchPolicy() }

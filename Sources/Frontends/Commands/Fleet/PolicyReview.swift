@@ -47,15 +47,18 @@ struct PolicyReview {
                 objections.append(sentence)
             }
         }
-        for model in findings.models where added.contains(model.about.model) {
-            check(model, prices: revision.draft.payment?.prices(on: .last) ?? [])
+        for model in findings.models where new.contains(model.about.model) {
+            check(
+                model, isAdded: added.contains(model.about.model),
+                prices: revision.draft.payment?.prices(on: .last) ?? [])
         }
     }
 
-    private mutating func check(_ model: FleetModel, prices: [PaymentDetails.Price]) {
+    private mutating func check(_ model: FleetModel, isAdded: Bool, prices: [PaymentDetails.Price])
+    {
         let name = model.about.name
         // Nodes come and go, and the policy itself may give them more memory.
-        if let obstacle = model.obstacle {
+        if isAdded, let obstacle = model.obstacle {
             notes.append("Warning: \(name) can't run at the moment: \(obstacle.reason).")
         }
         if !prices.isEmpty, prices[model: name] == nil {
