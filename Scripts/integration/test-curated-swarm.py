@@ -308,6 +308,8 @@ def check_restart_and_leave(swarm: Swarm) -> None:
     command(lab, "home", "leave")
     check("leaving frees the disk, and keeps the fleet",
           not swarm.folder("home").exists() and "Your fleet" in command(lab, "home", "status"))
+    check("the day's traffic stays counted",
+          int(Path(lab.data("home"), "curated-ledger/traffic").read_text().split()[1]) >= 10 << 20)
 
 
 def run(lab: Lab, is_full: bool) -> None:

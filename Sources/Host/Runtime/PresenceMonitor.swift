@@ -107,6 +107,6 @@ extension PresenceSensors {
     init(settings: PresenceSettings, directory: DataDirectory?) {
         self = PresenceSensors(
             settings: settings, pauseFile: directory?.file("pause"),
-            trafficFile: directory?.file("traffic"))
+            trafficFile: directory?.trafficPath)
     }
 }

@@ -8,7 +8,7 @@ public import Platform
 ///
 ///     curated         the swarm's invite code
 ///     curated-node    the data directory of the second node, which serves that swarm
-///     curated-ledger  that node's ledger and `CuratedUsage`, which stay after the computer leaves
+///     curated-ledger  that node's ledger, traffic count and `CuratedUsage`, which outlast leaving
 public struct CuratedSwarmFiles: Sendable {
     public let codePath: String
     public let nodePath: String
