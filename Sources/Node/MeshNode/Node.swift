@@ -81,7 +81,7 @@ public struct Node: ~Copyable, Core {
     var stateChanged = true
     var isLeaving = false
     /// Whether the node ignores all other computers.
-    var isSecluded = false
+    public internal(set) var isSecluded = false
     /// The latest verdict of the idle sensors, or `.leaving` once a shutdown has begun.
     var sensedPresence = Presence.idle
     var isLineSpared = false

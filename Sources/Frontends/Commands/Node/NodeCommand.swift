@@ -76,7 +76,7 @@ enum NodeCommand: Command {
             curated.advance(beside: &loop)
             if let failure = hub.advance(&loop) { log.write("hub", failure) }
             notice.note(curated: curated.report, holding: lock)
-            notice.note(local?.problem, in: log, holding: lock)
+            notice.note(loop.node.isSecluded ? nil : local?.problem, in: log, holding: lock)
             notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
                 try? directory.keep(peers: records)
@@ -294,7 +294,7 @@ enum NodeCommand: Command {
             metrics?.update(loop.node, at: SystemClock.now())
             local?.note(isAlone: loop.node.isAlone)
 
-            while let address = local?.next() {
+            while !loop.node.isSecluded, let address = local?.next() {
                 log.write("found", "a node on the local network at \(address)")
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
             }
