@@ -7,6 +7,14 @@ import Testing
         #expect(run.code == 64 && run.output.contains("--liars can't be combined with --cars"))
     }
 
+    @Test func `a run in which nothing finishes says that its figure is unreliable`() throws {
+        let run = try BuiltProgram("bored").run([
+            "simulate", "--cars", "07:00-07:01", "--nodes", "2",
+        ])
+        #expect(run.output.contains("with 100% of the delivered tokens"), "\(run.output)")
+        #expect(run.output.contains("simulate a longer time"))
+    }
+
     @Test func `a short run has no negative share`() throws {
         let run = try BuiltProgram("bored").run([
             "simulate", "--cars", "02:00-02:01", "--nodes", "2", "--seeds", "3", "--json",

@@ -63,11 +63,27 @@ enum SimulateDayCommand {
                 Console.line(json(report, of: day).text)
             } else {
                 for sentence in sentences(report, of: day) { Console.sentence("  " + sentence) }
+                if let caveat = caveat(about: report) { Console.note("(\(caveat))") }
             }
             if report.stalledCount > 0 { exitCode = max(exitCode, 2) }
             if report.violationCount > 0 { exitCode = 3 }
         }
         return exitCode
+    }
+
+    /// The share of the delivered tokens that belongs to unfinished requests.
+    private static func runningShare(_ report: DayReport) -> Double {
+        min(1, Double(report.runningTokenCount) / max(1, report.total[.delivered]))
+    }
+
+    private static func caveat(about report: DayReport) -> String? {
+        if report.total[.delivered] < 1 {
+            return "Nothing was delivered. Too few cars may be parked to hold the whole model: "
+                + "raise --nodes, or choose other hours."
+        }
+        guard runningShare(report) > 0.5 else { return nil }
+        return "Most delivered tokens belong to unfinished requests, which may yet fail. For a "
+            + "reliable figure, simulate a longer time."
     }
 
     private static func sentences(_ report: DayReport, of day: DaySettings) -> [String] {
@@ -82,7 +98,6 @@ enum SimulateDayCommand {
         }
         let total = report.total
         let parked = DayReport.Use.idle.reduce(total[.withheld]) { $0 + total[$1] }
-        let running = Double(report.runningTokenCount) / max(1, total[.delivered])
         return [
             "\(decimal(total[.delivered] / day.length.seconds, 0)) tokens/s delivered, "
                 + "which is \(share(.delivered)) of the idle compute",
@@ -94,7 +109,7 @@ enum SimulateDayCommand {
                 + "caught, \(report.failedCount) failed, \(report.refusedCount) refused, "
                 + "\(report.stalledCount) stalled",
             "still running: \(counted(report.runningCount, "request")), with "
-                + "\(decimal(100 * running, 0))% of the delivered tokens",
+                + "\(decimal(100 * runningShare(report), 0))% of the delivered tokens",
             "time to a chat's first token: \(spread(report.firstTokenTimes))",
             "time per later token: \(spread(report.laterTokenTimes))",
             "time to a refusal: \(spread(report.refusalTimes))",
