@@ -30,15 +30,12 @@ enum FleetAdjustCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (credit, charge) = (settings.string(.credit), settings.string(.charge))
-        guard let typed = credit ?? charge, credit == nil || charge == nil,
-            let micros = Figures.micros(of: String(typed.trimmingSpaces)),
-            (1...PaymentTerms.priceLimit).contains(micros)
-        else {
-            throw UsageError(
-                "bored fleet adjust needs either --credit or --charge, with an amount such as "
-                    + "12.50."
-            )
+        guard let typed = credit ?? charge, credit == nil || charge == nil else {
+            throw UsageError("bored fleet adjust needs either --credit or --charge.")
         }
+        guard let micros = Figures.micros(of: String(typed.trimmingSpaces)),
+            (1...PaymentTerms.priceLimit).contains(micros)
+        else { throw UsageError("Give a positive amount such as 12.50, not '\(typed)'.") }
         let reason = String((settings.string(.reason) ?? "").trimmingSpaces)
         guard reason.isPlain, (1...Adjustment.reasonByteCountLimit).contains(reason.utf8.count)
         else {

@@ -20,7 +20,8 @@ enum LeaveCommand: Command {
         } else {
             try computer.change(.leave)
             sentence =
-                "This computer has left the curated swarm. To leave a fleet too, run this again."
+                "This computer has left the curated swarm. If it is in a fleet too, run this again "
+                + "to leave that."
         }
         Console.line(settings.wantsJSON ? #"{"left":true}"# : sentence)
         return 0
