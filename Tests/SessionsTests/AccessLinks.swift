@@ -125,6 +125,17 @@ extension SessionNetwork {
         schedule(after: interval) { [unowned self] in every(interval, action) }
     }
 
+    /// Pauses a node for a fifth of the time, as other programs on a busy computer do.
+    func preempt(_ node: Node, forUpTo longest: Interval) {
+        schedule(after: random.interval(.zero, longest * 4)) { [unowned self] in
+            pause(node)
+            schedule(after: random.interval(.zero, longest)) { [unowned self] in
+                resume(node)
+                preempt(node, forUpTo: longest)
+            }
+        }
+    }
+
     /// Runs for a while, and returns how long other traffic would have waited at a node's uplink,
     /// sampled every 5 ms, in ascending order.
     func queueDelays(at node: Node, for time: Interval) -> [Interval] {

@@ -77,6 +77,22 @@ struct CongestionTests {
         #expect(receivers[0].messages.count >= 14_500 / period)
     }
 
+    /// A receiver that was paused reads a burst at once, which overstates the link's rate.
+    @Test(.slow, arguments: 1...40)
+    func `busy computers keep the queue short from the start`(seed: Int) {
+        let network = SessionNetwork(seed: UInt64(seed))
+        let (sender, receivers) = network.home(behind: .mobile)
+        // The upload starts at any phase of the periodic drain.
+        network.run(for: ms(seed * 397 % 4_000))
+        for node in [sender, receivers[0]] { network.preempt(node, forUpTo: ms(10)) }
+        let upload = Upload(from: sender, to: receivers[0], .activation, in: network)
+        let delays = network.queueDelays(at: sender, for: .seconds(7))
+        let percent = upload.deliveredByteCount * 100 / 7 / AccessLink.mobile.goodput
+        let queue = delays[delays.count * 9 / 10]
+        show("seed \(seed): \(percent) %, queue \(queue.milliseconds) ms")
+        #expect(percent >= 80 && queue < ms(30))
+    }
+
     /// A stage that waits for a slower one sends each step into an empty queue.
     @Test(.slow, arguments: [AccessLink.dsl, .cable], [80, 120, 250])
     func `steps that almost fill the link keep the queue short`(link: AccessLink, period: Int) {

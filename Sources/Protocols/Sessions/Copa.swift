@@ -100,15 +100,27 @@ struct Copa: CongestionController {
             }
             bandwidthDelayProduct = round.roundTrip.byteCount(at: rate)
         }
-        guard !advanceDrain(round, isShared: share.isShared, at: now) else { return }
+        let full = fullWindow(round)
+        // A drain would keep slow start's oversized window for three more round trips.
+        let hasOvershot = isInSlowStart && full != nil
+        guard hasOvershot || !advanceDrain(round, isShared: share.isShared, at: now) else { return }
         var proposed = isInSlowStart ? slowStartWindow(round, share) : nextWindow(round, share)
-        if round.isLong, let rate = round.queuedRate, round.queueDelay < targetDelay * 2 {
-            let full = (round.roundTrip - round.queueDelay + targetDelay).byteCount(at: rate)
-            (proposed, isInSlowStart) = (min(proposed, max(full, steadyWindow / 2)), false)
-        }
+        if let full { (proposed, isInSlowStart) = (min(proposed, full), false) }
         previousWindow = steadyWindow
         raiseCeiling()
         steadyWindow = min(max(min(proposed, usableWindow(round)), share.minimumWindow), ceiling)
+    }
+
+    /// The congestion window that just fills the link, if a lasting queue has revealed the link's
+    /// rate and nothing else would shrink the window.
+    ///
+    /// A busy receiver or a shaper makes a burst seem faster than the link. The window is then sent
+    /// too fast, and its queue empties in between, where a round's lowest delay hides it.
+    private func fullWindow(_ round: Round) -> Int? {
+        guard let rate = round.queuedRate, isInSlowStart || round.queueDelay < targetDelay * 2
+        else { return nil }
+        let full = (round.roundTrip - round.queueDelay + targetDelay).byteCount(at: rate)
+        return max(full, steadyWindow / 2)
     }
 
     /// The cap on the congestion window's growth: as much as the sender has shown that it can use.

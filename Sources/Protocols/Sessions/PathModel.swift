@@ -20,7 +20,7 @@ struct Round {
     /// rate, it is not lowered by the sender's pauses.
     var burstRate: Int?
     /// The rate at which packets left a queue that lasted for `longRoundTrip`, if there was one. A
-    /// long round trip's minimum delay misses such a queue.
+    /// round trip's minimum delay can miss such a queue.
     var queuedRate: Int?
     /// Whether the sender ran out of data while the packets of one round trip were sent or in
     /// flight.
