@@ -225,6 +225,26 @@ def check_api(swarm: Swarm, repository: str, name: str) -> None:
     check("the API takes the repository without its owner", "choices" in lab.shell("v2", post))
 
 
+def check_going_back(swarm: Swarm, repository: str, name: str) -> None:
+    """The API server of `check_api` follows a name to its successor, and back."""
+    lab, successor = swarm.lab, f"{repository}@{hub_mirror.REVISED}"
+    body = json.dumps({"model": name, "prompt": "Hi", "max_tokens": 1})
+    post = f"curl -s --json '{body}' http://127.0.0.1:7780/v1/completions"
+
+    def curate(*sources: str) -> str:
+        """Returns the fingerprint of the first model."""
+        made = json.loads(command(lab, "curator", "curate", *sources, "--json"))
+        return f"fp_{made['models'][0]['digest'][:8]}"
+
+    curate(repository, successor)
+    later = curate(successor)
+    wait_for("the name to mean the successor", lambda: later in lab.shell("v2", post), 600)
+    first = curate(repository, successor)
+    wait_for("the name to mean the first model", lambda: first in lab.shell("v2", post), 600)
+    check("a running server follows the curator back", first != later)
+    curate(repository)
+
+
 def check_liars(swarm: Swarm, expected: str) -> None:
     options = ("--join", "curated", "--wait", "60")
     chain = [stage["node"] for stage in swarm.ask("curator", *options)["chain"]]
@@ -328,6 +348,7 @@ def run(lab: Lab, is_full: bool) -> None:
     check_household(swarm, name)
     check_visitor(swarm)
     check_clone(swarm)
+    check_going_back(swarm, repository, name)
     if is_full:
         check_liars(swarm, expected)
         check_new_catalog(swarm)

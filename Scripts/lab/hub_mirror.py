@@ -34,6 +34,8 @@ REPOSITORIES: dict[str, tuple[str, ...]] = {
         "1_Pooling/config.json", "tokenizer.json", "tokenizer_config.json",
     ),
 }  # fmt: skip
+# A second commit of every repository, which differs only in its context length.
+REVISED = "b" * 40
 CACHE = Path(__file__).resolve().parents[2] / ".build/hub-mirror"
 
 
@@ -68,6 +70,19 @@ def save(url: str, folder: Path, name: str) -> dict[str, object]:
     return {"rfilename": name, "lfs": {"sha256": digest.hexdigest(), "size": size}}
 
 
+def revised(path: Path) -> bytes:
+    """A repository's listing or config.json at the commit `REVISED`."""
+    config = json.loads(path.with_name("config.json").read_text())
+    body = json.dumps(config | {"max_position_embeddings": 2_048}).encode()
+    if path.name == "config.json":
+        return body
+    listing = json.loads(path.read_text())
+    for file in listing["siblings"]:
+        if file["rfilename"] == "config.json":
+            file["lfs"] = {"sha256": hashlib.sha256(body).hexdigest(), "size": len(body)}
+    return json.dumps(listing | {"sha": REVISED}).encode()
+
+
 class Server(ThreadingHTTPServer):
     def __init__(self, address: str) -> None:
         super().__init__((address, 0), Handler)
@@ -89,6 +104,13 @@ class Handler(BaseHTTPRequestHandler):
         path = self.cached_file()
         if not path:
             self.send_error(404)
+            return
+        if REVISED in self.path and path.name in ("listing", "config.json"):
+            body = revised(path)
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
             return
         size = path.stat().st_size
         start, end = 0, size

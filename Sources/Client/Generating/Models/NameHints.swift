@@ -2,12 +2,13 @@ import Circle
 import MeshNode
 import MeshSession
 import Platform
+import Policies
 import Primitives
 import Runtime
 import Store
 import Wire
 
-/// What a client has heard from its circle about which model a name means.
+/// What a client has heard from its circle or curator about which model a name means.
 struct NameHints: Equatable, Sendable {
     private struct Offer: Equatable {
         let model: Digest
@@ -18,9 +19,12 @@ struct NameHints: Equatable, Sendable {
     private var offers: [Offer] = []
     private var records: [ModelRecord] = []
     private var mayReplace = false
+    private var catalog: CuratedCatalog?
 
     init(_ node: borrowing Node, _ session: ClientSettings) {
-        guard !session.isAlone, !node.isCurated else { return }
+        guard !session.isAlone else { return }
+        catalog = node.curatedCatalog
+        guard !node.isCurated else { return }
         offers = node.policyModels.map { Offer(model: $0, name: node.manifest($0)?.manifest.name) }
         if Set(offers.map(\.name)).count < Set(offers.map(\.model)).count {
             let held = HealthReport(node, states: node.workingStates).models.filter(\.isHeld).map(
@@ -32,10 +36,11 @@ struct NameHints: Equatable, Sendable {
         (records, mayReplace) = (node.heardRecords, node.mayReplace(isImported: false))
     }
 
-    /// The model that a word means, or nil if peers have to be asked for it by name. The fleet's
-    /// policy decides first. Then the store does, if a node keeps it up to date or it has the whole
-    /// model, and otherwise the circle's latest record.
+    /// The model that a word means, or nil if peers have to be asked for it by name. A curator's
+    /// catalog or the fleet's policy decides first. Then the store does, if a node keeps it up to
+    /// date or it has the whole model, and otherwise the circle's latest record.
     func model(meantBy word: String, _ session: ClientSettings) -> Digest? {
+        if let listed = catalog?.model(meantBy: word) { return listed.manifest.digest }
         let (store, found) = (session.store, session.store.models(meantBy: word))
         let stored = found.count == 1 ? found[0] : nil
         let own = stored?.manifest.digest
