@@ -289,8 +289,8 @@ def check_closing(swarm: Swarm) -> None:
         done = lab.run("v2", "curate", *words, "--data", lab.data("v2"))
         return done.stderr if done.returncode == 1 else ""
 
-    check("a lost key is not made anew", "backup" in refusal() and not (restored / "key").exists())
-    shutil.copytree(original, restored, dirs_exist_ok=True)
+    check("a lost key is not made anew", "backup" in refusal() and not restored.exists())
+    shutil.copytree(original, restored)
     command(lab, "curator", "curate", "--replace-key")
     check("a replaced key signs nothing", "has been replaced" in refusal("--close", "--yes"))
     shutil.copytree(original, restored, dirs_exist_ok=True)

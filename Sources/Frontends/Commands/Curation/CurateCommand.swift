@@ -54,11 +54,12 @@ enum CurateCommand: ModelManagingCommand {
             throw UsageError("--close removes all models, so name no repository.")
         }
         guard computer.isRunning else { throw CommandError.noLocalNode }
-        let directory = try DataDirectory(try settings.dataDirectory().file("curator"))
-        let lock = try directory.lock(otherwise: "Another bored curate is running. Wait for it.")
+        let path = try settings.dataDirectory().file("curator")
         let joined = computer.curated.invitation
-        var curator = try Curator(
-            in: directory, joined: joined?.swarm, mayFound: !settings.operands.isEmpty)
+        try Curator.checkKey(in: path, joined: joined?.swarm, mayFound: !settings.operands.isEmpty)
+        let directory = try DataDirectory(path)
+        let lock = try directory.lock(otherwise: "Another bored curate is running. Wait for it.")
+        var curator = try Curator(in: directory, joined: joined?.swarm)
         let peers = given.isEmpty ? (joined ?? directory.invitation)?.peers ?? [] : given
         var code = Invitation(
             swarm: .curated(curator.swarm), addresses: peers.compactMap { PeerAddress($0) })

@@ -19,26 +19,37 @@ struct Curator {
     private(set) var policy: SignedPolicy?
     private(set) var catalog = CuratedCatalog()
 
-    /// Creates a key only if there is no sign of an earlier one.
+    /// Throws if the directory has no key, unless there is no sign of an earlier one. It creates
+    /// nothing, because a backup that is then moved to that path would end up inside.
     ///
     /// - Parameter joined: The curated swarm that this computer is in.
-    init(in directory: DataDirectory, joined: Swarm?, mayFound: Bool) throws {
-        let restore = "If you are its curator, restore that directory from your backup"
-        let foreign = CommandError(
-            "This computer is in a curated swarm whose key is not in \(directory.path). "
-                + "\(restore), and run this without sudo. To start another swarm, run bored leave.")
-        if Files.byteCount(directory.file("key")) == nil {
-            guard joined == nil else { throw foreign }
-            guard Files.byteCount(directory.file("policy")) == nil else {
-                throw CommandError(
-                    "The swarm's key is missing from \(directory.path). \(restore). To start "
-                        + "another swarm, move the directory away.")
-            }
-            guard mayFound else { throw Self.noCatalog }
+    static func checkKey(in path: String, joined: Swarm?, mayFound: Bool) throws {
+        guard Files.byteCount(path + "/key") == nil else { return }
+        guard joined == nil else { throw foreignSwarm(path) }
+        guard Files.byteCount(path + "/policy") == nil else {
+            throw CommandError(
+                "The swarm's key is missing from \(path). \(restoreAdvice). To start another "
+                    + "swarm, move the directory away.")
         }
+        guard mayFound else { throw noCatalog }
+    }
+
+    /// Creates a key if there is none, so `checkKey` comes first.
+    init(in directory: DataDirectory, joined: Swarm?) throws {
         (self.directory, first) = (directory, try directory.keys())
-        guard joined ?? .curated(swarm) == .curated(swarm) else { throw foreign }
+        guard joined ?? .curated(swarm) == .curated(swarm) else {
+            throw Self.foreignSwarm(directory.path)
+        }
         try catchUp(with: DataDirectory.policy(of: swarm.signer, in: directory.path))
+    }
+
+    private static let restoreAdvice =
+        "If you are its curator, restore that directory from your backup"
+
+    private static func foreignSwarm(_ path: String) -> CommandError {
+        CommandError(
+            "This computer is in a curated swarm whose key is not in \(path). \(restoreAdvice), "
+                + "and run this without sudo. To start another swarm, run bored leave.")
     }
 
     static var noCatalog: UsageError {
