@@ -147,6 +147,14 @@ import Wire
             let words = ["prompt", "Hi", "--raw", "--model", "tiny", "--max-tokens", "1", "--json"]
             return try mesh.run(words + ["--data", mesh.data(1)]).field("modelDigest") == update
         }
+        let both = "{\"models\": [{\"digest\": \(update)}, {\"digest\": \(first)}]}"
+        #expect(try apply(both, through: 1).code == 0)
+        try wait(for: "a status that tells the versions apart") {
+            let table = try fleet(["status"], through: 1).output
+            return [first, update].allSatisfy {
+                table.contains("tiny (\($0.dropFirst().prefix(8)))")
+            }
+        }
     }
 
     @Test func `a file as people write it gives the policy of a clean one`() throws {

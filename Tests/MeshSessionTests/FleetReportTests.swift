@@ -53,6 +53,17 @@ import Wire
         #expect(FleetReport(fleet).models[0].obstacle?.remedy == "Turn on desk or laptop.")
     }
 
+    @Test mutating func `an earlier version is listed while the policy serves it`() {
+        var old = Self.copy(3, "big")
+        old.isSuperseded = true
+        fleet.members[0].inventory.copies = [big, old]
+        fleet.held = [old]
+        #expect(FleetReport(fleet).models.map(\.about.model) == [big.model])
+        fleet.offered = [old.model]
+        #expect(FleetReport(fleet).models.map(\.about.model) == [big.model, old.model])
+        #expect(states == ["not loaded", "loaded"])
+    }
+
     @Test func `a partial copy is not called lost while no node responds`() {
         var part = big
         part.hasPiece[3] = false

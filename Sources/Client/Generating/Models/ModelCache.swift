@@ -540,8 +540,7 @@ struct ModelCache {
                 }
                 if computesText, stored.generatesText { view.ownModels.append(traits.name) }
             }
-            let earlier = Set(view.fleet.earlier.map(\.model)).subtracting(offered).map(
-                \.description)
+            let earlier = Set(view.fleet.earlier.map(\.model.description))
             view.models.removeAll { earlier.contains($0.digest) }
             let others = view.fleet.models.filter { model in
                 model.obstacle == nil && model.about.kind != .drafter

@@ -12,7 +12,8 @@ public struct FleetReport: Sendable {
     public let snapshot: FleetSnapshot
     /// The models by name, with the built-in one last.
     public let models: [FleetModel]
-    /// The earlier versions and imports of those models that some computer still has.
+    /// The earlier versions and imports of those models that some computer still has, except
+    /// those that the fleet's policy serves.
     public let earlier: [ModelCopy]
     private let localNode: NodeID?
 
@@ -31,6 +32,7 @@ public struct FleetReport: Sendable {
         }
         let rank = { (copy: ModelCopy) in (copy.isBuiltIn ? 1 : 0, copy.name, copy.model) }
         earlier = (own + snapshot.members.flatMap(\.inventory.copies)).filter { copy in
+            guard !snapshot.offered.contains(copy.model) else { return false }
             guard let latest = snapshot.records.first(where: { $0.name == copy.name }),
                 stored.contains(where: { $0.model == latest.model })
             else { return copy.isSuperseded }

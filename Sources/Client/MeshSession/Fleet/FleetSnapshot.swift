@@ -38,6 +38,8 @@ public struct FleetSnapshot: Sendable {
     public var pinned: [Digest] = []
     /// For each name, the record that decides what it means.
     public var records: [ModelRecord] = []
+    /// The models that the fleet's policy serves, even if their names have later versions.
+    public var offered: [Digest] = []
     /// The models whose layers all have an available holder, in the circle or not.
     public var held: [ModelCopy] = []
 
@@ -49,7 +51,7 @@ public struct FleetSnapshot: Sendable {
             $0.state.presence != .leaving && !node.isSilent($0.state.id, at: now)
         }.map { $0.adding(node.ownerLayers(on: $0.state.id)) }
         ownMember = node.ownCertificate?.member
-        records = node.heardRecords.decisive
+        (records, offered) = (node.heardRecords.decisive, node.policyModels)
         list = node.admission?.isMember(node.id) == true ? node.memberList : nil
         for id in node.circleMembers.map(\.id) where names[id] != nil {
             let signed = states.first { $0.state.id == id }

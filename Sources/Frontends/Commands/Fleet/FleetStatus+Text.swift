@@ -41,15 +41,23 @@ extension FleetStatus {
             "Two computers have the key of node \($0.short), as after a disk was cloned. Delete "
                 + "the files key and certificate in the data directory of one."
         }
-        return ([title, ""] + columns([header] + rows.map(cells)) + clones).joined(separator: "\n")
-            + "\n"
+        let ambiguous = ambiguousNames
+        let table = columns([header] + rows.map { cells($0, ambiguous) })
+        return ([title, ""] + table + clones).joined(separator: "\n") + "\n"
+    }
+
+    /// The names that stand for several versions of a model, as during an update.
+    private var ambiguousNames: Set<String> {
+        let models = rows.flatMap { $0.report?.status?.models ?? [] }
+        let versions = Dictionary(grouping: models, by: \.name)
+        return Set(versions.filter { Set($0.value.map(\.digest)).count > 1 }.keys)
     }
 
     private var clonedNodes: [NodeID] {
         Set(rows.flatMap { $0.report?.status?.clonedNodes ?? [] }).sorted()
     }
 
-    private func cells(_ row: Row) -> [String] {
+    private func cells(_ row: Row, _ ambiguous: Set<String>) -> [String] {
         let status = row.report?.status
         var state = "never seen"
         if row.report != nil {
@@ -67,15 +75,17 @@ extension FleetStatus {
             row.name.isEmpty ? row.member.short : row.name, row.sighting?.node.short, state,
             row.sighting?.version, policy,
             status.map { Self.words(for: $0.overrides).joined(separator: ", ") },
-            status?.models.compactMap(Self.layers).joined(separator: ", "), status.map(Self.units),
+            status?.models.compactMap { Self.layers($0, ambiguous) }.joined(separator: ", "),
+            status.map(Self.units),
             status.map { "\($0.requestCount)" }, status.map { "\($0.failureCount)" },
         ]
         return cells.map { $0.flatMap { $0.isEmpty ? nil : TerminalText.shown($0) } ?? "-" }
     }
 
-    private static func layers(_ model: MemberStatus.Model) -> String? {
+    private static func layers(_ model: MemberStatus.Model, _ ambiguous: Set<String>) -> String? {
         guard !model.name.isEmpty else { return "\(model.digest.short) not found" }
-        return model.layers.isEmpty ? nil : "\(model.name) \(model.layers.inclusiveText)"
+        let name = model.name + (ambiguous.contains(model.name) ? " (\(model.digest.short))" : "")
+        return model.layers.isEmpty ? nil : "\(name) \(model.layers.inclusiveText)"
     }
 
     // MARK: JSON
