@@ -32,6 +32,15 @@ import Wire
         #expect(try last.applied(to: terms, on: start + 9, since: start) == terms)
     }
 
+    @Test func `a correction records every payout that it replaces`() throws {
+        var terms = try plan(200, [0]).applied(to: nil, on: start)
+        terms = try plan(400, [0]).applied(to: terms, on: start + 3)
+        terms = try plan(300, [0]).applied(to: terms, on: start + 6, since: start + 3)
+        let replaced = try #require(terms.details).corrections.map(\.replaced)
+        #expect(replaced.map(\.from) == [start + 3, start + 4])
+        #expect(replaced.map(\.payout) == [100, 200])
+    }
+
     @Test func `rates change tomorrow, and gateways begin and end today`() throws {
         let first = try plan(10, [0]).applied(to: nil, on: start)
         let second = try plan(20, [1]).applied(to: first, on: start + 5)

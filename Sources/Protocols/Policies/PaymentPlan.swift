@@ -53,7 +53,7 @@ public struct PaymentPlan: Hashable, Sendable {
     /// missing one shows that a signer did not know of it.
     ///
     /// - Parameter since: A day up to today from which the plan applies instead. If that changes
-    ///   past rates or prices, the terms record a correction.
+    ///   past rates or prices, the terms record a correction for each payout that those days had.
     public func applied(to old: PaymentTerms?, on today: CalendarDay, since: CalendarDay? = nil)
         throws(Conflict) -> PaymentTerms
     {
@@ -67,14 +67,14 @@ public struct PaymentPlan: Hashable, Sendable {
         (terms.currency, terms.servesOnlyGateways) = (currency, servesOnlyGateways)
         var details = terms.details ?? PaymentDetails()
         let start = since ?? (terms.rates.isEmpty ? today : today + 1)
-        var (rates, replaced) = (terms.rates, PaymentTerms.Rate?.none)
+        var (rates, replaced) = (terms.rates, [PaymentTerms.Rate]())
         for day in terms.daysOfChange(from: start) {
             let plan = backdated(to: day, in: terms, on: today)
-            if replaced == nil, day <= today, let rate = terms.rate(on: day),
+            if day <= today, let rate = terms.rate(on: day), rate.payout != replaced.last?.payout,
                 (rate.price, rate.payout, terms.prices(on: day))
                     != (plan.price, plan.payout, plan.prices)
             {
-                replaced = .init(from: day, price: rate.price, payout: rate.payout)
+                replaced.append(.init(from: day, price: rate.price, payout: rate.payout))
             }
             rates.apply(.init(from: day, price: plan.price, payout: plan.payout), from: \.from)
             if !prices.isEmpty || !details.priceLists.isEmpty {
@@ -82,7 +82,9 @@ public struct PaymentPlan: Hashable, Sendable {
             }
         }
         terms.rates = rates
-        if let replaced { details.corrections.append(.init(on: today, replaced: replaced)) }
+        // Only the first is required, so the others leave room for later corrections.
+        let room = max(1, PaymentTerms.rateCountLimit / 2 - details.corrections.count)
+        details.corrections += replaced.prefix(room).map { .init(on: today, replaced: $0) }
         details.thefts += stolen.filter { !terms.isVoid($0.member, on: $0.days.lowerBound) }
         details.names.merge(gatewayNames) { $1 }
         terms.details = details

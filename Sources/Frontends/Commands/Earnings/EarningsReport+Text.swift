@@ -83,12 +83,12 @@ extension EarningsReport {
         var notes = [
             "A million units earn \(rates.suffix(6).map(text).joined(separator: ", then "))."
         ]
-        for correction in (terms.details?.corrections ?? []).suffix(3)
-        where correction.day >= range.lowerBound {
+        let corrections = Dictionary(grouping: terms.details?.corrections ?? [], by: \.day)
+        for (day, made) in corrections.sorted(by: { $0.key < $1.key }).suffix(3)
+        where day >= range.lowerBound {
+            let replaced = made.suffix(6).map { text($0.replaced) }.joined(separator: ", then ")
             notes.append(
-                "On \(correction.day), the operator corrected prices or pay. The pay was "
-                    + "\(text(correction.replaced))."
-            )
+                "On \(day), the operator corrected prices or pay. The pay was \(replaced).")
         }
         if total.unpaidMilliunits > 0 {
             notes.append(
