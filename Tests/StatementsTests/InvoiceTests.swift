@@ -171,6 +171,17 @@ struct InvoiceTests {
         #expect(!Files.isDirectory(data.file("replaced-1")))
     }
 
+    @Test func `a second restore keeps what the first one has replaced`() throws {
+        let (data, backup) = (try DataDirectory(office.path), FleetBackup(at: office.path + "/b"))
+        try data.keep(Roster(name: "cars", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        _ = try backup.write { try $0(data) }
+        try data.keep(Roster(name: "vans", seed: Office.bytes32(1)), holding: try data.lockRoster())
+        let folders = try (0..<2).compactMap { _ in
+            try backup.restore(to: { try $0(data) }, replaces: true, at: 1).replaced
+        }
+        #expect(try folders.map { try DataDirectory.roster(in: $0)?.name } == ["vans", "cars"])
+    }
+
     @Test func `damage gets neither into a backup nor out of it`() throws {
         try export("small", onDay: 31)
         let (data, backup) = (try DataDirectory(office.path), FleetBackup(at: office.path + "/b"))

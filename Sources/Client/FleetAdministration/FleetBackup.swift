@@ -173,7 +173,10 @@ public struct FleetBackup {
                     "\(directory.file(name)) exists, and may be newer than the backup. To move it "
                         + "aside, stop any bored serve and pass --force.")
             }
-            let aside = directory.file("replaced-\(seconds)")
+            // An earlier restore may have used this second, or the clock may have been set back.
+            var number = seconds
+            while Files.isDirectory(directory.file("replaced-\(number)")) { number += 1 }
+            let aside = directory.file("replaced-\(number)")
             for name in present {
                 try Files.makeDirectory(aside + "/fleet", mode: 0o700)
                 try Files.rename(directory.file(name), to: aside + "/" + name)
