@@ -20,6 +20,6 @@ import Testing
             "simulate", "--cars", "02:00-02:01", "--nodes", "2", "--seeds", "3", "--json",
         ])
         #expect(run.code == 0 && run.output.split(separator: "\n").count == 3)
-        #expect(!run.output.contains(":-"))
+        #expect(!run.output.contains(":-") && run.output.contains("\"bytesMax\":"))
     }
 }

@@ -153,6 +153,7 @@ enum SimulateDayCommand {
         ] {
             line.add(name + "Median", raw: values.percentile(50).map { decimal($0, 2) } ?? "null")
             line.add(name + "95", raw: values.percentile(95).map { decimal($0, 2) } ?? "null")
+            line.add(name + "Max", raw: values.max().map { decimal($0, 2) } ?? "null")
         }
         line.add("tokens", raw: object(report.total).text)
         line.add("periodSeconds", DayReport.periodLength.seconds)
