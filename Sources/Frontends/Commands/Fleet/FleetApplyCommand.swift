@@ -38,12 +38,10 @@ enum FleetApplyCommand: Command {
             at: WallTime.now().seconds)
         file.replacesPastChanges = settings.flag(.force)
         let since = try settings.string(.since).map { text in
-            guard let day = CalendarDay(text.trimmingSpaces),
-                day <= CalendarDay(unixSeconds: WallTime.now().seconds), file.hasPayment
-            else {
-                throw UsageError(
-                    "--since takes a date up to today, such as 2027-01-10, and needs a file with "
-                        + "payment.")
+            guard file.hasPayment else { throw UsageError("--since needs a file with payment.") }
+            let today = CalendarDay(unixSeconds: WallTime.now().seconds)
+            guard let day = CalendarDay(text.trimmingSpaces), day <= today else {
+                throw UsageError("--since takes a date up to today, which is \(today) in UTC.")
             }
             return day
         }

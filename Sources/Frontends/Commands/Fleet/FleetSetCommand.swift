@@ -14,7 +14,9 @@ enum FleetSetCommand: Command {
             .init(
                 .owner, .value("NAME"), "who gets the members' pay, or none",
                 variable: "member-owner"),
-            .init(.since, .value("DAY"), "the owner's first day, in UTC", variable: "owner-since"),
+            .init(
+                .since, .value("DAY"), "the owner's first day, up to today in UTC",
+                variable: "owner-since"),
             .data, .config, .json,
         ],
         notes: [
@@ -46,9 +48,11 @@ enum FleetSetCommand: Command {
         }
         let today = CalendarDay(unixSeconds: now)
         let since = try text(.since).map { text in
-            guard let day = CalendarDay(text), day <= today, owner != nil else {
+            guard owner != nil else { throw UsageError("--since needs --owner.") }
+            guard let day = CalendarDay(text), day <= today else {
                 throw UsageError(
-                    "--since takes a date up to today, such as 2027-01-10, and needs --owner.")
+                    "--since takes a date up to today, which is \(today) in UTC. Enter a sale on "
+                        + "its day or later.")
             }
             return day
         }

@@ -21,7 +21,7 @@ enum LeaveCommand: Command {
             try computer.change(.leave)
             sentence =
                 "This computer has left the curated swarm. If it is in a fleet too, run this again "
-                + "to leave that."
+                + "to leave that. If not, its own node talks to other computers again."
         }
         Console.line(settings.wantsJSON ? #"{"left":true}"# : sentence)
         return 0

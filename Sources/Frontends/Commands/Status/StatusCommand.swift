@@ -56,8 +56,9 @@ enum StatusCommand: Command {
                 faultCount == 0
                 ? Terminal.styled("Working.", .good)
                 : Terminal.styled(counted(faultCount, "problem") + ".", .fault)
-            Console.line(
-                text(verdict, listing, findings, isOut: checkup.isDelisted).joined(separator: "\n"))
+            let summary = summary(
+                of: listing, isOut: checkup.isDelisted, isGuest: settings.isGuest && served == nil)
+            Console.line(text("\(verdict) \(summary)", listing, findings).joined(separator: "\n"))
         }
         return faultCount == 0 ? 0 : 1
     }
@@ -120,20 +121,24 @@ enum StatusCommand: Command {
         return findings
     }
 
-    private static func text(
-        _ verdict: String, _ listing: FleetListing, _ findings: [Finding], isOut: Bool
-    )
+    /// - Parameter isGuest: Whether this user needs the API server to see a node, and has none.
+    private static func summary(of listing: FleetListing, isOut: Bool, isGuest: Bool) -> String {
+        let computers = listing.computers
+        guard !computers.isEmpty else {
+            return isGuest
+                ? "This user sees the nodes only through the API server, which does not respond."
+                : "None of your nodes responds, so prompts run on this computer."
+        }
+        guard listing.isPrivate, !isOut else { return "This computer is in no fleet." }
+        let online = computers.count { !$0.isOffline }
+        return "Your fleet has \(online) of \(counted(computers.count, "computer")) online."
+    }
+
+    private static func text(_ title: String, _ listing: FleetListing, _ findings: [Finding])
         -> [String]
     {
         let (computers, width) = (listing.computers, Terminal.columnCount() ?? .max)
-        let online =
-            "\(computers.count { !$0.isOffline }) of \(counted(computers.count, "computer"))"
-        let summary =
-            computers.isEmpty
-            ? "None of your nodes responds, so prompts run on this computer."
-            : listing.isPrivate && !isOut
-                ? "Your fleet has \(online) online." : "This computer is in no fleet."
-        var parts = [TextLines.wrap("\(verdict) \(summary)", width: width)]
+        var parts = [TextLines.wrap(title, width: width)]
         if !computers.isEmpty { parts.append(listing.computerTable) }
         let models = listing.models.filter { !$0.isBuiltIn }
         if !models.isEmpty {
