@@ -9,6 +9,7 @@ The simulator is told only the speed of one such node on its own. Needs root and
 controller of cgroup v1, and exits with 1 if a prediction is off by more than 25%.
 """
 
+import contextlib
 import json
 import os
 import random
@@ -17,11 +18,12 @@ import statistics
 import string
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from lab import cgroups, wide_model
-from lab.commands import output_of
+from lab.commands import output_of, running
 from lab.computers import Computer, Hardware
 from lab.core import Lab, command
 from lab.isolation import isolated
@@ -36,6 +38,19 @@ NOISE = random.Random(1)
 def letters(count: int) -> str:
     """A text of so many tokens, four of which the tokenizer puts in front."""
     return "".join(NOISE.choices(string.ascii_lowercase, k=count - 4))
+
+
+@contextlib.contextmanager
+def cores_awake() -> Iterator[None]:
+    """Spins on every core at idle priority, so that a node is as fast alone as among twelve.
+
+    A throttled thread can need half as much CPU time again if its core sleeps between its slices.
+    """
+    with contextlib.ExitStack() as spinners:
+        for core in os.sched_getaffinity(0):
+            idle = ["taskset", "--cpu-list", str(core), "chrt", "--idle", "0"]
+            spinners.enter_context(running(*idle, "sh", "-c", "while :; do :; done"))
+        yield
 
 
 def add_computers(lab: Lab, count: int) -> list[Computer]:
@@ -99,7 +114,7 @@ def measure(lab: Lab, cars: list[Computer], stage_count: int) -> tuple[float, fl
 
 
 def main(bored: str, bench: str, stages: str = "1") -> int:
-    with isolated():
+    with isolated("chrt", "taskset"), cores_awake():
         with Lab(Path(bored), is_lan=False) as lab:
             times = layer_microseconds(lab, *add_computers(lab, 1))
         print(f"per layer: {times[0]} µs for a prompt's token, {times[1]} for a generated one")
