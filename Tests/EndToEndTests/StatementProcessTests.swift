@@ -97,6 +97,8 @@ import Wire
         #expect(try run(admin, "import", export, export).field("added") == "1")
 
         #expect(try run(admin, "set", "van", "--owner", "Ann").code == 0)
+        let early = try run(admin, "set", "van", "--owner", "Bob", "--since", "\(day + 100)")
+        #expect(early.code == 64 && early.output.contains("Enter a sale on its day or later."))
         #expect(try run(admin, "set", "van", "--owner", "Bob", "--since", "\(day + 1)").code == 0)
         let billed = try run(admin, "statement", "--month", month(of: day), "--output", output)
         #expect(
