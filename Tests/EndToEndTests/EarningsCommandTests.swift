@@ -3,6 +3,7 @@ import Identity
 import JSON
 import Ledger
 import Platform
+import Policies
 import Primitives
 import Store
 import TestProcesses
@@ -21,16 +22,17 @@ import Wire
 
     /// Writes a ledger with the same work on January 31 and February 1, 2027, and a policy that
     /// pays for it.
-    private func writeLedger() throws {
+    private func writeLedger(details: PaymentDetails? = nil) throws {
         let keys = (0..<3).map { _ in
             NodeKeys.make(entropy: SystemEntropy.bytes(64), puzzleBitCount: 0)
         }
         let (fleet, gateway, owner) = (Fleet(key: keys[0].signingKey), keys[1], keys[2].id)
-        let terms = PaymentTerms(
+        var terms = PaymentTerms(
             currency: "=EUR,", rates: [.init(from: .first, price: 900_000, payout: 700_001)],
             gateways: [.init(member: gateway.id)])
+        terms.details = details
         try DataDirectory(mesh.data(0)).keep(
-            SignedPolicy(sequence: 1, payment: terms, rules: [], fleet: keys[0]))
+            SignedPolicy(sequence: 1, terms: terms, rollout: Rollout(), fleet: keys[0]))
         var (node, sums) = (NodeProfile(), DailySums())
         node.membership = LedgerMembership(fleet: fleet, member: owner)
         node.electricity = Electricity(watts: 100, price: 0.25)
@@ -68,6 +70,51 @@ import Wire
         #expect(report["total"]?["units"]?.number == 600_000.05)
         #expect(report["total"]?["energy_cost"]?.number == 0.2)
         #expect(report["until"]?.string == "2027-01-31" && report["problem"] == .null)
+    }
+
+    @Test func `a correction is in the notes and in JSON, until the period starts after it`() throws
+    {
+        let day = try #require(CalendarDay("2027-01-31"))
+        var details = PaymentDetails()
+        details.corrections = [
+            .init(on: day, replaced: .init(from: day + -9, price: 900_000, payout: 800_000))
+        ]
+        try writeLedger(details: details)
+        #expect(try earnings().output.contains("On 2027-01-31, the operator corrected"))
+        let report = try JSONValue(parsing: Array(try earnings("--json").output.utf8))
+        let correction = try #require(report["corrections"]?.array?.first)
+        #expect(correction["day"]?.string == "2027-01-31")
+        #expect(correction["replaced"]?["from"]?.string == "2027-01-22")
+        #expect(correction["replaced"]?["payout"]?.number == 0.8)
+        #expect(try !earnings("--month", "2027-02").output.contains("corrected"))
+        #expect(try earnings("--json", "--month", "2027-02").field("corrections") == "[]")
+    }
+
+    @Test func `a volunteer's CSV has the curated swarm's part and its disk space`() throws {
+        try writeLedger()
+        let (folder, day) = (
+            CuratedSwarmFiles(in: mesh.data(0)).ledgerPath, try #require(CalendarDay("2027-02-01"))
+        )
+        try Files.makeDirectory(folder)
+        var (sums, usage) = (DailySums(), CuratedUsage(in: folder))
+        (sums.work.tokenCount, sums.usage.trafficByteCount) = (50, 1_000)
+        let writer = LedgerWriter(in: folder, node: NodeProfile()) { Issue.record("\($0)") }
+        writer.add(sums, vouchers: [], on: day)
+        writer.flush(at: .origin, on: .first)
+        usage.note(diskByteCount: 7_000, downloaded: 0, on: day)
+        try usage.save()
+        let rows = try earnings("--csv").output.split(separator: "\n").map {
+            $0.split(separator: ",", omittingEmptySubsequences: false)
+        }
+        func column(_ name: Substring) throws -> [Substring] {
+            let index = try #require(rows[0].firstIndex(of: name))
+            return rows.dropFirst().map { $0[index] }
+        }
+        try #require(rows.allSatisfy { $0.count == rows[0].count })
+        #expect(try column("tokens") == ["400", "450"])
+        #expect(try column("curated_tokens") == ["0", "50"])
+        #expect(try column("curated_traffic_bytes") == ["0", "1000"])
+        #expect(try column("curated_disk_bytes") == ["0", "7000"])
     }
 
     @Test func `without a ledger there is no work, and wrong options are named`() throws {

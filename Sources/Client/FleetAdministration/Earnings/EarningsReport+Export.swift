@@ -52,24 +52,42 @@ extension EarningsReport {
         line.add("total", period(total, curatedTotal))
         line.add("days", days.map { period($0.earnings, curatedDays[$0.day], on: $0.day) })
         line.add("unpaid_units", raw: Self.units(total.unpaidMilliunits))
+        line.add("rates", rates.map(Self.json))
         line.add(
-            "rates",
-            rates.map { rate -> JSONLine in
+            "corrections",
+            corrections.map { correction -> JSONLine in
                 var object = JSONLine()
-                object.add("from", rate.from.description)
-                object.add("payout", raw: Money.text(ofRate: rate.payout))
+                object.add("day", correction.day.description)
+                object.add("replaced", Self.json(of: correction.replaced))
                 return object
             })
         line.add("problem", raw: nullable(problem))
         return line
     }
 
+    private static func json(of rate: PaymentTerms.Rate) -> JSONLine {
+        var object = JSONLine()
+        object.add("from", rate.from.description)
+        object.add("payout", raw: Money.text(ofRate: rate.payout))
+        return object
+    }
+
     public var csv: String {
         // No other character may split a field or make a spreadsheet see a formula.
         let code = (currency ?? "").filter { $0.isLetter || $0.isNumber || $0.isCurrencySymbol }
-        var rows = [["day"] + fields(of: total).map(\.key) + ["currency"]]
+        let names = fields(of: total).map(\.key)
+        func values(_ earnings: Earnings) -> [String] {
+            fields(of: earnings).map { $0.value ?? "" }
+        }
+        var rows = [["day"] + names + ["currency"]]
+        if curatedTotal != nil { rows[0] += (names + ["disk_bytes"]).map { "curated_" + $0 } }
         for (day, earnings) in days {
-            rows.append([day.description] + fields(of: earnings).map { $0.value ?? "" } + [code])
+            var row = [day.description] + values(earnings) + [code]
+            if curatedTotal != nil {
+                let part = curatedDays[day] ?? CuratedPart()
+                row += values(part.earnings) + [String(part.diskByteCount)]
+            }
+            rows.append(row)
         }
         return rows.map { $0.joined(separator: ",") + "\n" }.joined()
     }

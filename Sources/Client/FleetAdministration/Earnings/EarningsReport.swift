@@ -92,6 +92,11 @@ public struct EarningsReport {
         }.map { all[$0] }
     }
 
+    /// The operator's changes to past days, without those made before the report's first day.
+    public var corrections: [PaymentDetails.Correction] {
+        (terms?.details?.corrections ?? []).filter { $0.day >= range.lowerBound }
+    }
+
     /// Reads a node's recent earnings for the web UI's chart. It gives up quickly on a locked
     /// ledger, because other API requests share its thread.
     public static func recent(in directory: String, electricity: Electricity, today: CalendarDay)

@@ -83,9 +83,8 @@ extension EarningsReport {
         var notes = [
             "A million units earn \(rates.suffix(6).map(text).joined(separator: ", then "))."
         ]
-        let corrections = Dictionary(grouping: terms.details?.corrections ?? [], by: \.day)
-        for (day, made) in corrections.sorted(by: { $0.key < $1.key }).suffix(3)
-        where day >= range.lowerBound {
+        let byDay = Dictionary(grouping: corrections, by: \.day)
+        for (day, made) in byDay.sorted(by: { $0.key < $1.key }).suffix(3) {
             let replaced = made.suffix(6).map { text($0.replaced) }.joined(separator: ", then ")
             notes.append(
                 "On \(day), the operator corrected prices or pay. The pay was \(replaced).")
