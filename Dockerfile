@@ -27,7 +27,7 @@ RUN apt-get update \
 COPY --from=build /bored /usr/local/bin/bored
 
 # A release's Dockerfile shares everything below.
-ARG VERSION=0.2.0
+ARG VERSION=0.3.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="BoredMesh" \
       org.opencontainers.image.description="Peer-to-peer LLM inference on idle computers" \

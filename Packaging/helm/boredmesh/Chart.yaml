@@ -2,4 +2,4 @@ apiVersion: v2
 name: boredmesh
 description: Peer-to-peer LLM inference nodes, and a gateway that serves their HTTP APIs
 type: application
-version: 0.2.0
+version: 0.3.0

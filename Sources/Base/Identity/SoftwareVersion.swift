@@ -21,7 +21,7 @@ public struct SoftwareVersion: Hashable, Sendable, CustomStringConvertible {
     /// The release number is set here. Packaging/version.sh reads it from this file. The Dockerfile
     /// and the Helm chart cannot, so a test compares their copies with it.
     public static func current(commit: String = "") -> SoftwareVersion {
-        SoftwareVersion(0, 2, 0, commit: commit)
+        SoftwareVersion(0, 3, 0, commit: commit)
     }
 
     /// Creates the version that a node reports.

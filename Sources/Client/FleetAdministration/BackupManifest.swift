@@ -9,8 +9,8 @@ import Wire
 
 /// The file that is written last, and marks a directory as a complete `FleetBackup`.
 ///
-/// It has a line with each file's name and checksum, and then one with each name alone. Version
-/// 0.2.0 reads and writes only the latter.
+/// It has a line with each file's name and checksum, and then one with each name alone. The
+/// first 0.2.0 reads and writes only the latter.
 enum BackupManifest {
     static let name = "bored-backup"
 

@@ -78,7 +78,7 @@ public import Primitives
     }
 
     /// A random number that a database shares with its copies, and not with one that was started
-    /// in its place. It is 0 for those from version 0.2.0 or earlier, and nil if unreadable.
+    /// in its place. It is 0 for those from the first 0.2.0 or earlier, and nil if unreadable.
     public static func lineage(of path: String) -> Int64? {
         try? reading(path).rows("PRAGMA application_id").first?[0].integer
     }
