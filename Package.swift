@@ -238,8 +238,7 @@ let package = Package(
             "Client/Membership",
             [
                 "Primitives", "Identity", "Discovery", "Sessions", "Circle", "MeshNode",
-                "Mailboxes",
-                "Platform", "Networking", "Store", "Runtime",
+                "Mailboxes", "Platform", "Networking", "Store", "Runtime", "Wire", "Policies",
             ]),
         module(
             "Client/TextGeneration",
@@ -563,7 +562,10 @@ let package = Package(
             ]),
         tests(
             "Membership",
-            ["Primitives", "Identity", "Discovery", "Platform", "Store", "Membership"]),
+            [
+                "Primitives", "Identity", "Discovery", "Wire", "Circle", "Policies", "Platform",
+                "Store", "Runtime", "Membership",
+            ]),
         tests("Commands", ["Primitives", "TaskRunning", "Commands"]),
         // These run the built programs as real processes.
         tests(

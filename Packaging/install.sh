@@ -79,6 +79,10 @@ choose_prefix() {
 check_destination() {
     had_services=false
     if grep -qs 'bored-node\.service$' "$installed"; then had_services=true services=true; fi
+    was_open=false
+    if $had_services && ! grep -qs BORED_CLOSED "$prefix/lib/systemd/system/bored-node.service"; then
+        was_open=true
+    fi
     if $services; then
         [ "$(id -u)" = 0 ] || fail "The services need root. Run this again with sudo."
         [ "$prefix" = /usr/local ] || fail "systemd finds services only in /usr/local. Omit --prefix."
@@ -206,6 +210,7 @@ $prefix/bin. If that is mounted noexec, pass another --prefix. Nothing was chang
 
 start_services() {
     PATH=$PATH:/usr/sbin:/sbin "$prefix/share/bored/services.sh" prepare
+    ! $was_open || "$prefix/share/bored/services.sh" keep-open
     systemctl daemon-reload
     started=''
     for unit in bored-node bored-serve; do

@@ -2,7 +2,7 @@
 # The steps around starting the services that the Debian package and install.sh share. This file is
 # installed in PREFIX/share/bored, beside the default settings.
 #
-# usage: services.sh prepare|wait
+# usage: services.sh prepare|keep-open|wait
 set -eu
 
 # Whoever installs the services becomes the computer's owner, unless it has one. An upgrade does this
@@ -43,6 +43,12 @@ prepare)
     # This one can contain the API key.
     add_settings serve.env 640
     repair_key
+    ;;
+keep-open)
+    # Before 0.3.0, a computer that had joined nothing served anyone, and an upgrade changes nobody's
+    # access. bored status then says how to close it.
+    [ ! -d /var/lib/bored ] || [ -e /var/lib/bored/joined ] || [ -e /var/lib/bored/curated ] \
+        || install -m 644 /dev/null /var/lib/bored/open
     ;;
 wait)
     # The next command should find the node, which lists its models once it has started.

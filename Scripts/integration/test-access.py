@@ -75,13 +75,15 @@ def leave(lab: Lab) -> None:
 
 
 STATES: dict[str, list[Callable[[Lab], None]]] = {
-    "Fresh install": [],
+    "New installation": [],
+    "Installation that has left its fleet": [leave],
+    "Started by hand": [],
     "Circle": [circle],
     "Fleet": [fleet],
     "Volunteer": [lend],
     "Curator": [curate],
     "Volunteer in a fleet": [fleet, lend],
-    "After leaving": [leave],
+    "Started by hand, after leaving": [leave],
 }
 
 
@@ -105,6 +107,8 @@ def check(row: list[str]) -> None:
         lab.build("home=cone:2", "far=open")
         lab.nft("home-router", f"add rule inet router open iifname wan udp dport {PORT} dnat ip to {LAN_ADDRESS}")
         lab.environment["BORED_THREADS"] = "1"
+        if "installation" in state.lower():
+            lab.environment["BORED_CLOSED"] = "1"
         if curate in STATES[state]:
             start_hub(lab, "far")
         wide_model.write(lab.directory / "diary.gguf", 2, 32)

@@ -120,10 +120,11 @@ class Household:
         self.stranger.start("bored node --model large --model small --run always", "node.log")
 
     def meet_the_stranger(self) -> None:
-        """Until they form a fleet, all four computers are in the public swarm."""
-        until("the four computers meet", lambda: len(nodes(self.laptop)) == 4)
+        """Until they form a fleet, each computer is by itself."""
         ready = "grep -q 'ready .*large' node.log && grep -q 'ready .*small' node.log"
         until("the stranger serves", lambda: self.stranger.attempt(ready).returncode == 0)
+        for computer in (self.laptop, self.stranger):
+            expect(len(nodes(computer)) == 1, f"{computer.name} has met another computer")
 
     def form_a_fleet(self) -> None:
         code = self.desktop.run("bored invite").strip()

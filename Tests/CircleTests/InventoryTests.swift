@@ -28,6 +28,26 @@ import Testing
         #expect(table.inventories == [inventory(stamp: later)])
     }
 
+    @Test func `a former member's only copy is remembered until it is back or given up`() throws {
+        let gone = inventory(stamp: 5)
+        var table = InventoryTable()
+        _ = table.update(gone, isFirstHand: true)
+        var covered = table
+        #expect(covered.noteDepartures(own: gone.copies) { _ in true } == [gone.node])
+        #expect(covered.inventories.isEmpty && covered.departed.isEmpty)
+        #expect(table.noteDepartures(own: []) { _ in true } == [gone.node])
+        table = try InventoryTable(decoding: table.encoded)
+        #expect(table.inventories.isEmpty && table.departed.flatMap(\.copies) == gone.copies)
+        var pulled = table
+        _ = pulled.noteDepartures(own: gone.copies) { _ in true }
+        #expect(pulled.departed.flatMap(\.copies).isEmpty)
+        table.keep(Deletion(of: model, on: gone.node, stamp: 5))
+        _ = table.noteDepartures(own: []) { _ in true }
+        #expect(table.departed.flatMap(\.copies).isEmpty)
+        // It comes back with its copy.
+        #expect(table.update(gone, isFirstHand: true).isEmpty && table.inventories == [gone])
+    }
+
     @Test func `a computer that joins after a deletion keeps its copy`() {
         var table = InventoryTable()
         let newcomer = inventory(stamp: 5)

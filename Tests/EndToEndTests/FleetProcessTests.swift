@@ -55,7 +55,7 @@ import Testing
         let late = try join(2, invite("late"))
         #expect(try run(0, "fleet", "revoke", "stolen").code == 0)
         try backup.write(to: roster)
-        try FileManager.default.removeItem(atPath: mesh.data(0) + "/revoked")
+        try AccessFile(.revocations, in: mesh.data(0)).remove()
         let revoked = try run(0, "fleet", "revoke", String(late.prefix(8)))
         #expect(
             revoked.code == 0 && revoked.output.contains("revoked  stolen"), "\(revoked.output)")

@@ -154,6 +154,35 @@ struct HomeFleetTests {
             """#, prints: ["desk is offline, and will delete"])
     }
 
+    @Test func `a removal is pending until it is heard, and the removed computer is told`() throws {
+        try run(
+            #"""
+            attic() { BORED_DATA=/run/attic "$bored" "$@"; }
+            start attic 7003
+            attic_pid=$!
+            attic join "$code"
+            attic model import "$file" --name wide
+            await wide grep -ao wide /run/desk/inventories
+            kill $pid $attic_pid && wait $pid $attic_pid
+            desk revoke attic
+            await 'pending: laptop has yet to confirm the removal of attic' desk status
+            await 'revoked +attic +pending on laptop' desk fleet list
+            await 'wide: Its only copy went with attic' desk status
+            start laptop 7002
+            while desk status | grep -q ^pending; do sleep 0.1; done
+            desk rm wide
+            while desk status | grep -q ^wide; do sleep 0.1; done
+            start attic 7003
+            await 'was revoked, or has left' attic status
+            attic prompt Hi --max-tokens 1
+            laptop model import "$file" --name other
+            await other desk list
+            laptop leave
+            desk revoke laptop
+            await Working desk status
+            """#, prints: ["Only attic had all of wide", "Only this computer has all of other"])
+    }
+
     @Test func `a fresh start makes a new fleet, and the old one goes on without its founder`()
         throws
     {

@@ -85,7 +85,7 @@ import Wire
         #expect(sample.contains("3 members; a sample of"), "\(sample)")
 
         // A restored backup continues from the fleet's policy.
-        try FileManager.default.removeItem(atPath: mesh.data(0) + "/policy")
+        try AccessFile(.policy, in: mesh.data(0)).remove()
         let later = Calendar.current.component(.hour, from: Date()) + 6
         let hours = "\(later % 24)-\((later + 1) % 24)"
         let second = try apply("{\(models), \"hours\": \"\(hours)\"}", through: 1)
@@ -138,7 +138,7 @@ import Wire
         #expect(refused.output.contains("removes model tiny"), "\(refused.output)")
         #expect(try apply("{\"models\": [{\"digest\": \(update)}]}").code == 1)
         // A restored administrator does not remove a model that it has never seen.
-        try Files.remove(mesh.data(0) + "/policy")
+        try AccessFile(.policy, in: mesh.data(0)).remove()
         #expect(try apply("{}", through: 1).code == 1)
         try join(2, as: "bus", through: 1)
         try start(2)

@@ -78,6 +78,15 @@ struct SwarmChoiceTests {
         #expect((result.code != nil) == example.hasCode)
     }
 
+    @Test(arguments: [SwarmChoice.Role.node, .server, .command])
+    func `a damaged code closes a computer, and stops none of its processes`(role: SwarmChoice.Role)
+        throws
+    {
+        let files = Self.saved.mapValues { _ in "bored" }
+        let result = try Case(testDescription: "", role: role, files: files).resolve()
+        #expect(result.closure?.name == "joined" && result.code == nil)
+    }
+
     @Test(arguments: [[fleet.text, curated.text], [curated.text, fleet.text]])
     func `a node joins a fleet and a curated swarm`(codes: [String]) throws {
         let result = try Case(testDescription: "", role: .node, codes: codes).resolve()
@@ -94,7 +103,9 @@ struct SwarmChoiceTests {
             testDescription: "'home', but --swarm is 'office'", swarmName: "office",
             codes: [open.text]),
         Case(testDescription: "1 to 64 bytes", swarmName: ""),
-        Case(testDescription: "/nowhere/.bored/joined", files: saved.mapValues { _ in "bored" }),
+        Case(
+            testDescription: "joined is damaged", swarmName: fleet.swarm.name,
+            files: saved.mapValues { _ in "bored" }),
     ])
     func `a mistake is named`(example: Case) {
         let error = #expect(throws: MembershipError.self) { try example.resolve() }

@@ -69,7 +69,8 @@ struct HomeComputer {
             guard case .send(let bytes, let peer) = events.removeFirst() else { continue }
             let side = peer == ids[0] ? 0 : 1
             events += cores[side].receive(
-                bytes, from: ids[1 - side], &admissions[side], at: .origin)
+                bytes, from: ids[1 - side], sender: (ids[1 - side], false), &admissions[side],
+                at: .origin)
         }
         (admission, other.admission) = (admissions[0] ?? admission, admissions[1] ?? admission)
         return cores.allSatisfy(\.isSettled)

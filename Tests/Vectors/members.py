@@ -47,8 +47,20 @@ hints = varint(NOW + 86_400) + b"\2" + id_of(DESK)[:10] + id_of(LAPTOP)[:10] + i
 tagged = {3: public(FLEET), 5: bytes([CODE]) * 32, 8: delegation, 9: b"", 13: hints}
 invitation = b"\1" + blob(b"".join(bytes([tag]) + blob(value) for tag, value in tagged.items()))
 invitation += blake(invitation, "bored token")[:4]
+member_list = b"\x66\3" + b"".join(members) + b"\1" + code + b"\1" + blob(bytes([6]) * 32)
+
+
+def receipts(of_desk: int) -> bytes:
+    """Only `desk` has a receipt, and nothing is confirmed."""
+    numbers = [(of_desk if member.startswith(id_of(DESK)) else 0, 0) for member in members]
+    return member_list + b"".join(varint(n) for pair in numbers for n in pair) + varint(0)
+
+
+WEIGHT = 5 + NEVER
 vectors = {
-    "memberList": b"\x66\3" + b"".join(members) + b"\1" + code + b"\1" + blob(bytes([6]) * 32),
+    "memberList": member_list,
+    "receipts": receipts(WEIGHT),
+    "earlyReceipts": receipts(WEIGHT + 1),
     "pass": terms + sign(CODE, b"bored member" + terms) + proof + sponsorship,
     "inviteCode": b"bored" + base64.b32encode(invitation).rstrip(b"=").lower(),
 }

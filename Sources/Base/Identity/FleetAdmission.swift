@@ -38,6 +38,9 @@ public struct FleetAdmission: Sendable {
     public var members: MemberList?
     /// From the code with which this computer has joined.
     public var hints: MemberHints?
+    /// Nil unless this computer has lost its member list. Then these are the nodes that it last
+    /// knew as members, and the only ones from which it takes the list again.
+    public var witnesses: [NodeID]?
     let isCertifiedByKey: Bool
     private let suite: CryptoSuite
 
@@ -84,6 +87,16 @@ public struct FleetAdmission: Sendable {
     /// Verifies the pass that the peer `bearer` presented, and returns it if it admits that peer.
     public func admits(_ pass: [UInt8], of bearer: NodeID) -> Pass? {
         admits(payload: pass, of: bearer).flatMap { $1.isEmpty ? $0 : nil }
+    }
+
+    /// Whether a pass is genuine, and of a computer that this member's household has revoked.
+    public func isOfRevokedMember(_ pass: [UInt8], of bearer: NodeID) -> Bool {
+        guard let members, isMember(member.id), !isNewcomer else { return false }
+        return Self.plainByteCounts.contains { count in
+            var reader = ByteReader(pass)
+            let id = readPass(&reader, plainByteCount: count, of: bearer)?.certificate.member
+            return id.flatMap(members.member)?.isRevoked == true
+        }
     }
 
     private func readPass(_ reader: inout ByteReader, plainByteCount: Int, of bearer: NodeID)

@@ -1,5 +1,6 @@
 import Customers
 import Database
+import Discovery
 import Glibc
 import Identity
 import Platform
@@ -23,6 +24,15 @@ public struct FleetBackup {
             "revoked-earlier", "key", "key.pub", "sequence", "joined", "certificate", "circle",
             "member", "swarm",
         ]
+    /// The fixed names, and those of the member lists in a directory.
+    private static func names(in folder: String) -> [String] {
+        names + Files.list(folder).filter(isMemberList).sorted()
+    }
+
+    private static func isMemberList(_ name: String) -> Bool {
+        name.hasPrefix("members-") && !name.contains(".")
+    }
+
     /// The files that other users on the computer may read.
     private static let publicNames = [
         "policy", "policy-earlier", "revoked", "revoked-earlier", "key.pub", "certificate",
@@ -71,7 +81,8 @@ public struct FleetBackup {
             // This also recovers the usage of an API server that was killed.
             _ = try CustomerStore.existing(in: directory.path)
             _ = try directory.owners(of: [])
-            for name in Self.names where Files.byteCount(directory.file(name)) != nil {
+            for name in Self.names(in: directory.path)
+            where Files.byteCount(directory.file(name)) != nil {
                 guard BackupManifest.isWellFormed(name, in: directory.path) else {
                     throw DataError(
                         "\(directory.file(name)) is damaged or can't be read, so nothing was "
@@ -147,6 +158,7 @@ public struct FleetBackup {
 
     private static func isOwn(_ name: String) -> Bool {
         (names + [BackupManifest.name, "fleet"]).contains { name == $0 || name == $0 + ".new" }
+            || name.hasPrefix("members-")
     }
 
     /// Copies the backup into a data directory. Returns the names of its files, and the directory
@@ -157,13 +169,16 @@ public struct FleetBackup {
     public func restore(to access: Access, replaces: Bool, at seconds: UInt64) throws -> (
         names: [String], replaced: String?
     ) {
-        let names = try BackupManifest.verify(path, knowing: Self.names)
+        let names = try BackupManifest.verify(path, knowing: Self.names(in: path))
         let sources = try names.map { try Source(path + "/" + $0) }
         var replaced: String?
         try access { directory in
             let lock = try directory.lock(
                 otherwise: "A node is running in \(directory.path). Stop it first.")
-            let present = (Self.names + Self.databases.map { $0 + "-journal" }).filter {
+            let companions =
+                Self.databases.map { $0 + "-journal" }
+                + Self.names.map { AccessFile.sparePrefix + $0 }
+            let present = (Self.names + companions).filter {
                 Files.byteCount(directory.file($0)) != nil
             }
             if !replaces,
@@ -182,7 +197,7 @@ public struct FleetBackup {
                 try Files.rename(directory.file(name), to: aside + "/" + name)
                 replaced = aside
             }
-            for (name, source) in zip(names, sources) {
+            for (name, source) in zip(names, sources) where !Self.isMemberList(name) {
                 try source.copy(
                     to: directory.file(name), mode: Self.publicNames.contains(name) ? 0o644 : 0o600)
             }
@@ -190,7 +205,9 @@ public struct FleetBackup {
             if try directory.owners(of: []) != Ownership() {
                 try directory.leaveTrace(of: "owners")
             }
-            for list in DataDirectory.revocations(in: aside) { try directory.keep(list) }
+            try keepRevocations(
+                in: aside, adding: Dictionary(uniqueKeysWithValues: zip(names, sources)),
+                to: directory)
             if let roster = try directory.roster() {
                 try directory.keep(
                     DataDirectory.policies(of: roster.fleet, in: aside).all, of: roster.fleet)
@@ -202,5 +219,19 @@ public struct FleetBackup {
             _ = consume lock
         }
         return (names, replaced)
+    }
+
+    /// Keeps in force the revocations that a restore has moved aside, and merges the backup's member
+    /// list into the present one.
+    private func keepRevocations(
+        in aside: String, adding files: [String: Source], to directory: DataDirectory
+    ) throws {
+        let code = directory.invitation
+        try directory.keep(DataDirectory.revocations(in: aside), of: code?.swarm.fleet)
+        guard let fleet = code?.swarm.fleet, let member = directory.memberID,
+            let source = files[AccessFile(.members(fleet), in: path).name],
+            let list = MemberList(file: try source.file.read(at: 0, count: source.file.byteCount))
+        else { return }
+        try directory.keep(list, of: fleet, as: member)
     }
 }

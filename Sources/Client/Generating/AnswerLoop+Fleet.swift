@@ -55,7 +55,8 @@ extension AnswerLoop {
             // A source that goes away in the middle of a request may only be restarting.
             let hasBegun = shown != nil || request.answers.contains(where: \.hasBegun)
             let patience =
-                hasBegun && gap != .incomplete ? NodeSettings.rebootTime : settings.session.timeout
+                hasBegun && gap?.isLasting != true
+                ? NodeSettings.rebootTime : settings.session.timeout
             fleetWatch.waiting[id] = (
                 routed, notice, gap == nil ? nil : givesUpAt ?? now + patience
             )
@@ -75,7 +76,7 @@ extension FleetSnapshot {
         let own = ModelCopy(model.text.manifest, isComplete: model.pieces.map { $0 == .complete })
         let listed = FleetReport(self, own: [own]).models.first { $0.about.model == model.digest }
         return switch listed?.obstacle {
-        case .incomplete, .storedOffline: listed?.obstacle
+        case .incomplete, .lost, .storedOffline: listed?.obstacle
         default: nil
         }
     }

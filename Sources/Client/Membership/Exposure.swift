@@ -16,9 +16,9 @@ public enum Exposure: Hashable, Sendable {
             self = .members
             return
         }
-        let isClosed =
+        let isLent =
             !node.hasChosenMesh && CuratedSwarmFiles(in: folder).hasJoined
             && !DataDirectory.hasInvited(in: folder)
-        self = isClosed ? .local : .open
+        self = node.isClosed || isLent ? .local : .open
     }
 }

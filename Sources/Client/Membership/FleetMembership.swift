@@ -17,6 +17,7 @@ public struct FleetMembership {
     public private(set) var list: MemberList?
     private let hints: MemberHints?
     private let revocations: [Revocations]
+    private var witnesses: [NodeID]?
 
     /// Reads the fleet credentials in an invite code. Returns nil if it has none.
     ///
@@ -45,6 +46,10 @@ public struct FleetMembership {
         guard invitation.isHome else { return }
         list = MemberList(of: fleet, savedIn: directory, as: isVisitor ? nil : member.id)
         guard !isVisitor else { return }
+        if AccessAudit(of: directory.path).hasLostList {
+            // A node drops a computer's inventory as soon as that is out of the fleet.
+            witnesses = DataDirectory.inventories(in: directory.path)?.inventories.map(\.node) ?? []
+        }
         admission.members = list
         admission.confirmSelf()
         list = admission.members
@@ -90,6 +95,7 @@ public struct FleetMembership {
         let wasOutside = directory.invitation?.swarm != code.swarm
         guard try enlist(with: code, in: directory, wasOutside: wasOutside) else { return false }
         try directory.keep(code.enrolling { try directory.keys().id })
+        try AccessAudit.discardLostFiles(in: directory.path)
         return true
     }
 
@@ -144,7 +150,7 @@ public struct FleetMembership {
         var admission = FleetAdmission(
             fleet, certificate: certificate, member: member, bearer: bearer,
             calendarSeconds: WallTime.now().seconds)
-        (admission.members, admission.hints) = (list, hints)
+        (admission.members, admission.hints, admission.witnesses) = (list, hints, witnesses)
         for list in revocations { admission.take(list) }
         return admission
     }

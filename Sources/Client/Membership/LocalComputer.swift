@@ -56,8 +56,7 @@ public struct LocalComputer {
 
     /// Whether the installed service has joined a swarm, or is configured to use one.
     public static var hasServiceJoined: Bool {
-        ServiceSwarm.isChosenByRoot
-            || ModelFiles.isThere(DataDirectory.invitationPath(in: Installation.path))
+        ServiceSwarm.isChosenByRoot || DataDirectory.hasJoined(in: Installation.path)
     }
 
     /// Throws if the running node would refuse to change its swarm.

@@ -1,7 +1,7 @@
 public import Circle
 public import Discovery
 public import Identity
-import Platform
+public import Platform
 import Primitives
 public import Store
 
@@ -18,6 +18,11 @@ public struct ResolvedSwarm: Sendable {
     public internal(set) var lentTo: Invitation?
     /// For a curated swarm's client, the data directory of this computer's node in that swarm.
     public internal(set) var curatedNodePath: String?
+    /// The damaged file that keeps the computer from the swarm that it has joined. The process is
+    /// then in none, and talks to no other computer.
+    public internal(set) var closure: AccessFault?
+    /// Whether the process talks to no other computer unless its owner has chosen a mesh.
+    public internal(set) var isClosedByDefault = false
     var isCodeGiven = false
     var isVisitor = false
     var nonce: UInt64 = 0
@@ -54,12 +59,26 @@ public struct ResolvedSwarm: Sendable {
     /// Makes a node or server a member of the household whose code is in its options. Those may
     /// have the code for years, so only the first start with it counts.
     public func enlist(_ directory: DataDirectory) throws {
-        guard let code = givenCode, isHome, let fleet = swarm.fleet else { return }
+        guard let code = givenCode else { return }
+        let audit = AccessAudit(of: directory.path)
+        // A numbered directory was not known when the swarm was worked out.
+        if let fault = audit.closure(despite: code) {
+            throw DataError(fault.sentence + " Start it with a new code.")
+        }
+        guard isHome, let fleet = swarm.fleet, !audit.hasLostList || !audit.hasJoined(with: code)
+        else { return }
         let saved = directory.invitation
         let own = MemberList(of: fleet, savedIn: directory).member(try directory.keys().id)
         let isListed = own.map { $0.code == code.delegation?.id && $0.leftAt <= $0.joinedAt }
         guard saved != code, isListed != true else { return }
         try FleetMembership.enlist(with: code, in: directory)
+    }
+
+    /// Saves the code in a node's options for its next start.
+    public func rememberGivenCode(in directory: DataDirectory) throws(DataError) {
+        guard let givenCode, givenCode != directory.invitation else { return }
+        try directory.keep(givenCode)
+        try AccessAudit.discardLostFiles(in: directory.path)
     }
 
     /// The key with which a client proves that it belongs to the local node's circle, if this user

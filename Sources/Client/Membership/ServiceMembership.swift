@@ -61,6 +61,7 @@ struct ServiceMembership {
             }
             usleep(50_000)
         }
+        guard try act({ $0.runningNode()?.isClosed }) != true else { return }
         let title = swarm.isFleet ? "the fleet" : "swarm '\(swarm.name)'"
         note("The node, the API server and users' commands now use \(title).")
     }
@@ -68,9 +69,8 @@ struct ServiceMembership {
     /// Warns the user who ran `sudo` if their own data directory has joined another swarm, which
     /// their commands keep using.
     private func noteOwnSwarm(otherThan swarm: Swarm) {
-        let path = DataDirectory.invitationPath(in: caller.home + "/.bored")
-        guard let bytes = try? caller.act({ try FileBytes.read(path) }),
-            (try? Invitation(in: String(decoding: bytes, as: UTF8.self)))?.swarm != swarm
+        guard let code = try? caller.act({ DataDirectory.invitation(in: caller.home + "/.bored") }),
+            code.swarm != swarm
         else { return }
         note(
             "The commands of user \(caller.name) stay in the swarm that they joined. To follow "

@@ -27,8 +27,11 @@ public struct SwarmChoice: Sendable {
     /// The data directory that the user has named.
     public let data: String?
     private let directory: String
+    /// The units of the installed services set this.
+    private let closesByDefault: Bool
 
     public init(data: String?, environment: (String) -> String?) {
+        closesByDefault = environment("BORED_CLOSED") == "1"
         (self.data, directory) = (data, data ?? DataDirectory.defaultPath(environment: environment))
     }
 
@@ -36,6 +39,32 @@ public struct SwarmChoice: Sendable {
 
     /// Works out the swarm, and how to get into it.
     public func resolve(_ readFile: FileReader = localFile) throws(MembershipError) -> ResolvedSwarm
+    {
+        // A path containing `#` stands for several.
+        let isOneDirectory = !directory.isEmpty && !directory.contains("#")
+        let saved = isOneDirectory ? AccessAudit(of: directory, readFile) : nil
+        var result = try resolve(saved: saved?.code, readFile)
+        if let saved, let fault = closure(in: saved, given: result.givenCode) {
+            guard role != .command || swarmName == nil && fleetKey == nil && peers.isEmpty else {
+                throw .usage(fault.sentence + " " + fault.remedy)
+            }
+            let lentTo = result.lentTo
+            result = ResolvedSwarm(peers: [], data: data)
+            (result.closure, result.lentTo) = (fault, lentTo)
+        }
+        result.isClosedByDefault = closesByDefault && !DataDirectory.wasLeftOpen(in: directory)
+        return result
+    }
+
+    /// The damage that keeps a process from its swarm. The name of an open swarm needs no file, and
+    /// a command that is given a code is only a visitor.
+    private func closure(in saved: AccessAudit, given code: Invitation?) -> AccessFault? {
+        if let code { return role == .command ? nil : saved.closure(despite: code) }
+        return swarmName.map { Swarm(name: $0).isFleet } ?? true ? saved.closure : nil
+    }
+
+    private func resolve(saved: Invitation?, _ readFile: FileReader) throws(MembershipError)
+        -> ResolvedSwarm
     {
         var result = ResolvedSwarm(peers: peers, data: data)
         let lines = codes.last == "" ? [] : codes.filter { !$0.isEmpty }
@@ -46,7 +75,7 @@ public struct SwarmChoice: Sendable {
         if role != .node, let code = result.lentTo { return try client(ofCurated: code) }
         let named = try namedSwarm()
         guard let code = result.code else {
-            try followSaved(named, into: &result, readFile)
+            try follow(saved, or: named, into: &result, readFile)
             // Other processes go through the local node.
             if role == .node, peers.isEmpty { result.peers = result.code?.peers ?? [] }
             return result
@@ -88,8 +117,9 @@ public struct SwarmChoice: Sendable {
 
     // MARK: what the computer has joined
 
-    private func followSaved(
-        _ named: Swarm?, into result: inout ResolvedSwarm, _ readFile: FileReader
+    private func follow(
+        _ saved: Invitation?, or named: Swarm?, into result: inout ResolvedSwarm,
+        _ readFile: FileReader
     ) throws(MembershipError) {
         var swarm = named
         defer { result.swarm = result.code?.swarm ?? swarm ?? .public }
@@ -103,7 +133,7 @@ public struct SwarmChoice: Sendable {
             swarm = configured.swarm
             if configured.admitsToFleet { return result.code = configured }
         }
-        if let saved = try savedCode(readFile), swarm ?? saved.swarm == saved.swarm {
+        if let saved, swarm ?? saved.swarm == saved.swarm {
             return result.code = saved
         }
         guard !isService, !isAlone else { return }
@@ -111,20 +141,6 @@ public struct SwarmChoice: Sendable {
         if let swarm, let shared = ServiceFollowing.credentials(for: swarm, readFile) {
             (result.code, result.nonce) = (shared.invitation, shared.nonce)
         }
-    }
-
-    private func savedCode(_ readFile: FileReader) throws(MembershipError) -> Invitation? {
-        let path = DataDirectory.invitationPath(in: directory)
-        // A path containing `#` stands for several.
-        guard !directory.isEmpty, !directory.contains("#"), let bytes = readFile(path) else {
-            return nil
-        }
-        guard let code = try? Invitation(in: String(decoding: bytes, as: UTF8.self)) else {
-            throw .usage(
-                "\(path), which records the swarm that this computer joined, is corrupt. Rejoin "
-                    + "with --join, or delete the file.")
-        }
-        return code
     }
 
     // MARK: curated swarms

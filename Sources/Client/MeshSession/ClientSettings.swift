@@ -39,6 +39,8 @@ public struct ClientSettings: Sendable {
     /// Returns whether the user has joined a mesh, invited someone or named a peer, which decides
     /// the `Audience`. It may read a file.
     public var hasChosenMesh: @Sendable () -> Bool = { true }
+    /// Returns whether the client talks to no other computer. It may read a file.
+    public var isClosed: @Sendable () -> Bool = { false }
     /// Whether the user is told when a prompt first goes to a node on another computer.
     public var announcesReaders = false
     public var privateLayerCount = PrivateLayerCount.none

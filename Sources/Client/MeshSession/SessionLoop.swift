@@ -51,7 +51,9 @@ public struct SessionLoop: ~Copyable {
     /// Sleeps until there is input, a timer is due or `limit` passes, and returns the node's
     /// events.
     public mutating func turn(until limit: Instant) throws(SystemError) -> [NodeEvent] {
-        if !exchange(&hasJoined, with: true) { meet(settings.peers, circleKey: nil) }
+        if !exchange(&hasJoined, with: true) {
+            meet(settings.peers, circleKey: nil, isClosed: settings.isClosed())
+        }
         for (nodes, subject) in jobs.advance(&loop) { announce(nodes, asReadersOf: subject) }
         searchForPeers()
         settings.tendHub?(&loop)
@@ -123,7 +125,8 @@ public struct SessionLoop: ~Copyable {
         peerSearchCount += 1
         reader.submit { [link] in
             let (peers, key) = (link.settings.findPeers(), link.settings.findCircleKey())
-            link.messages.require { $0.meet(peers, circleKey: key) }
+            let isClosed = link.settings.isClosed()
+            link.messages.require { $0.meet(peers, circleKey: key, isClosed: isClosed) }
         }
     }
 
@@ -137,8 +140,9 @@ public struct SessionLoop: ~Copyable {
         reader.submit { keep(addresses) }
     }
 
-    private mutating func meet(_ peers: [PeerAddress], circleKey: CircleKey?) {
+    private mutating func meet(_ peers: [PeerAddress], circleKey: CircleKey?, isClosed: Bool) {
         loop.with { node, now, outbox in
+            node.setSecluded(isClosed, at: now, into: &outbox)
             if let circleKey { node.setCircleKey(circleKey) }
             node.meet(peers, at: now, into: &outbox)
         }

@@ -16,13 +16,10 @@ extension DataDirectory {
     private static func history(of fleet: Fleet, in folder: String, adding new: [SignedPolicy])
         -> PolicyHistory
     {
-        let limit = (Limits.earlierPolicyCount + 1) * SignedPolicy.byteCountLimit
-        var reader = ByteReader(
-            (try? FileBytes.read(folder + "/policy-earlier", limit: limit)) ?? [])
-        var all = policy(of: fleet, in: folder).map { [$0] } ?? []
-        while let policy = try? SignedPolicy(decoding: reader.readBlob(limit: limit)) {
-            if policy.isOf(fleet) { all.append(policy) }
-        }
+        let earlier = AccessFile(.earlierPolicies, in: folder).read().versions
+            .flatMap(\.blobs.blobs).compactMap { try? SignedPolicy(decoding: $0) }
+        let all =
+            (policy(of: fleet, in: folder).map { [$0] } ?? []) + earlier.filter { $0.isOf(fleet) }
         let revoked = RevocationHistory(
             revocations(in: folder).filter { $0.isOf(fleet, suite: .sodium) }
         ).members
@@ -31,18 +28,16 @@ extension DataDirectory {
 
     /// Saves policies of a fleet, without losing what another process has saved.
     public func keep(_ policies: [SignedPolicy], of fleet: Fleet) throws(DataError) {
-        let saved = Self.policies(of: fleet, in: path)
         let history = Self.history(of: fleet, in: path, adding: policies)
-        guard history != saved, let newest = history.newest else { return }
+        guard let newest = history.newest else { return }
         var earlier = ByteWriter()
         for policy in history.earlier { earlier.writeBlob(policy.encoded) }
+        let earlierFile = AccessFile(.earlierPolicies, in: path)
         // In this order, a crash between two steps loses nothing.
         do throws(SystemError) {
-            if earlier.count > 0 {
-                try Files.write(earlier.bytes, to: file("policy-earlier"), isShared: true)
-            }
+            if earlier.count > 0 { try earlierFile.write(earlier.bytes) }
         } catch { throw DataError(error) }
         try keep(newest)
-        if earlier.count == 0 { try? Files.remove(file("policy-earlier")) }
+        if earlier.count == 0 { try? earlierFile.remove() }
     }
 }

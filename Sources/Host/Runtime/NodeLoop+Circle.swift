@@ -29,7 +29,7 @@ extension NodeLoop {
         else { return }
         // Nor is it worth a write to record whom one command has seen.
         if node.isTransient,
-            DataDirectory.members(of: fleet, in: directory.path)?.agrees(with: list) == true
+            DataDirectory.members(of: fleet, in: directory.path)?.differs(from: list) == false
         {
             return
         }

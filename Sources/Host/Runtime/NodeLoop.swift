@@ -449,7 +449,7 @@ extension NodeLoop {
             if !isTaken { try? store?.evict(piece) }
         // Write these synchronously: a client process may exit right afterwards.
         case .keepReputation(let reputation): try? directory?.keep(reputation)
-        case .keepRevocations(let list): try? directory?.keep(list)
+        case .keepRevocations(let list): try? directory?.keep([list], of: fleet)
         case .keepMembers(let list): keep(list)
         case .policy(let effect): start(effect)
         case .keepEvidence(let evidence): keep(evidence.encoded, against: evidence.record.id)

@@ -10,20 +10,22 @@ public import Platform
 ///     curated-node    the data directory of the second node, which serves that swarm
 ///     curated-ledger  that node's ledger, traffic count and `CuratedUsage`, which outlast leaving
 public struct CuratedSwarmFiles: Sendable {
-    public let codePath: String
+    private let codeFile: AccessFile
     public let nodePath: String
     public let ledgerPath: String
 
     public init(in folder: String) {
-        (codePath, nodePath) = (folder + "/curated", folder + "/curated-node")
+        (codeFile, nodePath) = (AccessFile(.curated, in: folder), folder + "/curated-node")
         ledgerPath = folder + "/curated-ledger"
     }
 
     /// The code of the curated swarm that the computer has joined, if any.
-    public var invitation: Invitation? { Self.code(at: codePath) }
+    public var invitation: Invitation? {
+        codeFile.read().invitation.flatMap { $0.curatedSwarm == nil ? nil : $0 }
+    }
 
     /// Whether the computer is in a curated swarm, even if its code is damaged.
-    public var hasJoined: Bool { Files.byteCount(codePath) != nil }
+    public var hasJoined: Bool { codeFile.exists }
 
     /// What the second node last said of itself. One that was killed leaves this behind.
     public var node: RunningNode? {
@@ -42,24 +44,17 @@ public struct CuratedSwarmFiles: Sendable {
         }
     }
 
-    private static func code(at path: String) -> Invitation? {
-        guard let bytes = try? FileBytes.read(path),
-            let code = try? Invitation(in: String(decoding: bytes, as: UTF8.self))
-        else { return nil }
-        return code.curatedSwarm == nil ? nil : code
-    }
-
     /// Joins a curated swarm, or leaves it if `invitation` is nil. A running node notices.
     public func keep(_ invitation: Invitation?) throws(DataError) {
         do {
-            guard let invitation else { return try Files.remove(codePath) }
-            try Files.write(Array((invitation.text + "\n").utf8), to: codePath)
+            guard let invitation else { return try codeFile.remove() }
+            try codeFile.write(invitation.line)
         } catch { throw DataError(error) }
     }
 
     /// Prepares the second node's directory, and empties it if it was another swarm's.
     public func nodeDirectory(for invitation: Invitation) throws(DataError) -> DataDirectory {
-        let saved = Self.code(at: DataDirectory.invitationPath(in: nodePath))
+        let saved = DataDirectory.invitation(in: nodePath)
         if saved?.swarm != invitation.swarm { removeNode() }
         // The computer's users read the node's address and the catalog there.
         do { try Files.makeDirectory(nodePath) } catch { throw DataError(error) }

@@ -101,30 +101,43 @@ extension DataDirectory {
         }
     }
 
-    /// The revocation lists saved in a data directory, which may be of several fleets. The
-    /// caller must verify their signer.
+    /// The revocation lists saved in a data directory, which may be of several fleets, or damaged.
+    /// The caller must verify their signer.
     public static func revocations(in folder: String) -> [Revocations] {
-        var lists = (try? [Revocations(decoding: FileBytes.read(folder + "/revoked"))]) ?? []
-        let limit = Limits.fleetFileByteCount
-        var reader = ByteReader(
-            (try? FileBytes.read(folder + "/revoked-earlier", limit: limit)) ?? [])
-        while let list = try? Revocations(decoding: reader.readBlob(limit: limit)) {
-            lists.append(list)
-        }
-        return lists
+        revocations(in: folder) { _ in true }
     }
 
-    /// Saves a fleet's revocation list, without losing the revocations that are already saved.
-    public func keep(_ list: Revocations) throws(DataError) {
-        var history = RevocationHistory(Self.revocations(in: path))
-        guard history.add(list), let newest = history.lists.first else { return }
+    /// - Parameter isGenuine: Judges the lists of a file that differs from its spare.
+    private static func revocations(in folder: String, isGenuine: (Revocations) -> Bool)
+        -> [Revocations]
+    {
+        [AccessFile.Kind.revocations, .earlierRevocations].flatMap { kind -> [Revocations] in
+            let contents = AccessFile(kind, in: folder).read()
+            return contents.versions.flatMap { bytes in
+                (kind == .revocations ? [bytes] : bytes.blobs.blobs)
+                    .compactMap { try? Revocations(decoding: $0) }
+                    .filter { contents.spare ?? bytes == bytes || isGenuine($0) }
+            }
+        }
+    }
+
+    /// Saves revocation lists, without losing the revocations that are already saved.
+    ///
+    /// - Parameter fleet: Tells a damaged list, which could displace a good one, from a newer one.
+    public func keep(_ lists: [Revocations], of fleet: Fleet?) throws(DataError) {
+        let saved = Self.revocations(in: path) { list in
+            fleet.map { list.isOf($0, suite: .sodium) } ?? false
+        }
+        let history = RevocationHistory(saved + lists)
+        guard let newest = history.lists.first else { return }
         var earlier = ByteWriter()
         for list in history.lists.dropFirst() { earlier.writeBlob(list.encoded) }
+        let earlierFile = AccessFile(.earlierRevocations, in: path)
         do throws(SystemError) {
             // In this order, a crash between two steps loses no revocation.
-            if earlier.count > 0 { try Files.write(earlier.bytes, to: file("revoked-earlier")) }
-            try Files.write(newest.encoded, to: file("revoked"))
-            if earlier.count == 0 { try Files.remove(file("revoked-earlier")) }
+            if earlier.count > 0 { try earlierFile.write(earlier.bytes) }
+            try AccessFile(.revocations, in: path).write(newest.encoded)
+            if earlier.count == 0 { try earlierFile.remove() }
         } catch { throw DataError(error) }
     }
 }

@@ -29,6 +29,20 @@ extension DataDirectory {
         }
     }
 
+    /// The keys with which a prompt signs the manifests of models that it imports. A damaged key
+    /// file must not stop the owner's prompts, so temporary keys then stand in.
+    public func manifestKeys() throws(DataError) -> NodeKeys {
+        do { return try keys() } catch {
+            guard Files.stamp(file("key")) != nil, Self.nodeID(in: path) == nil else { throw error }
+            return NodeKeys.make(entropy: SystemEntropy.bytes(64))
+        }
+    }
+
+    /// The ID in a data directory's key file. Nil if that is missing or damaged.
+    public static func nodeID(in folder: String) -> NodeID? {
+        try? Files.read(folder + "/key", limit: 4_096).map(KeyFile.decode)?.id
+    }
+
     private func read(_ bytes: [UInt8], at path: String) throws(DataError) -> NodeKeys {
         if let (mode, _) = Files.permissions(path), mode & 0o077 != 0,
             Files.keepsPermissions(in: self.path)

@@ -5,14 +5,11 @@ public import Primitives
 /// The files `members-KEY`, each with a household's member list and its checksum. One outlasts the
 /// membership, so that a computer that joins again still knows who was revoked.
 extension DataDirectory {
-    /// The saved list, or nil if it is missing or damaged. The other members then supply it.
+    /// The saved list, or nil if it is missing or damaged, and so is its spare.
     public static func members(of fleet: Fleet, in folder: String) -> MemberList? {
-        guard
-            let bytes = try? Files.read(membersPath(fleet, folder), limit: Limits.messageByteCount),
-            case let body = Array(bytes.dropLast(32)),
-            Digest.of(body, for: .token).bytes == Array(bytes.suffix(32))
-        else { return nil }
-        return try? MemberList(decoding: body)
+        let lists = AccessFile(.members(fleet), in: folder).read().versions
+            .compactMap(MemberList.init(file:))
+        return lists.first.map { first in lists.dropFirst().reduce(into: first) { $0.merge($1) } }
     }
 
     /// Merges a list into the saved one, unless that is from before this member's time.
@@ -22,26 +19,27 @@ extension DataDirectory {
         if let saved, saved.member(member) != nil || list.member(member) == nil {
             merged.merge(saved)
         }
-        guard merged != saved else { return }
-        let bytes = merged.encoded
         do {
-            try Files.write(
-                bytes + Digest.of(bytes, for: .token).bytes, to: Self.membersPath(fleet, path),
-                mode: 0o640, isShared: true)
+            try AccessFile(.members(fleet), in: path).write(AccessFile.checksummed(merged.encoded))
         } catch { throw DataError(error) }
     }
 
     /// Sets the node's key aside, so that it gets a new one, and forgets the fleet's members.
     public func retireKey(of fleet: Fleet) throws(DataError) {
-
-        let others = ["certificate", "revoked", "revoked-earlier", "inventories"].map(file)
+        let kinds: [AccessFile.Kind] = [.revocations, .earlierRevocations, .members(fleet)]
         do {
-            for path in others + [Self.membersPath(fleet, path)] { try Files.remove(path) }
+            for name in ["certificate", "inventories"] { try Files.remove(file(name)) }
+            for kind in kinds { try AccessFile(kind, in: path).remove() }
             try Files.rename(file("key"), to: file("revoked-key"))
         } catch { throw DataError(error) }
     }
+}
 
-    private static func membersPath(_ fleet: Fleet, _ folder: String) -> String {
-        "\(folder)/members-\(fleet.key.description.prefix(16))"
+extension MemberList {
+    /// The list in a file, unless its checksum is wrong.
+    public init?(file bytes: [UInt8]) {
+        let body = Array(bytes.dropLast(32))
+        guard AccessFile.checksummed(body) == bytes else { return nil }
+        try? self.init(decoding: body)
     }
 }

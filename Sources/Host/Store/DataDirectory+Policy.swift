@@ -7,13 +7,13 @@ public import Wire
 extension DataDirectory {
     /// The policy that is saved in a data directory, if this fleet's key signed it.
     public static func policy(of fleet: Fleet, in folder: String) -> SignedPolicy? {
-        let bytes = try? FileBytes.read(folder + "/policy", limit: SignedPolicy.byteCountLimit)
-        let policy = bytes.flatMap { try? SignedPolicy(decoding: $0) }
-        return policy?.isOf(fleet) == true ? policy : nil
+        AccessFile(.policy, in: folder).read().versions
+            .compactMap { try? SignedPolicy(decoding: $0) }.filter { $0.isOf(fleet) }
+            .max { $0.sequence < $1.sequence }
     }
 
     public func keep(_ policy: SignedPolicy) throws(DataError) {
-        do { try Files.write(policy.encoded, to: file("policy"), isShared: true) } catch {
+        do { try AccessFile(.policy, in: path).write(policy.encoded) } catch {
             throw DataError(error)
         }
     }

@@ -8,6 +8,8 @@ public import Platform
 ///     peers          peer records, for rejoining the mesh
 ///     joined         the invite code that the node used to join its swarm
 ///     members-KEY    the member list of a household's fleet
+///     spare-NAME     a second copy of a file that decides about access: see AccessFile
+///     open           present if an upgrade has left the services open to anyone
 ///     fleet-nodes    the addresses at which an API server has reached its fleet
 ///     circle         the secret of the node's circle, outside a fleet
 ///     shared-models  the models that the circle has asked for, pinned or released

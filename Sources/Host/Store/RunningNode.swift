@@ -16,6 +16,10 @@ public struct RunningNode: Hashable, Sendable {
     /// Whether the node's owner chose its mesh by naming a peer, a swarm or an invite code, rather
     /// than leaving it to meet whoever is on the local network.
     public var hasChosenMesh = false
+    /// Whether the node talks to no other computer.
+    public var isClosed = false
+    /// The command that closes a node which is open to anyone although nobody has chosen that.
+    public var closeCommand: String?
     /// The option that keeps commands from moving the node to another swarm, if any.
     public var fixingOption: String?
     /// The model for prompts that name none, if the node was configured with none.
@@ -57,6 +61,8 @@ public struct RunningNode: Hashable, Sendable {
         line.add("chosenMesh", hasChosenMesh)
         line.add("network", Files.linkTarget(Self.networkLink) ?? "")
         line.add("outside", outside.first?.description ?? "")
+        if isClosed { line.add("closed", true) }
+        if let closeCommand { line.add("closeCommand", closeCommand) }
         if let fixingOption { line.add("fixingOption", fixingOption) }
         if let defaultModel { line.add("defaultModel", defaultModel) }
         let objects = warnings.map { warning in
@@ -84,6 +90,8 @@ public struct RunningNode: Hashable, Sendable {
             swarm: Swarm(name: swarm), id: NodeID(id),
             models: value["models"]?.array?.compactMap(\.string) ?? [])
         hasChosenMesh = value["chosenMesh"] == .bool(true)
+        isClosed = value["closed"] == .bool(true)
+        closeCommand = value["closeCommand"]?.string
         fixingOption = value["fixingOption"]?.string
         defaultModel = value["defaultModel"]?.string
         warnings = (value["warnings"]?.array ?? []).map { warning in

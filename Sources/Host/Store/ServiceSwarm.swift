@@ -36,6 +36,7 @@ public enum ServiceSwarm {
         ]
         for (text, path, mode) in files {
             if let text {
+                guard (try? FileBytes.read(path)) != Array(text.utf8) else { continue }
                 try Files.write(Array(text.utf8), to: path, mode: mode)
             } else {
                 try Files.remove(path)

@@ -150,9 +150,7 @@ extension CoreWiring {
     @inline(__always) private static var memberLists: CoreWiring {
         CoreWiring(
             messages: Messages(accepts: { $0 == .memberList }) { node, message, now, outbox in
-                let events = node.memberLists.receive(
-                    message.bytes, from: message.peer, &node.sessions.admission, at: now)
-                node.apply(events, at: now, into: &outbox)
+                node.receive(memberList: message.bytes, from: message.peer, at: now, into: &outbox)
             })
     }
 

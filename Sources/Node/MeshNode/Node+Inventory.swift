@@ -65,6 +65,11 @@ extension Node {
         (ownInventory.map { [$0] } ?? []) + stock.table.inventories
     }
 
+    /// The last known inventories of a household's former members.
+    public var departedInventories: [Inventory] {
+        stock.table.departed + stock.table.inventories.filter { hasDeparted($0.node) }
+    }
+
     /// The other nodes that are known to be in the circle, whether or not they are running.
     public var circleMembers: [CircleMember] {
         guard let admission = sessions.admission, let list = admission.members else {
@@ -103,7 +108,8 @@ extension Node {
     /// Asks the circle to delete a model: the running nodes now, and the others when they return.
     public mutating func askToDelete(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
         let running = stocktakers.filter { !isSilent($0, at: now) }
-        let later = inventories.filter { !running.contains($0.node) }.compactMap { inventory in
+        let absent = (inventories + stock.table.departed).filter { !running.contains($0.node) }
+        let later = absent.compactMap { inventory in
             inventory.copy(of: model).map {
                 Deletion(of: model, on: inventory.node, stamp: $0.stamp)
             }
@@ -172,7 +178,7 @@ extension Node {
             isFirst || $0.node == id || !isRunning($0.node)
                 || stock.table.awaitsDeletion(on: $0.node)
         }
-        circle.send(.inventories(listed), to: client, into: &outgoing)
+        circle.send(.inventories(listed + stock.table.departed), to: client, into: &outgoing)
     }
 
     mutating func receive(_ inventories: [Inventory], from peer: NodeID, at now: Instant) {
@@ -223,14 +229,22 @@ extension Node {
 
     /// Notes which nodes of the circle are running, and forgets those that will not return.
     mutating func reviewInventories(at now: Instant) {
-        guard stock.own != nil else { return }
-        var table = stock.table
-        let gone = table.review(
-            atUnixSeconds: stock.unixSeconds, isRunning: { isRunning($0) },
-            isRevoked: { hasDeparted($0) })
+        var (table, gone) = (stock.table, [NodeID]())
+        let before = table.departed
+        if memberList != nil {
+            gone = table.noteDepartures(own: stock.own?.copies ?? []) { hasDeparted($0) }
+        }
+        if stock.own != nil {
+            gone += table.review(
+                atUnixSeconds: stock.unixSeconds, isRunning: { isRunning($0) },
+                isRevoked: { hasDeparted($0) })
+        }
         stock.table = table
+        guard stock.own != nil else { return }
         for node in gone { circle.forgetMember(node) }
-        if !gone.isEmpty || !circle.members.isEmpty && stock.takeSaveTurn(at: now) {
+        if !gone.isEmpty || table.departed.map(\.copies) != before.map(\.copies)
+            || !circle.members.isEmpty && stock.takeSaveTurn(at: now)
+        {
             saveInventories()
         }
     }

@@ -26,6 +26,26 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Takes a member's word that this computer was revoked, as it would take that member's list.
+    mutating func noteOwnRevocation(at now: Instant, into outbox: inout Outbox) {
+        guard let own = admission, own.members?.member(own.member.id)?.isRevoked == false else {
+            return
+        }
+        sessions.admission?.members?.revoke(own.member.id, at: own.calendarSeconds)
+        announceMembers(at: now, into: &outbox)
+    }
+
+    mutating func receive(
+        memberList bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
+    ) {
+        let sender = certificate(of: peer).map {
+            (member: $0.member, isClient: sessions.record(of: peer)?.isTransient != false)
+        }
+        let events = memberLists.receive(
+            bytes, from: peer, sender: sender, &sessions.admission, at: now)
+        apply(events, at: now, into: &outbox)
+    }
+
     /// Whether a node was revoked, or has left a household.
     func hasDeparted(_ node: NodeID) -> Bool {
         revocations.members.contains(node) || memberList?.hasDeparted(node) == true

@@ -292,6 +292,7 @@ extension Node {
         case .reachedSelf(let address): directory.removeBootstrapPeer(address)
         case .cloned(let peer):
             if directory.noteClone(of: peer) { note(ofPeer: .cloned(peer), at: now) }
+        case .revoked: noteOwnRevocation(at: now, into: &outbox)
         case .keyUsed(let address): directory.keyUsedElsewhere(at: address)
         case .observed(let address, let voter): observed(address, by: voter, at: now)
         }

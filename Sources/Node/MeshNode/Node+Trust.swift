@@ -29,7 +29,8 @@ extension Node {
         (permissions.isClient, permissions.isMetered) = (isTransient, record.isMetered)
         permissions.takesModels = settings.circle.takesModels
         (permissions.isInFleet, permissions.isHome) = (isInFleet, settings.circle.isHome)
-        permissions.hasPolicy = policy != nil
+        permissions.hasPolicy = policy != nil || settings.awaitsPolicy
+        permissions.awaitsPolicy = policy == nil && settings.awaitsPolicy
         permissions.check = settings.trust.check
         return permissions
     }

@@ -20,6 +20,9 @@ public struct NodeSettings: Sendable {
     public var curatedSwarm: CuratedSwarm?
     /// Whether a client's driver carries out `HubOrder`s, as that of a volunteer always does.
     public var usesHubAsClient = false
+    /// Whether the fleet has a policy of which this computer has lost its copy. The node then works
+    /// only for its owner until a peer sends it.
+    public var awaitsPolicy = false
     /// Whether a peer takes part in gossip and chains. The simulator's light nodes don't.
     package var isCompletePeer: @Sendable (NodeRecord) -> Bool = { _ in true }
     /// The cryptography for signatures and key exchange. Only the simulator uses the fast, insecure

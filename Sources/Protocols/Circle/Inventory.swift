@@ -12,6 +12,9 @@ public struct Inventory: Hashable, Sendable {
     public var isWritable = true
     /// Whether members may pause and resume the node.
     public var isPausable = false
+    /// Whether the node has left its household or was revoked. Its copies are then only those that
+    /// the other computers can't replace.
+    public var hasDeparted = false
     public var copies: [ModelCopy] = []
 
     public init(of node: NodeID) { self.node = node }
@@ -24,8 +27,8 @@ public struct Inventory: Hashable, Sendable {
         guard name.isPlain else { throw .invalid }
         (takenAt, seenAt) = (try reader.readAmount(), try reader.readAmount())
         freeByteCount = try reader.readAmount()
-        let flags = try reader.readBits(2)
-        (isWritable, isPausable) = (flags[0], flags[1])
+        let flags = try reader.readBits(3)
+        (isWritable, isPausable, hasDeparted) = (flags[0], flags[1], flags[2])
         for _ in 0..<(try reader.readCount(limit: Limits.inventoryModelCount)) {
             copies.append(try ModelCopy(from: &reader))
         }
@@ -35,7 +38,7 @@ public struct Inventory: Hashable, Sendable {
         writer.write(node)
         writer.writeString(name)
         for amount in [takenAt, seenAt, freeByteCount] { writer.writeAmount(amount) }
-        writer.writeBits([isWritable, isPausable])
+        writer.writeBits([isWritable, isPausable, hasDeparted])
         writer.writeVarint(copies.count)
         for copy in copies { copy.write(into: &writer) }
     }
@@ -77,6 +80,20 @@ public struct ModelCopy: Hashable, Sendable {
 
     public init(of model: Digest, name: String, hasPiece: [Bool]) {
         (self.model, self.name, self.hasPiece) = (model, name, hasPiece)
+    }
+
+    /// Whether the model would be lost with this copy: it has a piece that the other copies lack,
+    /// and they have no other version of it.
+    public func isIrreplaceable(by others: [ModelCopy]) -> Bool {
+        func pieces(of model: Digest) -> Set<Int> {
+            Set(
+                others.filter { $0.model == model }.flatMap { copy in
+                    copy.hasPiece.indices.filter { copy.hasPiece[$0] }
+                })
+        }
+        let kept = pieces(of: model)
+        return !isSuperseded && hasPiece.indices.contains { hasPiece[$0] && !kept.contains($0) }
+            && !others.contains { $0.name == name && pieces(of: $0.model).count > $0.layerCount }
     }
 
     /// The numbers in the order of their encoding.

@@ -11,8 +11,13 @@ public struct InventoryTable: Hashable, Sendable {
 
     public init(circle: Digest = Digest(.zero)) { self.circle = circle }
 
-    /// The inventories without the copies that are to be deleted.
-    public var inventories: [Inventory] {
+    /// The inventories of the circle's nodes, without the copies that are to be deleted.
+    public var inventories: [Inventory] { remaining.filter { !$0.hasDeparted } }
+
+    /// The same for the nodes that have taken a model's only copy out of a household.
+    public var departed: [Inventory] { remaining.filter(\.hasDeparted) }
+
+    private var remaining: [Inventory] {
         reported.map { inventory in
             let doomed = deletions.filter { $0.node == inventory.node }.map(\.model)
             var rest = inventory
@@ -45,6 +50,33 @@ public struct InventoryTable: Hashable, Sendable {
         return copy?.stamp == deletion.stamp && copy?.isDeletable == true
     }
 
+    /// Reduces the inventories of a household's former members to the models that went with them,
+    /// and returns the nodes that have newly departed. An inventory that has become empty stays,
+    /// so that clients learn of that.
+    ///
+    /// - Parameter own: The copies on this computer.
+    public mutating func noteDepartures(own: [ModelCopy], where hasDeparted: (NodeID) -> Bool)
+        -> [NodeID]
+    {
+        let all = remaining
+        guard all.contains(where: { $0.hasDeparted || hasDeparted($0.node) }) else { return [] }
+        let kept = own + all.filter { !hasDeparted($0.node) }.flatMap(\.copies)
+        for var inventory in all {
+            let wasDeparted = exchange(&inventory.hasDeparted, with: hasDeparted(inventory.node))
+            guard wasDeparted || inventory.hasDeparted,
+                let index = reported.firstIndex(where: { $0.node == inventory.node })
+            else { continue }
+            // A computer that comes back must not be told to delete what the fleet has given up.
+            deletions.removeAll { $0.node == inventory.node }
+            if inventory.hasDeparted {
+                inventory.copies.removeAll { !$0.isIrreplaceable(by: kept) }
+            }
+            reported[index] = inventory
+            if !wasDeparted, inventory.copies.isEmpty { reported.remove(at: index) }
+        }
+        return all.filter { !$0.hasDeparted && hasDeparted($0.node) }.map(\.node)
+    }
+
     /// Notes which nodes are running, and removes and returns those that are revoked or long gone.
     public mutating func review(
         atUnixSeconds now: UInt64, isRunning: (NodeID) -> Bool, isRevoked: (NodeID) -> Bool
@@ -53,7 +85,8 @@ public struct InventoryTable: Hashable, Sendable {
             reported[index].seenAt = now
         }
         let gone = reported.filter {
-            isRevoked($0.node) || $0.seenAt + Limits.inventoryLifetimeSeconds < now
+            isRevoked($0.node) && !$0.hasDeparted
+                || $0.seenAt + Limits.inventoryLifetimeSeconds < now
         }.map(\.node)
         reported.removeAll { gone.contains($0.node) }
         deletions.removeAll { gone.contains($0.node) }

@@ -168,6 +168,11 @@ extension SessionCore {
             context.counters.droppedWrongRecord += 1
             return
         }
+        guard answer.verdict != .revoked else {
+            // The attempts go on, and end like any that get no response.
+            if admitted != nil { context.events.append(.revoked(by: answer.record.id)) }
+            return
+        }
         sessions.entries[slot].pass = admitted?.0
         let (initiatorKey, responderKey) = noise.split()
         let newKeys = SessionKeys(
@@ -180,7 +185,7 @@ extension SessionCore {
         // The index now identifies the keys instead of the handshake.
         sessions.entries[slot].handshake = nil
         let isNew = adopt(
-            newKeys, continues: answer.continues && handshake.continuedIndex != 0,
+            newKeys, continues: answer.verdict == .continued && handshake.continuedIndex != 0,
             record: answer.record, address: proven ?? source, roundTrip: roundTrip, slot: slot,
             at: now)
         if isNew, proven != source {
@@ -193,11 +198,19 @@ extension SessionCore {
         service(slot, at: now, into: &outbox)
     }
 
+    /// The first byte of a response's payload after the pass.
+    private enum Verdict: UInt8 {
+        case new = 0
+        case continued = 1
+        /// The initiator's household has revoked it, and there is no session.
+        case revoked = 2
+    }
+
     private func openAnswer(
         _ payload: [UInt8], slot: Int
-    ) -> (continues: Bool, observed: PeerAddress, record: NodeRecord)? {
+    ) -> (verdict: Verdict, observed: PeerAddress, record: NodeRecord)? {
         var reader = ByteReader(payload)
-        guard let flags = try? reader.readUInt8(), flags <= 1,
+        guard let verdict = try? Verdict(rawValue: reader.readUInt8()),
             let observed = try? reader.readAddress(), let record = try? reader.readRecord(),
             reader.isAtEnd, record.id == sessions.entries[slot].id,
             record.agreementKey == sessions.entries[slot].record?.agreementKey
@@ -206,7 +219,7 @@ extension SessionCore {
             record.isAuthentic(
                 suite: context.suite, puzzleBitCount: context.settings.puzzleBitCount)
         else { return nil }
-        return (flags == 1, observed, record)
+        return (verdict, observed, record)
     }
 
     // MARK: responder
@@ -220,6 +233,7 @@ extension SessionCore {
         var continuedIndex: UInt32
         var record: NodeRecord
         var pass: FleetAdmission.Pass?
+        var isRevoked = false
     }
 
     mutating func receiveInitiation(
@@ -246,7 +260,34 @@ extension SessionCore {
         }
         guard let request = openInitiation(packet, remoteIndex: readUInt32(bytes, at: 4), at: now)
         else { return }
+        guard !request.isRevoked else { return refuse(request, from: address, into: &outbox) }
         answer(request, from: address, at: now, into: &outbox)
+    }
+
+    /// Tells a computer that was revoked while it was off why nobody talks to it. It gets no
+    /// session, so a thief learns nothing of the member list.
+    private mutating func refuse(
+        _ request: Request, from address: PeerAddress, into outbox: inout Outbox
+    ) {
+        context.counters.droppedWrongRecord += 1
+        var noise = request.noise
+        guard let message = noise.writeResponse(response(.revoked, to: request, from: address))
+        else { return }
+        var writer = ByteWriter(packet: .response)
+        writer.write(UInt32(0))
+        writer.write(request.remoteIndex)
+        writer.write(message)
+        _ = context.send(writer.bytes, to: address, into: &outbox)
+    }
+
+    private func response(_ verdict: Verdict, to request: Request, from address: PeerAddress)
+        -> [UInt8]
+    {
+        var payload = ByteWriter(reserving: 24 + Limits.recordByteCount)
+        payload.write(verdict.rawValue)
+        payload.write(context.outerAddress(address))
+        payload.write(context.ownRecord)
+        return ownPass(for: request.record) + payload.bytes
     }
 
     private mutating func openInitiation(_ packet: [UInt8], remoteIndex: UInt32, at now: Instant)
@@ -279,9 +320,11 @@ extension SessionCore {
         }
         let known = sessions.slot(of: record.id).flatMap { sessions.entries[$0].record }
         let isKnownRecord = known?.encoded == record.encoded
-        let pass = context.admission?.admits(
-            Array(payload.prefix(passByteCount)), of: record.id)
-        guard context.admission == nil || pass != nil,
+        let shown = Array(payload.prefix(passByteCount))
+        let pass = context.admission?.admits(shown, of: record.id)
+        let isRevoked =
+            pass == nil && context.admission?.isOfRevokedMember(shown, of: record.id) == true
+        guard context.admission == nil || pass != nil || isRevoked,
             isKnownRecord
                 || record.isAuthentic(
                     suite: context.suite, puzzleBitCount: context.settings.puzzleBitCount)
@@ -291,7 +334,7 @@ extension SessionCore {
         }
         return Request(
             noise: noise, remoteIndex: remoteIndex, mark: mark, continuedIndex: continued,
-            record: record, pass: pass)
+            record: record, pass: pass, isRevoked: isRevoked)
     }
 
     /// Whether a handshake's record shows that a connected peer's key is on a second computer. One
@@ -332,11 +375,8 @@ extension SessionCore {
             && (sessions.entries[slot].current?.localIndex == request.continuedIndex
                 || sessions.entries[slot].previous?.localIndex == request.continuedIndex)
         var noise = request.noise
-        var payload = ByteWriter(reserving: 24 + Limits.recordByteCount)
-        payload.write(UInt8(continues ? 1 : 0))
-        payload.write(context.outerAddress(address))
-        payload.write(context.ownRecord)
-        guard let message = noise.writeResponse(ownPass(for: request.record) + payload.bytes) else {
+        let payload = response(continues ? .continued : .new, to: request, from: address)
+        guard let message = noise.writeResponse(payload) else {
             context.counters.droppedUnauthentic += 1
             if sessions.entries[slot].phase == .answering { vacate(slot) }
             return

@@ -51,6 +51,8 @@ public enum SessionEvent: Sendable {
     case keyUsed(at: PeerAddress)
     /// A second computer has started a handshake with the key of a connected peer.
     case cloned(NodeID)
+    /// A member of this computer's household has refused a handshake, because it was revoked.
+    case revoked(by: NodeID)
     /// A peer reported the address from which it sees this node's packets, as a STUN server would.
     case observed(PeerAddress, by: NodeID)
     /// This node answered an unsolicited handshake from a host that it had not dialed.

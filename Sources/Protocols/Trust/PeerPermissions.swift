@@ -19,6 +19,8 @@ public struct PeerPermissions: Sendable {
     public var isInFleet = false
     /// Whether an operator has given the node's fleet a policy.
     public var hasPolicy = false
+    /// Whether the node has lost that policy, and so can't tell whom it may serve.
+    public var awaitsPolicy = false
     /// Whether the node's fleet is one household's.
     public var isHome = false
     /// Whose sandboxed programs the owner allows, besides those of the listed publishers.
@@ -32,7 +34,8 @@ public struct PeerPermissions: Sendable {
     public func refusal(of action: PeerAction, by peer: PeerRelation) -> PeerRefusal? {
         // Only the circle may use a busy node.
         let isAvailable =
-            presence == .idle || peer.isInCircle && servesCircleDuring.contains(presence)
+            !awaitsPolicy
+            && (presence == .idle || peer.isInCircle && servesCircleDuring.contains(presence))
         let mayAddModels = peer.isInCircle && takesModels && !isClient
         switch action {
         case .continueWork: return peer.isSelf || isAvailable ? nil : .busy

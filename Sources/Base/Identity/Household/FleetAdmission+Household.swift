@@ -5,11 +5,19 @@ import Primitives
 extension FleetAdmission {
     /// Whether this computer has joined with a code, and no member has answered yet.
     public var isNewcomer: Bool {
-        guard hints != nil, let members else { return false }
+        guard hints != nil, let members, !awaitsList else { return false }
         guard let own = members.member(member.id) else {
             return certificate.code.flatMap(members.code)?.inviter == nil
         }
         return own.sponsorship == nil && own.code == certificate.code
+    }
+
+    /// Whether the list is lost, and no witness has sent it yet. Only a member itself says that it
+    /// keeps the list, so such an entry shows that one has.
+    public var awaitsList: Bool {
+        witnesses != nil
+            && members?.members.contains { $0.id != member.id && $0.flags.contains(.keepsList) }
+                == false
     }
 
     /// Whether signatures of the fleet's key count. A newcomer goes by who has signed its code.
@@ -30,6 +38,7 @@ extension FleetAdmission {
             pass.certificate.isEnrolled || trusts(signature),
             pass.isOfFleet || pass.certificate.region.isEmpty
         else { return false }
+        if awaitsList { return witnesses?.contains(bearer) == true }
         if isHinted(id, list) { return true }
         if isNewcomer, hints?.expiresAt != nil { return false }
         let code = pass.certificate.code.flatMap(list.code)

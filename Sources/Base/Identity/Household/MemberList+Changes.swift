@@ -35,6 +35,8 @@ extension MemberList {
         (own.leftAt, own.seenAt) = (max(own.leftAt, other.leftAt), max(own.seenAt, other.seenAt))
         own.revokedAt = min(own.revokedAt, other.revokedAt)
         own.flags.formUnion(other.flags)
+        own.receipt = max(own.receipt, other.receipt)
+        own.confirmedWeight = max(own.confirmedWeight, other.confirmedWeight)
         members.put(own, limit: Limits.listedMemberCount)
     }
 
@@ -44,6 +46,7 @@ extension MemberList {
         if own.inviter.orZero < other.inviter.orZero { own.inviter = other.inviter }
         own.expiresAt = min(own.expiresAt, other.expiresAt, Self.never)
         own.revokedAt = min(own.revokedAt, other.revokedAt)
+        own.confirmedWeight = max(own.confirmedWeight, other.confirmedWeight)
         codes.put(own, limit: Limits.listedCodeCount)
     }
 
@@ -60,9 +63,15 @@ extension MemberList {
         merge(entry)
     }
 
-    /// Whether two lists differ only in when members were last seen, which is not worth a message.
+    /// Whether two lists admit the same computers under the same names. They may differ in when
+    /// members were last seen, and in their receipts, which older nodes drop.
     public func agrees(with other: MemberList) -> Bool {
-        withoutSightings == other.withoutSightings
+        withoutSightings.withoutReceipts == other.withoutSightings.withoutReceipts
+    }
+
+    /// Whether two lists differ in more than when members were last seen.
+    public func differs(from other: MemberList) -> Bool {
+        withoutSightings != other.withoutSightings
     }
 
     private var withoutSightings: MemberList {

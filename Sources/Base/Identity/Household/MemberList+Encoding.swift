@@ -27,6 +27,7 @@ extension MemberList {
         }
         writer.writeVarint(min(rendezvousRevision, Self.never))
         writer.writeBlob(rendezvousSecret?.bytes ?? [])
+        writeReceipts(into: &writer)
         return writer.bytes
     }
 
@@ -52,6 +53,7 @@ extension MemberList {
         }
         rendezvousRevision = try reader.readTime()
         rendezvousSecret = try reader.readOptionalID()?.raw
+        if !reader.isAtEnd { try readReceipts(from: &reader) }
     }
 }
 

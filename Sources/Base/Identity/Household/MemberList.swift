@@ -27,6 +27,10 @@ public struct MemberList: Hashable, Sendable {
         public var name = ""
         /// Nil for a computer that only runs clients.
         public var node: NodeID?
+        /// The `removalWeight` of the latest list that this member is known to have.
+        var receipt: UInt64 = 0
+        /// Its own `removalWeight` when all members last confirmed it.
+        var confirmedWeight: UInt64 = 0
 
         public init(_ id: NodeID) { self.id = id }
 
@@ -57,6 +61,8 @@ public struct MemberList: Hashable, Sendable {
         /// 0 if a revocation list names the code.
         public var expiresAt = MemberList.never
         public var revokedAt = MemberList.never
+        /// Its `removalWeight` when all members last confirmed it.
+        var confirmedWeight: UInt64 = 0
 
         public init(_ id: NodeID) { self.id = id }
 

@@ -125,8 +125,7 @@ public struct EarningsReport {
 
     /// The fleet membership in a data directory's invite code, if this user can read one.
     private static func membership(in directory: String) -> [LedgerMembership] {
-        guard let bytes = try? FileBytes.read(DataDirectory.invitationPath(in: directory)),
-            let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)),
+        guard let invitation = DataDirectory.invitation(in: directory),
             let fleet = invitation.swarm.fleet, let certificate = invitation.certificate
         else { return [] }
         return [LedgerMembership(fleet: fleet, member: certificate.member)]

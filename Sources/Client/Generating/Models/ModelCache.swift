@@ -520,7 +520,7 @@ struct ModelCache {
             let store = session.store
             var view = view
             view.fleet = FleetReport(
-                fleet, localNode: session.findNode()?.id, own: store.copies(),
+                fleet, localNode: session.findNode(), own: store.copies(),
                 ownMemoryByteCount: computesText ? MachineMemory.byteCount : 0)
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
                 guard computesText && stored.generatesText || stored.sequencePurpose != nil else {

@@ -21,6 +21,8 @@ public struct FleetModel: Sendable {
         /// Some pieces are only on these computers, which are offline.
         case storedOffline([String], isOneEnough: Bool)
         case incomplete
+        /// Some pieces went with a computer that is out of the fleet.
+        case lost(LostModel)
         /// This computer has only some pieces, and no node could be asked about the rest.
         case unknown
         /// The available computers lack this many bytes. The clauses say which others are away.
@@ -47,14 +49,17 @@ public struct FleetModel: Sendable {
     /// False if the model can run, only waits for a choice of the user's, or is a leftover.
     public var isFault: Bool {
         switch obstacle {
-        case .storedOffline, .memory: true
+        case .storedOffline, .memory, .lost: true
         case .incomplete: isOwn || isPinned
         case .unknown, .pins, nil: false
         }
     }
 
     /// - Parameter own: The copy in the client's store, which runs there if it is whole and fits.
-    init(_ about: ModelCopy, in fleet: FleetSnapshot, own: ModelCopy?, ownMemoryByteCount: UInt64) {
+    init(
+        _ about: ModelCopy, in fleet: FleetSnapshot, own: ModelCopy?, ownMemoryByteCount: UInt64,
+        loss: LostModel?
+    ) {
         let model = about.model
         isLatest = fleet.records.contains { $0.model == model }
         (self.about, isPinned) = (about, fleet.pinned.contains(model))
@@ -72,6 +77,7 @@ public struct FleetModel: Sendable {
         obstacle = missingPieces(in: fleet, own: own)
         // Strangers may hold what the user's computers lack.
         if isHeld, obstacle == .incomplete || obstacle == .unknown { obstacle = nil }
+        if obstacle == .incomplete, let loss { obstacle = .lost(loss) }
         if about.kind == .chat, !isHeld, !runsHere {
             obstacle = obstacle ?? missingMemory(in: fleet)
         }
@@ -135,6 +141,14 @@ public struct FleetModel: Sendable {
 }
 
 extension FleetModel.Obstacle {
+    /// Whether no computer of the fleet has the missing pieces, so that waiting is of no use.
+    public var isLasting: Bool {
+        switch self {
+        case .incomplete, .lost: true
+        case .storedOffline, .unknown, .memory, .pins: false
+        }
+    }
+
     /// A clause that follows the model's name or state.
     public var reason: String {
         switch self {
@@ -143,6 +157,7 @@ extension FleetModel.Obstacle {
                 + "\(names.count == 1 ? "is" : "are") offline"
         case .unknown: "only part of it is here, and none of your nodes responds"
         case .incomplete: "parts of it are on none of your computers"
+        case .lost(let model): "parts of it went with \(model.computer)"
         case .memory(let missing, let absences):
             (absences.prefix(3) + ["needs \(sizeText(Int(missing))) more memory"]).joined(
                 separator: "; ")
@@ -156,6 +171,7 @@ extension FleetModel.Obstacle {
             "Turn on \(names.joined(separator: isOneEnough ? " or " : " and "))."
         case .unknown: "It needs the computers that have the rest."
         case .incomplete: "Repeat the pull or import where it was made, or delete it with bored rm."
+        case .lost(let model): model.remedy
         case .memory(_, let absences) where !absences.isEmpty:
             "Turn on or resume \(absences.count == 1 ? "that computer" : "those computers")."
         case .memory:

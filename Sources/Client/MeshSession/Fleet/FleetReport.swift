@@ -1,10 +1,10 @@
 public import Circle
-import Identity
+public import Identity
 public import JSON
 import Platform
 import Presence
-public import Primitives
-import Store
+import Primitives
+public import Store
 import Wire
 
 /// The user's computers and all their models, as `bored status` and the web UI show them.
@@ -15,17 +15,21 @@ public struct FleetReport: Sendable {
     /// The earlier versions and imports of those models that some computer still has, except
     /// those that the fleet's policy serves.
     public let earlier: [ModelCopy]
-    private let localNode: NodeID?
+    public let lost: [LostModel]
+    /// Nil if no node runs on this computer.
+    private let localNode: RunningNode?
 
     /// - Parameters:
     ///   - own: The models in the client's store.
     ///   - ownMemoryByteCount: The memory in which the client runs a model if no node does.
     public init(
-        _ snapshot: FleetSnapshot = FleetSnapshot(), localNode: NodeID? = nil,
+        _ snapshot: FleetSnapshot = FleetSnapshot(), localNode: RunningNode? = nil,
         own: [ModelCopy] = [],
         ownMemoryByteCount: UInt64 = 0
     ) {
         (self.snapshot, self.localNode) = (snapshot, localNode)
+        let lost = snapshot.lostModels(own: own)
+        self.lost = lost
         // A request that failed may have left a manifest, and nothing else.
         let stored = (own + snapshot.members.flatMap(\.inventory.copies)).filter {
             $0.hasPiece.contains(true)
@@ -46,7 +50,8 @@ public struct FleetReport: Sendable {
             .map { about in
                 FleetModel(
                     about, in: snapshot, own: own.first { $0.model == about.model },
-                    ownMemoryByteCount: ownMemoryByteCount)
+                    ownMemoryByteCount: ownMemoryByteCount,
+                    loss: lost.first { $0.about.model == about.model })
             }
     }
 
@@ -65,7 +70,15 @@ public struct FleetReport: Sendable {
         line.add("omittedCount", snapshot.omittedCount)
         line.add("computers", snapshot.members.map(json))
         line.add("models", models.map(json))
+        if snapshot.isRevoked { line.add("isRevoked", true) }
+        if localNode?.isClosed == true { line.add("isClosed", true) }
+        if let command = localNode?.closeCommand {
+            line.add("isOpenByDefault", true)
+            line.add("closeCommand", command)
+        }
         guard let list = snapshot.list else { return line }
+        if let pending = list.pending { line.add("pending", pending.json) }
+        line.add("lostModels", lost.map(\.json))
         line.add("clients", list.current.filter { $0.node == nil }.map(json))
         line.add("codes", list.openCodes(at: SystemClock.wallSeconds()).map(json))
         return line
@@ -121,7 +134,7 @@ public struct FleetReport: Sendable {
         var line = JSONLine()
         line.add("id", inventory.node.description)
         line.add("name", inventory.name)
-        line.add("isLocal", inventory.node == localNode)
+        line.add("isLocal", inventory.node == localNode?.id)
         line.add("state", member.condition)
         if let reason = state?.presence.reason { line.add("reason", reason) }
         if state == nil, inventory.seenAt > 0 { line.add("lastSeen", Int(inventory.seenAt)) }
@@ -133,8 +146,12 @@ public struct FleetReport: Sendable {
             line.add("storeBytes", inventory.copies.reduce(0) { $0 + Int($1.storedByteCount) })
         }
         if let problem = member.problem { line.add("problem", problem) }
-        line.add("canPause", state != nil && (inventory.isPausable || inventory.node == localNode))
-        if let listed = member.listed { addMembership(of: listed, to: &line) }
+        line.add(
+            "canPause", state != nil && (inventory.isPausable || inventory.node == localNode?.id))
+        if let listed = member.listed {
+            addMembership(of: listed, to: &line)
+            line.add("onlyModels", snapshot.models(onlyOn: [inventory.node]).map(\.about.name))
+        }
         addModels(of: member, to: &line)
         return line
     }
@@ -166,6 +183,15 @@ public struct FleetReport: Sendable {
                 object.add("totalBytes", Int(copy.wantedByteCount))
                 return object
             })
+    }
+}
+
+extension MemberList.Pending {
+    public var json: JSONLine {
+        var line = JSONLine()
+        line.add("removals", removals)
+        line.add("computers", members.map(\.label))
+        return line
     }
 }
 

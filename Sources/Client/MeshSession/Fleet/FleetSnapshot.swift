@@ -33,6 +33,10 @@ public struct FleetSnapshot: Sendable {
     /// The member as which this client has joined.
     public var ownMember: NodeID?
     public var members: [Member] = []
+    /// Whether this computer was revoked from its household.
+    public var isRevoked = false
+    /// What the household's former members stored, as far as that may be lost.
+    public var departed: [Inventory] = []
     /// The number of further members, in a fleet that is too large to list.
     public var omittedCount = 0
     public var pinned: [Digest] = []
@@ -53,6 +57,8 @@ public struct FleetSnapshot: Sendable {
         ownMember = node.ownCertificate?.member
         (records, offered) = (node.heardRecords.decisive, node.policyModels)
         list = node.admission?.isMember(node.id) == true ? node.memberList : nil
+        isRevoked = ownMember.flatMap { node.memberList?.member($0) }?.isRevoked == true
+        departed = list == nil ? [] : node.departedInventories
         for id in node.circleMembers.map(\.id) where names[id] != nil {
             let signed = states.first { $0.state.id == id }
             var inventory = inventories.first { $0.node == id } ?? Inventory(of: id)

@@ -34,7 +34,7 @@ extension AnswerService: ChatBackend {
         guard case let error?? = events.next(), case .unknownModel = error else { return }
         throw CommandError(
             "\(error) To look for it on Hugging Face, run: bored pull "
-                + TargetDirectory.quoted(name)
+                + shellQuoted(name)
         )
     }
 

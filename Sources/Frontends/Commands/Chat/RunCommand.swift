@@ -59,7 +59,7 @@ enum RunCommand: ModelManagingCommand {
                 || isOllamaName(word, settings)
         else {
             return try settings.askedStore().nameOfModel(
-                word, keys: settings.dataDirectory().keys())
+                word, keys: settings.dataDirectory().manifestKeys())
         }
         if let name = try settings.nameOfModel(pulledElsewhere: word) { return name }
         return try GetCommand.download(word, into: try TargetDirectory(ofStore: settings), settings)

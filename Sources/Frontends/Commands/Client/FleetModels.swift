@@ -73,7 +73,7 @@ extension Settings {
 
     func report(on snapshot: FleetSnapshot) -> FleetReport {
         FleetReport(
-            snapshot, localNode: (try? dataDirectory()).flatMap(askedNode)?.id,
+            snapshot, localNode: (try? dataDirectory()).flatMap(askedNode),
             own: (try? askedStore())?.copies() ?? [], ownMemoryByteCount: MachineMemory.byteCount)
     }
 
@@ -134,7 +134,7 @@ extension Settings {
             let report = try visit.report()
             guard let listed = report.models(meantBy: word).first,
                 isSuitable(listed.about),
-                !listed.computers.isEmpty, listed.obstacle != .incomplete
+                !listed.computers.isEmpty, listed.obstacle?.isLasting != true
             else { return nil }
             let isUpdate =
                 isPull

@@ -110,7 +110,10 @@ enum ServiceOptions {
         guard !session.isAlone else { return }
         if try isSelfSufficient() { search.usesLocalNetwork = false }
         session.findCircleKey = { settings.circleKey() }
-        let find = search.repeated(preferring: names)
+        let (everywhere, isClosed) = (search.repeated(preferring: names), session.isClosed)
+        let find = { @Sendable [search] in
+            isClosed() ? search.localNode.map { [$0] } ?? [] : everywhere()
+        }
         session.findPeers = find
         guard settings.command.name == "serve", settings.swarm.isFleet else { return }
         // The node that a server was told about may be off when the server next starts.
@@ -151,9 +154,10 @@ enum ServiceOptions {
             try settings.addMembership(to: &session.loop, for: identity.keys.id)
             session.privateLayerCount = try settings.privateLayerCount()
         }
-        session.storeKeys = try directory.keys()
+        session.storeKeys = try directory.manifestKeys()
         session.findNode = { settings.askedNode(directory) }
         session.hasChosenMesh = { settings.hasChosenMesh || settings.hasInvited(directory) }
+        session.isClosed = { settings.isClientClosed(directory) }
         // The members of a fleet were admitted by its owner.
         session.announcesReaders = !settings.swarm.isFleet
         session.timeout = try settings.seconds(.wait)
@@ -191,19 +195,6 @@ extension OptionSpecification {
 }
 
 extension Settings {
-    /// Whether the options or a saved invite code name a mesh. If not, the command only meets
-    /// whoever is on the local network.
-    var hasChosenMesh: Bool {
-        [.peer, .swarm, .fleet, .trust].contains(where: isSet) || mesh.code != nil
-            || swarm != .public
-    }
-
-    /// Whether `bored invite` has been run for the data directory or for the installed service.
-    func hasInvited(_ directory: DataDirectory) -> Bool {
-        DataDirectory.hasInvited(in: directory.path)
-            || mesh.data == nil && DataDirectory.hasInvited(in: Installation.path)
-    }
-
     /// The models available for prompts: those in the data directory and, without `--data`, any of
     /// the installed service's that this user can read.
     func askedStore() throws -> ModelStore {

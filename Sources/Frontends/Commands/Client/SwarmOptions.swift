@@ -33,7 +33,7 @@ extension OptionSpecification {
 
 extension Settings {
     /// Whether a command may use mDNS to discover nodes on the local network.
-    var looksAround: Bool { !flag(.noLocalDiscovery) }
+    var looksAround: Bool { !flag(.noLocalDiscovery) && mesh.closure == nil }
 
     /// The same for a command that has no such option.
     static var allowsLocalDiscovery: Bool {

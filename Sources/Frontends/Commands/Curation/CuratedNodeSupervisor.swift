@@ -18,17 +18,8 @@ final class CuratedNodeSupervisor {
     private static let restartWaits = Interval.seconds(2)...Interval.minutes(5)
     private static let stopTime = Interval.seconds(10)
 
-    private static let faults = (
-        code: RunningNode.Warning(
-            CuratedNode.subject, "Its saved code is damaged.",
-            "Run bored join with the code again, or bored leave."),
-        node: RunningNode.Warning(
-            CuratedNode.subject, "Its node has failed, and will restart.", "See the node's log.")
-    )
-
-    static func isFault(_ report: RunningNode.Warning) -> Bool {
-        report == faults.code || report == faults.node
-    }
+    static let failure = RunningNode.Warning(
+        CuratedNode.subject, "Its node has failed, and will restart.", "See the node's log.")
 
     /// What `bored status` says about the swarm.
     private(set) var report: RunningNode.Warning?
@@ -114,8 +105,8 @@ final class CuratedNodeSupervisor {
             (child, killAt, isPaused) = (nil, .never, nil)
         }
         guard let code else {
-            (report, nextStart) = (files.hasJoined ? Self.faults.code : nil, .origin)
-            if report == nil, Files.isDirectory(files.nodePath) { files.removeNode() }
+            (report, nextStart) = (nil, .origin)
+            if !files.hasJoined, Files.isDirectory(files.nodePath) { files.removeNode() }
             return
         }
         guard nextStart <= now else { return }
@@ -135,6 +126,6 @@ final class CuratedNodeSupervisor {
         restartWait = isFirst ? waits.lowerBound : min(restartWait * 2, waits.upperBound)
         nextStart = now + restartWait
         log.write("curated", "the swarm's node will be started again: \(reason)")
-        report = Self.faults.node
+        report = Self.failure
     }
 }

@@ -49,7 +49,7 @@ enum FleetNewCommand: Command {
         Console.note("(Back up \(path) and keep it secret. Next, \(next) bored fleet invite.)")
         if isPackaged {
             JoinCommand.noteServicesStay(
-                "sudo bored fleet new \(TargetDirectory.quoted(name)) --service")
+                "sudo bored fleet new \(shellQuoted(name)) --service")
         }
         return 0
     }

@@ -46,7 +46,7 @@ enum FleetRevokeCommand: Command {
             let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
             func save(_ list: Revocations) throws {
                 try directory.keep(roster, holding: lock)
-                try directory.keep(list)
+                try directory.keep([list], of: roster.fleet)
             }
             var isReached = false
             do {

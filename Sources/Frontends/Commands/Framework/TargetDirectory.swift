@@ -123,14 +123,8 @@ struct TargetDirectory {
         let names = ["HF_ENDPOINT", "HF_TOKEN", "HF_HOME", "HF_HUB_CACHE", "https_proxy"]
             .filter { environmentValue($0)?.isEmpty == false }
         let kept = names.isEmpty ? "" : "--preserve-env=\(names.joined(separator: ",")) "
-        let words = arguments.map(quoted)
+        let words = arguments.map(shellQuoted)
         return "sudo \(kept)bored \(words.joined(separator: " "))"
-    }
-
-    /// Quotes a word for a POSIX shell, unless it needs no quotes.
-    static func quoted(_ word: String) -> String {
-        let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "-_./:=@,+".contains($0) }
-        return isPlain && !word.isEmpty ? word : "'\(word.replacing("'", with: "'\\''"))'"
     }
 }
 

@@ -76,7 +76,7 @@ struct Checkup {
             }
         }
         findings += warnings(here).filter { !isDelisted || $0.subject != "local network" }
-        findings += storeFaults(here, own) + Diagnosis.cpu()
+        findings += accessFaults(here) + storeFaults(here, own) + Diagnosis.cpu()
         findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
         if let path = here.node?.path ?? here.directory?.path,
             Files.stamp(path + "/phone-key") != nil
@@ -103,9 +103,29 @@ struct Checkup {
         (here.running?.warnings ?? []).filter {
             $0.subject != "jobs" || WebAssemblyWorkload.missingRuntime != nil
         }.map {
-            let isFault = CuratedNodeSupervisor.isFault($0)
+            let isFault = $0 == CuratedNodeSupervisor.failure || AccessPatrol.isFault($0)
             return Finding($0.subject, isFault ? .fault : .hint, $0.sentence, $0.remedy)
         }
+    }
+
+    /// The damaged access files of this user's data directory that no node has reported.
+    private static func accessFaults(_ here: Surroundings) -> [Finding] {
+        guard let directory = here.directory else { return [] }
+        let reported = here.running?.warnings.map(\.sentence) ?? []
+        var findings = AccessAudit(of: directory.path).faults
+            .filter { !reported.contains($0.sentence) }.map {
+                Finding(
+                    AccessFault.subject, $0.effect == .none ? .hint : .fault, $0.sentence, $0.remedy
+                )
+            }
+        do { _ = try directory.roster() } catch {
+            findings.append(
+                Finding(
+                    AccessFault.subject, .fault,
+                    "The file fleet/roster, which has the fleet's key, is damaged.",
+                    "Restore it with bored fleet restore. A home fleet also works without it."))
+        }
+        return findings
     }
 
     /// The node's tensor-parallel groups and disk cache. Without a node, commands keep a cache.
@@ -251,10 +271,14 @@ struct Checkup {
         }
         mesh.answers = false
         guard !contacts.isEmpty else { return mesh }
-        mesh.isInvited = client.mesh.code?.addresses.isEmpty == false
         mesh.isFleet = client.swarm.isFleet
         var session = try client.joinMesh(through: contacts, isObserver: true)
         let report = try session.health(within: try settings.seconds(.wait))
+        // The last computer of a household has nobody to look for.
+        let admission = session.loop.node.admission
+        let isLast = admission?.members?.current.count == 1 && admission?.isNewcomer == false
+        mesh.isInvited = client.mesh.code?.addresses.isEmpty == false && !isLast
+        mesh.isClosed = here.running?.isClosed == true
         if let report {
             mesh.answers = true
             mesh.unknownModelCount = unknownModelCount(report, here)

@@ -60,6 +60,8 @@ struct MeshCondition: Hashable, Sendable {
     /// Whether this computer joined its swarm with an invite code that names other nodes.
     var isInvited = false
     var isFleet = false
+    /// Whether the local node talks to no other computer, so that its network does not matter.
+    var isClosed = false
     /// The number of models that the local node should serve but cannot find anywhere.
     var unknownModelCount = 0
     var answers = true
@@ -201,7 +203,7 @@ enum Diagnosis {
         }
         guard mesh.answers else { return [silence(mesh)] }
         var findings = [Finding("node", .good, "Responding.")]
-        if let network = network(mesh) { findings.append(network) }
+        if !mesh.isClosed, let network = network(mesh) { findings.append(network) }
         findings.append(neighbours(mesh))
         if mesh.unknownModelCount > 0 {
             findings.append(

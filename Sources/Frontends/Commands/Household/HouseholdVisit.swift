@@ -72,11 +72,15 @@ struct HouseholdVisit: ~Copyable {
         list.adopt(saved.roster, delegations: saved.delegations, at: now)
     }
 
-    var isMember: Bool { list.standing(of: own.member.id) == .member && !isNewcomer }
+    var isMember: Bool { list.standing(of: own.member.id) == .member && !isNewcomer && !awaitsList }
+    private var awaitsList: Bool { session.loop.node.admission?.awaitsList == true }
     var isNewcomer: Bool { session.loop.node.admission?.isNewcomer == true }
 
     func requireMembership() throws {
         guard !isMember else { return }
+        guard !awaitsList else {
+            throw CommandError("This computer has lost its member list. See bored status.")
+        }
         let status = MembershipStatus.delisted
         throw CommandError(
             isNewcomer
@@ -98,6 +102,12 @@ struct HouseholdVisit: ~Copyable {
     var rendezvousSecret: RendezvousSecret? {
         guard list.rendezvousRevision > 0 else { return session.loop.node.policy?.rendezvousSecret }
         return list.rendezvousSecret.map { RendezvousSecret($0, policySequence: .max) }
+    }
+
+    /// The models that the fleet would lose with these members.
+    mutating func models(onlyOn members: [NodeID]) throws -> [LostModel] {
+        let nodes = members.compactMap { list.member($0)?.node }
+        return nodes.isEmpty || !isAnswered ? [] : try session.takeStock().models(onlyOn: nodes)
     }
 
     /// Saves the list, and sends it to the running computers.
@@ -141,7 +151,7 @@ struct HouseholdVisit: ~Copyable {
             roster.catchUp(with: known)
             let signed = try roster.signRevocation(of: ids, at: now)
             try directory.keep(roster, holding: lock)
-            try directory.keep(signed)
+            try directory.keep([signed], of: roster.fleet)
             return (list: signed, roster: roster)
         }
         self.roster = signed.roster

@@ -1,6 +1,8 @@
+import Circle
 import Identity
 import JSON
 import Membership
+import MeshSession
 import Platform
 import Primitives
 import Store
@@ -10,18 +12,24 @@ enum LeaveCommand: Command {
     static let specification = CommandSpecification(
         "leave", "take this computer out of its curated swarm, or else its fleet",
         options: [.data, .config, .json],
-        notes: ["Its models stay. To remove another computer, use bored revoke."])
+        notes: [
+            "Its models stay. The installed services then talk to no other computer, unless their "
+                + "settings name a peer. To remove another computer, use bored revoke."
+        ])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let computer = try settings.computer()
-        var sentence = "This computer is now in no fleet."
-        if !computer.curated.hasJoined {
-            try leaveOwnSwarm(computer, settings)
-        } else {
-            try computer.change(.leave)
-            sentence =
-                "This computer has left the curated swarm. If it is in a fleet too, run this again "
-                + "to leave that. If not, its own node talks to other computers again."
+        let isLent = computer.curated.hasJoined
+        if isLent { try computer.change(.leave) } else { try leaveOwnSwarm(computer, settings) }
+        var sentence =
+            isLent
+            ? "This computer has left the curated swarm." : "This computer is now in no fleet."
+        switch computer.runningNode {
+        case let node? where node.isClosed: sentence += " It talks to no other computer."
+        case let node? where !node.swarm.isFleet:
+            if !node.address.isLoopback { sentence += " Anyone who can reach it can use it." }
+        case _ where isLent: sentence += " To leave its fleet too, run this again."
+        default: break
         }
         Console.line(settings.wantsJSON ? #"{"left":true}"# : sentence)
         return 0
@@ -42,6 +50,14 @@ enum LeaveCommand: Command {
     private static func announce(_ settings: Settings) throws {
         var visit = try HouseholdVisit.begin(settings)
         let id = visit.own.member.id
+        let lost =
+            visit.isMember && visit.list.current.count > 1 ? try visit.models(onlyOn: [id]) : []
+        for model in lost {
+            let remedy = model.command.map { "run \($0)" } ?? "import its file"
+            Console.note(
+                "(Only this computer has all of \(model.about.name). To get it again on the others, "
+                    + "\(remedy) there.)")
+        }
         if visit.isMember, try !visit.announceLeaving(), !visit.list.current.isEmpty {
             Console.note(
                 "(No other computer has heard of this, so they still list this one. On one of "
@@ -72,7 +88,7 @@ enum FleetLeaveCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let path = settings.mesh.data ?? DataDirectory.defaultPath(environment: environmentValue)
-        let hasOwn = ModelFiles.isThere(DataDirectory.invitationPath(in: path))
+        let hasOwn = DataDirectory.hasJoined(in: path)
         let isServiceIn = settings.isBesideService && LocalComputer.hasServiceJoined
         let isOfService = settings.flag(.service) || (!hasOwn && isServiceIn)
         let hadJoined = isOfService ? LocalComputer.hasServiceJoined : hasOwn

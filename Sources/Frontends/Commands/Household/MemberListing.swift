@@ -16,6 +16,8 @@ struct MemberListing {
         var state: String
         var code: NodeID?
         var details: [String] = []
+        /// The computers that have yet to confirm its removal.
+        var awaited: [String] = []
         var times: [(key: String, seconds: UInt64)] = []
     }
 
@@ -45,6 +47,14 @@ struct MemberListing {
         for entry in roster where list.member(entry.id) == nil && list.code(entry.id) == nil {
             let status = MembershipStatus(until: entry.until, isRevoked: false, at: now)
             rows.append(Row(entry: entry, kind: "key", state: status.listed))
+        }
+        let late = list.pending?.members ?? []
+        for (index, row) in rows.enumerated() {
+            if late.contains(where: { $0.id == row.entry.id }) {
+                rows[index].details.append("has yet to confirm a removal")
+            } else if row.entry.isRevoked, list.isUnconfirmed(row.entry.id) {
+                rows[index].awaited = late.map(\.label)
+            }
         }
         func rank(_ row: Row) -> (Int, String, NodeID) {
             (row.entry.isRevoked ? 2 : row.kind == "computer" ? 0 : 1, row.entry.name, row.entry.id)
@@ -92,9 +102,11 @@ struct MemberListing {
     func lines(of ids: [NodeID]? = nil) -> [String] {
         let cells = rows.filter { ids?.contains($0.entry.id) ?? true }.map { row in
             let (entry, details) = (row.entry, row.details.joined(separator: ", "))
+            let wait =
+                row.awaited.isEmpty ? "" : "pending on " + row.awaited.joined(separator: ", ")
             return [
                 entry.id.short, entry.isRevoked ? "revoked" : row.state, entry.name,
-                entry.isRevoked ? "" : details,
+                entry.isRevoked ? wait : details,
             ]
         }
         return columns(cells, width: nil).map(\.trimmingTrailingSpaces)
@@ -110,6 +122,7 @@ struct MemberListing {
             var more = JSONLine()
             more.add("kind", row.kind)
             more.add("state", row.entry.isRevoked ? "revoked" : row.state)
+            if !row.awaited.isEmpty { more.add("pendingOn", row.awaited) }
             if let code = row.code { more.add("code", code.description) }
             for (key, seconds) in row.times where seconds > 0 { more.add(key, Int(seconds)) }
             return FleetListCommand.json(row.entry, owners: owners?[row.entry.id] ?? [], more: more)

@@ -1,7 +1,9 @@
+import Circle
 import Discovery
 import FleetAdministration
 import Identity
 import Membership
+import MeshSession
 import Primitives
 import Store
 
@@ -13,7 +15,8 @@ enum RevokeCommand: Command {
         notes: [
             "NAME is a name or an ID from bored fleet list, or a code itself. A computer takes "
                 + "with it the codes that it made or joined with. Computers that have joined with "
-                + "a code stay when the code goes.",
+                + "a code stay when the code goes. A computer that is off admits it until it has "
+                + "heard, and bored status lists the removal as pending until then.",
             "example: bored revoke laptop",
             "exit codes: 0 a node has taken it and will pass it on, 1 none has, 2 a computer with "
                 + "an older version can't be told.",
@@ -47,6 +50,7 @@ enum RevokeCommand: Command {
             && (try? Invitation(in: words.joined())) != nil
             && visit.list.ids(meantBy: words[0], at: visit.now).isEmpty
         let ids = try (isOneCode ? [words.joined()] : words).map { try id(meantBy: $0, &visit) }
+        let lost = try visit.models(onlyOn: ids)
         let (before, now) = (visit.list, visit.now)
         for id in ids { visit.list.revoke(id, at: now) }
         let after = visit.list
@@ -75,6 +79,9 @@ enum RevokeCommand: Command {
             // The computer that the user means may have been renamed.
             let names = after.current.map(\.label).sorted().joined(separator: ", ")
             say("\(label(id)) (\(id.short)) was already revoked. Still in the fleet: \(names).")
+        }
+        for model in lost {
+            Console.note("(Only \(model.computer) had all of \(model.about.name). \(model.remedy))")
         }
         visit.noteIfAlone()
         return noteConsequences(of: ids, visit)
@@ -135,7 +142,7 @@ enum RevokeCommand: Command {
                     member.flags.contains(.keepsList)
                     ? informed.contains(member.id) : visit.isOnline(member)
                 return !isTold && member.id != own && !older.contains(member)
-            }.map(\.label), "These will learn of it when they next meet one of the others")
+            }.map(\.label), "It is pending until these have met one of the others")
         if visit.rendezvousSecret != nil { Console.note(FleetRevokeCommand.rendezvousNote) }
         note(
             older.map(\.label),

@@ -48,13 +48,13 @@ extension JobPlan {
         let (first, own) = (try task(index, from: base), ownPaths(of: index))
         // A variable from the user's environment may be a secret.
         let variables = zip(settings.list(.env), first.variables).map {
-            $0.contains("=") ? TargetDirectory.quoted($1) : "\($0)=$\($0)"
+            $0.contains("=") ? shellQuoted($1) : "\($0)=$\($0)"
         }
         var words =
             variables
-            + ([Files.name(of: settings.operands[0])] + first.arguments).map(TargetDirectory.quoted)
+            + ([Files.name(of: settings.operands[0])] + first.arguments).map(shellQuoted)
         if let input = own.input ?? settings.string(.input) {
-            words += ["<", TargetDirectory.quoted(input)]
+            words += ["<", shellQuoted(input)]
         }
         let files = own.files.isEmpty ? nil : "with " + own.files.joined(separator: ", ")
         Console.note(

@@ -134,6 +134,6 @@ struct JobRunner {
         let isOwn = job.values(of: index) == [path]
         throw CommandError(
             "The program looked for \(path), which is here, but was not given to its "
-                + "\(job.noun). Add --file \(isOwn ? "{}" : TargetDirectory.quoted(path))")
+                + "\(job.noun). Add --file \(isOwn ? "{}" : shellQuoted(path))")
     }
 }

@@ -180,7 +180,7 @@ enum ImportCommand: ModelManagingCommand {
             )
         }
         if manifest.generatesText {
-            Console.note("Try: bored run \(TargetDirectory.quoted(manifest.name))")
+            Console.note("Try: bored run \(shellQuoted(manifest.name))")
         }
     }
 

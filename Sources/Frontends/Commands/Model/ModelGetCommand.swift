@@ -1,6 +1,7 @@
 import Circle
 import Downloads
 import JSON
+import Membership
 import ModelManagement
 import Platform
 import Primitives
@@ -67,13 +68,25 @@ enum GetCommand: ModelManagingCommand {
                 settings.wantsJSON ? JSONLine(model).text : "\(model.name) is on this computer.")
             return 0
         }
+        if isPlain, !source.isPlain, let lost = lostModel(name, settings) {
+            return try pull(lost.text("source"), as: lost.name, into: target, settings)
+        }
         return try pull(
             source.isPlain ? source.name : name, as: source.isPlain ? record?.name : nil,
             into: target, settings)
     }
 
+    /// The model of this name that went with a former member, if the fleet knows its repository.
+    private static func lostModel(_ name: String, _ settings: Settings) -> FleetListing.Row? {
+        guard !name.contains("/"), (try? settings.followingLocalNode())?.mesh.isHome == true,
+            let listing = try? settings.fleetListing()
+        else { return nil }
+        return FleetListing.Row(json: listing.json).rows("lostModels")
+            .first { $0.name == name && !$0.text("source").isEmpty }
+    }
+
     static func advise(_ purpose: String, _ source: String, as name: String) {
-        let words = [source, "--name", name].map(TargetDirectory.quoted).joined(separator: " ")
+        let words = [source, "--name", name].map(shellQuoted).joined(separator: " ")
         Console.note("(To \(purpose), run: bored pull \(words))")
     }
 

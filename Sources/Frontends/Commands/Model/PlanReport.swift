@@ -2,6 +2,7 @@ import Downloads
 import Generating
 import JSON
 import ModelManagement
+import Platform
 import Presence
 import Primitives
 import Store
@@ -119,7 +120,7 @@ extension ModelPlan {
         let isNamed = isAlone || nodeCount == 1
         return switch drafter.origin {
         case .mtpLayer: "from the model's MTP layer"
-        case .stored: isNamed ? "with --draft \(TargetDirectory.quoted(name))" : "from \(name)"
+        case .stored: isNamed ? "with --draft \(shellQuoted(name))" : "from \(name)"
         case .published: "after bored pull \(name)" + (isNamed ? ", with --draft" : "")
         }
     }

@@ -43,12 +43,12 @@ enum RemoveCommand: ModelManagingCommand {
             Console.note(
                 "(Your other computers have only parts of it, so it can't run until you pull or "
                     + "import it again. To delete those, run: "
-                    + "bored rm \(TargetDirectory.quoted(model)))"
+                    + "bored rm \(shellQuoted(model)))"
             )
         } else if !others.isEmpty, !settings.wantsJSON {
             Console.note(
                 "(It is still on \(others.map(\.name).joined(separator: ", ")). To delete it "
-                    + "everywhere, run: bored rm \(TargetDirectory.quoted(model)))")
+                    + "everywhere, run: bored rm \(shellQuoted(model)))")
         }
         return 0
     }
@@ -120,7 +120,8 @@ enum DeleteCommand: ModelManagingCommand {
             throw CommandError(
                 "\(EmbeddedModel.name) is part of the program, and can't be deleted.")
         }
-        let listed = fleet.models(meantBy: word).map(\.about)
+        var listed = fleet.models(meantBy: word).map(\.about)
+        if listed.isEmpty { listed = fleet.lost.map(\.about).filter { $0.name == word } }
         guard listed.count < 2 else {
             let digests = listed.map(\.model.short).joined(separator: ", ")
             throw CommandError("Several models are named '\(word)'. Give one's digest: \(digests).")

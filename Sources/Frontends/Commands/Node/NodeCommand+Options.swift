@@ -92,7 +92,9 @@ extension NodeCommand {
         }
         node.isRelay = !settings.flag(.noRelay)
         var loop = NodeLoopSettings(node: node, listen: listen)
-        loop.asksRouter = !settings.flag(.noPortMapping) && node.advertisedAddresses.isEmpty
+        loop.asksRouter =
+            !settings.flag(.noPortMapping) && node.advertisedAddresses.isEmpty
+            && !settings.isClosed(directory)
         loop.threadCount = try settings.threadCount()
         loop.kernels = try settings.kernels()
         loop.node.tensorParallelism = try settings.tensorParallelism()

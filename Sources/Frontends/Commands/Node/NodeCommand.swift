@@ -43,7 +43,8 @@ enum NodeCommand: Command {
         var given = try loopSettings(settings, directory, firstSequence: first, log: log)
         try settings.addMembership(to: &given, for: keys.id)
         try settings.addCircle(to: &given, ofNodeIn: directory)
-        remember(settings.mesh.givenCode, in: directory, log)
+        var access = AccessPatrol(settings, in: directory, keys: keys, log: log)
+        given.node.awaitsPolicy = access.hasLostPolicy
         given.openLedger = LedgerWriter.open
         let swarmSwitch = SwarmSwitch(
             in: directory, fixingOption: fixingOption(settings, directory),
@@ -64,11 +65,11 @@ enum NodeCommand: Command {
         var notice = NodeNotice(running, settings, in: directory)
         notice.update(loop.node, holding: lock)
 
-        let local = localNetwork(settings, swarm: settings.swarm, log: log, loop)
+        let local = running.isClosed ? nil : localNetwork(settings, log: log, loop)
         let curated = try CuratedNodeSupervisor(settings, of: running, in: directory, log: log)
         defer { curated.finish() }
         curated.advance(beside: &loop)
-        loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) }
+        if !running.isClosed { loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) } }
         let hub = repairFetcher(into: directory)
         try serve(
             &contacts, &mainline, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop
@@ -76,6 +77,8 @@ enum NodeCommand: Command {
             curated.advance(beside: &loop)
             if let failure = hub.advance(&loop) { log.write("hub", failure) }
             notice.note(curated: curated.report, holding: lock)
+            if !swarmSwitch.isDue { access.advance(loop, running) }
+            notice.note(access, holding: lock)
             notice.note(loop.node.isSecluded ? nil : local?.problem, in: log, holding: lock)
             notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
@@ -113,6 +116,7 @@ enum NodeCommand: Command {
             address: loop.address, processID: Int(getpid()), swarm: settings.swarm, id: loop.node.id
         )
         running.hasChosenMesh = settings.hasChosenMesh
+        running.isClosed = settings.isClosed(directory)
         running.fixingOption = fixingOption(settings, directory)
         return running
     }
@@ -151,7 +155,6 @@ enum NodeCommand: Command {
     ) throws {
         if let group = try settings.group() { Installation.share(with: group) }
         try? PublicKeys(keys).save(in: directory)
-        try? ServiceSwarm.announce(settings.mesh.code?.enrolling { keys.id }, keys: keys)
     }
 
     private static func announce(_ loop: borrowing NodeLoop, _ settings: Settings, in log: NodeLog)
@@ -159,6 +162,9 @@ enum NodeCommand: Command {
     {
         let swarm = settings.swarm
         log.write("listening", "node \(loop.node.id.short) on \(loop.address), swarm \(swarm)")
+        if try settings.isClosed(settings.dataDirectory()) {
+            log.write("closed", "this node talks to no other computer")
+        }
         if loop.address.isIPv4, try settings.address(.listen)?.isIPv4 == false {
             log.write("listening", "on IPv4 only: this machine has no IPv6")
         }
@@ -253,28 +259,15 @@ enum NodeCommand: Command {
         }
     }
 
-    /// Saves a node's invite code in its data directory, so that the next start does not need
-    /// `--join`.
-    private static func remember(
-        _ invitation: Invitation?, in directory: DataDirectory, _ log: NodeLog
-    ) {
-        guard let invitation else { return }
-        do { try directory.keep(invitation) } catch {
-            log.write(
-                "join",
-                "cannot save the invite code, so the next start needs --join again: \(error)")
-        }
-    }
-
     /// Starts mDNS discovery on the local network. Returns nil if it is disabled or the node
     /// listens only on loopback.
     private static func localNetwork(
-        _ settings: Settings, swarm: Swarm, log: NodeLog, _ loop: borrowing NodeLoop
+        _ settings: Settings, log: NodeLog, _ loop: borrowing NodeLoop
     ) -> LocalNetwork? {
         guard settings.looksAround, !loop.address.isLoopback else { return nil }
         do throws(SystemError) {
             return try LocalNetwork(
-                loop.node.id, swarm: swarm.key, bound: loop.address,
+                loop.node.id, swarm: settings.swarm.key, bound: loop.address,
                 doorbell: loop.doorbell)
         } catch {
             log.write("local", "network discovery is unavailable: \(error)")

@@ -102,6 +102,13 @@ struct NodeNotice {
         replace(CuratedNode.subject, with: latest, holding: lock)
     }
 
+    mutating func note(_ access: AccessPatrol, holding lock: borrowing DataLock) {
+        replace(AccessFault.subject, with: access.warning, holding: lock)
+        if exchange(&running.closeCommand, with: access.closeCommand) != access.closeCommand {
+            write(holding: lock)
+        }
+    }
+
     /// Records that two of a household's computers have the same key, until that is revoked.
     private mutating func noteClones(of node: borrowing Node, holding lock: borrowing DataLock) {
         guard isHome else { return }

@@ -78,7 +78,8 @@ enum PromptCommand: Command {
         let (directory, store) = (try settings.dataDirectory(), try settings.askedStore())
         let name = try settings.string(.model).map {
             try settings.nameOfModel(pulledElsewhere: $0)
-                ?? store.nameOfModel($0, keys: try directory.keys(), needsVision: needsVision)
+                ?? store.nameOfModel(
+                    $0, keys: try directory.manifestKeys(), needsVision: needsVision)
         }
         if settings.flag(.alone) { return (nil, name) }
         if let peers = try settings.bootstrapPeersIfAny(directory) { return (peers, name) }

@@ -19,13 +19,49 @@ extension Finding {
         case .members: return Finding("access", .good, members(listing) + lent)
         case .open where !node.address.isLoopback:
             let who = node.swarm == .public ? "" : " and knows its swarm's name"
+            let sentence = "Anyone who can reach this computer\(who) can use it"
+            guard let command = node.closeCommand else {
+                return Finding("access", .hint, sentence + ".")
+            }
             return Finding(
-                "access", .hint, "Anyone who can reach this computer\(who) can use it.",
-                node.hasChosenMesh ? "" : "To keep it to your own, run bored invite.")
+                "access", .hint, sentence + ", although you have not chosen that.",
+                "To close it, run \(command).")
         case .local, .open:
             return Finding(
                 "access", .good, "Only this computer's users can use your models." + lent)
         }
+    }
+
+    /// The removals that some computers have yet to confirm, and the models that went with former
+    /// members.
+    static func departures(_ listing: FleetListing) -> [Finding] {
+        let fleet = FleetListing.Row(json: listing.json)
+        let pending = listing.json["pending"].map(FleetListing.Row.init).map {
+            Finding(pending: $0.names("removals"), on: $0.names("computers"))
+        }
+        // One of which parts are left is a model that can't run.
+        let lost = fleet.rows("lostModels").filter { model in
+            !listing.models.contains { $0.name == model.name }
+        }.map { model in
+            Finding(
+                model.name, .hint, "Its only copy went with \(model.text("computer")).",
+                "\(model.text("remedy")) To forget it, run bored rm \(shellQuoted(model.name)).")
+        }
+        return (pending.map { [$0] } ?? []) + lost.prefix(8)
+    }
+
+    init(pending removals: [String], on computers: [String]) {
+        func list(_ names: [String]) -> String {
+            names.prefix(8).joined(separator: ", ")
+                + (names.count > 8 ? " and \(names.count - 8) more" : "")
+        }
+        let (has, admits, it) =
+            computers.count == 1 ? ("has", "admits", "it") : ("have", "admit", "them")
+        self.init(
+            "pending", .hint,
+            "\(list(computers)) \(has) yet to confirm the removal of \(list(removals)), and "
+                + "\(admits) \(removals.count == 1 ? "it" : "them") until then.",
+            "Turn \(it) on while another computer of the fleet is on, or revoke \(it) too.")
     }
 
     private static func members(_ listing: FleetListing) -> String {

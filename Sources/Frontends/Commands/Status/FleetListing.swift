@@ -22,6 +22,9 @@ struct FleetListing {
         func text(_ key: String) -> String { TerminalText.shown(json[key]?.string ?? "") }
         func number(_ key: String) -> Int { json[key]?.integer ?? 0 }
         func size(_ key: String) -> String { json[key]?.integer.map(sizeText) ?? "-" }
+        func names(_ key: String) -> [String] {
+            (json[key]?.array ?? []).compactMap(\.string).map { TerminalText.shown($0) }
+        }
         func rows(_ key: String) -> [Row] { (json[key]?.array ?? []).map(Row.init) }
 
         var explainedState: String {

@@ -32,7 +32,7 @@ enum FleetModelsCommand: Command {
             where model.isKept
                 && Installation.store.model(model.manifest.digest)?.hasAllPieces != true
             {
-                let name = TargetDirectory.quoted(model.manifest.name)
+                let name = shellQuoted(model.manifest.name)
                 Console.note(
                     "(\(name) is in your home directory. To share it, run: bored pull \(name))")
             }
@@ -47,7 +47,7 @@ enum FleetModelsCommand: Command {
             let store = try? settings.askedStore()
         else { return }
         let paths = [directory.path + "/downloads", store.path + "/imports"]
-            .filter { !Files.list($0).isEmpty }.map(TargetDirectory.quoted)
+            .filter { !Files.list($0).isEmpty }.map(shellQuoted)
         guard !paths.isEmpty else { return }
         Console.note(
             "(A download is unfinished. To resume it, run its bored pull again. To discard it, "
@@ -76,7 +76,7 @@ enum LoadedModelsCommand: Command {
                 $0.rows("models").contains { $0.name == model.name }
             }
             guard !holders.isEmpty, !model.isBuiltIn else { continue }
-            let name = TargetDirectory.quoted(model.name)
+            let name = shellQuoted(model.name)
             Console.note(
                 "(Parts of \(name) are loaded on \(holders.map(\.name).joined(separator: ", ")). "
                     + "To free their memory, run: bored stop \(name))")

@@ -1,4 +1,5 @@
 import JSON
+import Membership
 import MeshSession
 import Primitives
 import Runtime
@@ -33,7 +34,7 @@ enum StatusCommand: Command {
         let warnings = [
             "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
             NodeNotice.cloneSubject, CuratedNode.subject, PresenceReport.cacheSignal,
-            Diagnosis.diskSubject, Diagnosis.cpuSubject,
+            Diagnosis.diskSubject, Diagnosis.cpuSubject, AccessFault.subject,
         ]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)
@@ -42,6 +43,7 @@ enum StatusCommand: Command {
         if !checkup.isDelisted, let access = Finding.access(settings, listing) {
             findings.append(access)
         }
+        findings += Finding.departures(listing)
         findings += self.findings(
             in: listing, isExplained: findings.contains { $0.outcome == .fault })
         let faultCount = findings.count { $0.outcome == .fault }
@@ -102,8 +104,7 @@ enum StatusCommand: Command {
                 Finding(
                     "fleet", .hint, "No other computer responds.",
                     "If one is on, check that firewalls allow UDP ports 7777 and 5353. One on "
-                        + "another network needs bored fleet rendezvous on, or --peer. A computer "
-                        + "that was revoked while it was off needs a new code. Virtual machines "
+                        + "another network needs bored fleet rendezvous on, or --peer. Virtual machines "
                         + "and containers seem offline until a computer that they can dial is on. "
                         + "If its address changed, run bored invite there, and bored join on them."
                 ))

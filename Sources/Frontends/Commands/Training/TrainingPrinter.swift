@@ -140,7 +140,7 @@ struct TrainingPrinter {
         }
         guard wantsJSON else {
             Console.line("Wrote the adapter to \(self.output) (SHA-256 \(hash)). To use it:")
-            let (model, output) = (TargetDirectory.quoted(model), TargetDirectory.quoted(output))
+            let (model, output) = (shellQuoted(model), shellQuoted(output))
             return Console.line("  bored model import \(model) --adapter \(output) --name NAME")
         }
         var line = JSONLine()
