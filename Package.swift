@@ -107,6 +107,7 @@ let package = Package(
 
         // MARK: Protocols: sans-I/O state machines that import only Base
         module("Protocols/Discovery", ["Primitives", "Identity"]),
+        module("Protocols/Pairing", ["Primitives", "Identity", "CSodium"]),
         module("Protocols/Rendezvous", ["Primitives", "Identity"]),
         module("Protocols/Sessions", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Reachability", ["Primitives", "Identity", "Wire"]),
@@ -177,7 +178,7 @@ let package = Package(
             "Host/Networking",
             [
                 "CLinux", "CMulticast", "CRouter", "Discovery", "Identity", "Mailboxes",
-                "Primitives", "Platform",
+                "Primitives", "Platform", "Pairing",
             ]),
         module(
             "Host/Store",
@@ -217,7 +218,8 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Accounting", "Sessions", "Policies",
-                "Tasks", "Workloads", "CLinux", "Groups", "Exchanges", "Placement",
+                "Tasks", "Workloads", "CLinux", "Groups", "Exchanges", "Placement", "Discovery",
+                "Pairing",
             ]),
         module(
             "Host/Devices",
@@ -239,7 +241,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Discovery", "Sessions", "Circle", "MeshNode",
                 "Mailboxes",
-                "Platform", "Networking", "Store", "Runtime",
+                "Platform", "Networking", "Store", "Runtime", "Pairing",
             ]),
         module(
             "Client/TextGeneration",
@@ -313,7 +315,7 @@ let package = Package(
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
                 "ModelMeasurement", "ModelManagement", "Groups", "Tables", "Placement",
-                "Membership",
+                "Membership", "Pairing",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -344,7 +346,7 @@ let package = Package(
                 "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
                 "Transformers", "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
                 "Store", "Statements", "Tasks", "Workloads", "Sandbox", "Images", "ImageDecoding",
-                "Tables",
+                "Tables", "Pairing",
             ]),
         program("bored-tidy", []),
         // The example package's program, built here too so that the tests can run it.
@@ -408,6 +410,7 @@ let package = Package(
         tests(
             "Rendezvous",
             ["Primitives", "Identity", "Discovery", "Policies", "Rendezvous", "TestVectors"]),
+        tests("Pairing", ["Primitives", "Identity", "Pairing", "TestVectors"]),
         tests("Discovery", ["Primitives", "Identity", "Discovery", "TestVectors"]),
         tests(
             "Kademlia",

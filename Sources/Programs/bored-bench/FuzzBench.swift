@@ -3,6 +3,7 @@ import Gossip
 import Identity
 import JSON
 import MeshNode
+import Pairing
 import Pieces
 import Pipelines
 import Platform
@@ -104,6 +105,10 @@ struct FuzzBench {
             if record.encoded != bytes { faults.append("a record does not round-trip") }
             _ = record.isAuthentic(suite: .sodium, puzzleBitCount: 0)
         }
+        if let packet = PairingPacket(decoding: bytes) {
+            decodedCount += 1
+            if packet.encoded != bytes { faults.append("a pairing packet does not round-trip") }
+        }
         if let ad = try? Ad(decoding: bytes) {
             decodedCount += 1
             _ = ad.isAuthentic(suite: .sodium, puzzleBitCount: 0)
@@ -136,7 +141,7 @@ enum FuzzCorpus {
         for name in ["gossip", "kademlia", "pieces", "pipelines", "tasks"] {
             messages += vectors("Tests/Vectors/\(name).json")
         }
-        let parts = made(seed)
+        let parts = made(seed) + vectors("Tests/Vectors/pairing.json")
         if messages.isEmpty {
             print("no test vectors (run from the repository root): using synthetic messages")
         }

@@ -68,7 +68,7 @@ let cores: Set<String> = [
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
     "Accounting", "Policies", "Tasks", "Tensors", "JSON", "Images", "Vision", "Adapters",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway", "Training",
-    "Datasets", "Chats", "Groups", "Tables", "Rendezvous",
+    "Datasets", "Chats", "Groups", "Tables", "Rendezvous", "Pairing",
 ]
 
 /// The Swift constructs that the sans-I/O cores must not use, such as clocks and tasks, each with
@@ -116,7 +116,7 @@ func checkWords(_ source: Source) -> [Finding] {
 
 /// For each C module, the Swift modules that are allowed to import it.
 private let wrappers: [String: Set<String>] = [
-    "CSodium": ["Identity"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
+    "CSodium": ["Identity", "Pairing"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
     "CKernels": ["Tensors"], "CModel": ["Store"],
     "CLinux": ["Mailboxes", "Platform", "Networking", "Engine", "Runtime"],
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
