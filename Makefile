@@ -307,6 +307,7 @@ ci-links:
 ci-household:
 	nice -n 5 Scripts/conformance/check-conformance.sh $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-household.py $(BIN)/bored
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-pairing.py $(BIN)/bored
 ci-curated:
 	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-updates.py $(BIN)/bored

@@ -28,6 +28,7 @@ struct MetricsReferenceTests {
             seed: 1, at: .origin)
         var modules = node.metrics.modules
         modules.append(ModuleCounters("socket", DatagramSocket.Counters()))
+        modules.append(PairingDesk().counters)
         modules.append(ModuleCounters("engine", EngineCounters()))
         return modules
     }

@@ -10,6 +10,7 @@ import Testing
         received receivedByteCount receivedInGroups sent sentByteCount oversized blocked
         unreachable
         """,
+        "pairing": "offers granted wrongGuesses dropped",
         "sessions": """
         packetsReceived packetsSent bytesReceived bytesSent messagesSent messagesReceived
         messagesCompressed handshakesStarted handshakesAnswered sessionsEstablished

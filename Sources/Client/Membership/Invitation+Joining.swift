@@ -2,6 +2,7 @@ import Circle
 public import Discovery
 import Glibc
 import Identity
+import Pairing
 public import Primitives
 
 extension Invitation {
@@ -10,6 +11,8 @@ extension Invitation {
         do throws(InvitationError) { try self.init(in: line) } catch {
             let reason =
                 switch error {
+                case .absent where ShortCode(in: line) != nil:
+                    "is a short one, which only bored join takes. Use the long code here"
                 case .absent: "is invalid: it has no word that starts with 'bored'"
                 case .short: "is incomplete. Copy all of it"
                 case .damaged: "has a wrong or missing character. Copy it again"

@@ -65,6 +65,9 @@ public struct LocalComputer {
         if scope == .automatic, services == nil, let option = node.runningNode()?.fixingOption {
             throw SwarmSwitch.refusal(for: option)
         }
+        if services == nil, node.path == Installation.path, ServiceSwarm.isChosenByRoot, isRunning {
+            throw MembershipError.needsRoot
+        }
     }
 
     /// Saves a change. If it is of the computer's own swarm, waits until a running node has moved.

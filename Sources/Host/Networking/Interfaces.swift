@@ -1,5 +1,5 @@
 import CLinux
-import Discovery
+package import Discovery
 public import Platform
 public import Primitives
 
@@ -25,6 +25,9 @@ public func interfaceAddresses(port: UInt16) throws(SystemError) -> [PeerAddress
     return all.filter { needsLinkLocal || !$0.host.isIPv6LinkLocal }
         .map { PeerAddress(high: $0.host.high, low: $0.host.low, port: port) }
 }
+
+/// This machine's addresses on shared links, such as a LAN, with their subnets.
+package func localSubnets() -> [LinkAddress] { Link.all().flatMap(\.addresses) }
 
 /// Whether this machine has a route to the IPv6 internet, and none to the IPv4 internet.
 func hasOnlyIPv6Uplink() -> Bool { bored_has_uplink(1) == 0 && bored_has_uplink(0) != 0 }

@@ -211,6 +211,31 @@ extension LocalNetwork {
     /// nothing responds and the timeout `patience` allows. Returns their addresses soon after the
     /// first response.
     public static func look(for swarm: SwarmKey, patience: Interval) -> [PeerAddress] {
+        let found = search(for: LocalSwarm(swarm), patience: patience, awaiting: nil)
+        // A node is met at the first of its routable addresses, and of its link-local ones.
+        return [false, true].flatMap { isLinkLocal in
+            var instances: Set<DNSName> = []
+            return found.filter {
+                $0.address.isIPv6LinkLocal == isLinkLocal && instances.insert($0.instance).inserted
+            }.map(\.address)
+        }
+    }
+
+    /// Whether this computer is on a network in which it can search.
+    public static var isAvailable: Bool { !Link.searched().isEmpty }
+
+    /// Up to `limit` addresses of the nodes on the local networks, whatever their swarms.
+    public static func allNodes(limit: Int) -> [PeerAddress] {
+        var seen: Set<PeerAddress> = []
+        return search(for: .any, patience: DiscoverySettings.searchTime, awaiting: limit)
+            .map(\.address).filter { seen.insert($0).inserted }
+    }
+
+    /// - Parameter limit: Nil to end soon after the first response. Otherwise the search takes all
+    ///   of its time, and ignores the nodes beyond this many.
+    private static func search(for local: LocalSwarm, patience: Interval, awaiting limit: Int?)
+        -> [LocalSwarm.Node]
+    {
         // A firewall may admit only multicast responses, but neighbors multicast at most once a
         // second, so query for both multicast and unicast responses.
         let sockets = Link.searched().flatMap { link in
@@ -221,20 +246,21 @@ extension LocalNetwork {
         for (index, socket) in sockets.enumerated() {
             _ = bored_poll_add(poll.number, socket.descriptor.number, UInt32(index))
         }
-        let (local, question) = (LocalSwarm(swarm), LocalSwarm.question.encoded)
+        let question = LocalSwarm.question.encoded
         var found: [LocalSwarm.Node] = []
         // Only the time spent listening counts. A busy client would otherwise give up on responses
         // that have arrived, or before its query has left.
         var now = Instant.origin
         var (end, nextQuestion, backoff) = (now + patience, now, Interval.zero)
         while now < end {
-            if found.isEmpty, nextQuestion <= now {
+            let isAsking = found.isEmpty || limit != nil
+            if isAsking, nextQuestion <= now {
                 for socket in sockets { socket.send(question) }
                 backoff = DiscoverySettings.wait(after: backoff)
                 nextQuestion = now + backoff
             }
             var tokens = [UInt32](repeating: 0, count: 16)
-            let wait = min(end, found.isEmpty ? nextQuestion : end).since(now).nanoseconds
+            let wait = min(end, isAsking ? nextQuestion : end).since(now).nanoseconds
             let start = SystemClock.now()
             // The count matches the array's capacity.
             let count = unsafe bored_poll_wait(poll.number, wait, &tokens, 16)
@@ -247,19 +273,15 @@ extension LocalNetwork {
                     guard let message = try? DNSMessage(decoding: bytes) else { return }
                     let nodes = local.nodes(
                         in: message, from: source, own: socket.link.addresses)
-                    if found.isEmpty, !nodes.isEmpty {
+                    if limit == nil, found.isEmpty, !nodes.isEmpty {
                         end = min(end, now + DiscoverySettings.gatherTime)
                     }
-                    found += nodes
+                    for node in nodes where found.count < limit ?? .max && !found.contains(node) {
+                        found.append(node)
+                    }
                 }
             }
         }
-        // A node is met at the first of its routable addresses, and of its link-local ones.
-        return [false, true].flatMap { isLinkLocal in
-            var instances: Set<DNSName> = []
-            return found.filter {
-                $0.address.isIPv6LinkLocal == isLinkLocal && instances.insert($0.instance).inserted
-            }.map(\.address)
-        }
+        return found
     }
 }

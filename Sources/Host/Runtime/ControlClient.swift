@@ -18,16 +18,16 @@ public struct ControlClient: Sendable {
 
     public init(path: String) { self.path = path }
 
-    /// Sends a request over the running node's control socket and returns the response, or nil if
-    /// there is none.
-    func ask(_ request: ControlRequest) -> [UInt8]? {
+    /// Sends requests over the running node's control socket. Returns at least the first response,
+    /// or nil if there is none.
+    func ask(_ requests: ControlRequest...) -> [UInt8]? {
         // The C strings are valid for the duration of the call.
         let number = unsafe bored_local_connect(path, ControlSocket.name)
         let own = number >= 0 ? try? Descriptor(number, "connect") : nil
         guard let descriptor = own ?? LocalName.connect(to: path + "/" + ControlSocket.name) else {
             return nil
         }
-        let bytes = Array((request.line + "\n").utf8)
+        let bytes = Array(requests.map { $0.line + "\n" }.joined().utf8)
         // Each array's size is passed with it.
         guard
             unsafe send(descriptor.number, bytes, bytes.count, CInt(MSG_NOSIGNAL))

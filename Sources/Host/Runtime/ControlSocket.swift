@@ -149,6 +149,7 @@ enum ControlRequest: Hashable {
     case resume
     /// A line that starts with `join` or `leave`.
     case changeSwarm(String)
+    case pairing(PairingRequest)
 
     var line: String {
         switch self {
@@ -158,6 +159,7 @@ enum ControlRequest: Hashable {
         case .pause(let end): "pause until " + (end.map(String.init) ?? "resumed")
         case .resume: "resume"
         case .changeSwarm(let line): line
+        case .pairing(let request): request.line
         }
     }
 
@@ -170,6 +172,10 @@ enum ControlRequest: Hashable {
         }
         if words.first == "join" || words.first == "leave" {
             self = .changeSwarm(line)
+            return
+        }
+        if let request = PairingRequest(words) {
+            self = .pairing(request)
             return
         }
         let plain: [ControlRequest] = [.presence, .counters, .look, .resume]

@@ -83,14 +83,14 @@ public final class CounterBoard: Sendable {
 
     /// The counters of the UDP socket, each protocol module and the inference engine. Empty before
     /// the event loop's first iteration.
-    func modules(with energy: EnergyCounters) -> [ModuleCounters] {
+    func modules(with energy: EnergyCounters, pairing: ModuleCounters) -> [ModuleCounters] {
         let latest = latest.withLock { $0 }
         guard let node = latest.node else { return [] }
         var curated = latest.curated
         curated?.busyMilliseconds = energy.busyMilliseconds
         curated?.millijoules = energy.millijoules
         let last = curated.map { [ModuleCounters(CuratedCounters.module, $0)] } ?? []
-        return [ModuleCounters("socket", latest.socket)] + node.modules
+        return [ModuleCounters("socket", latest.socket), pairing] + node.modules
             + [
                 ModuleCounters("engine", latest.engine),
                 ModuleCounters(EnergyCounters.module, energy),

@@ -70,6 +70,7 @@ public struct NodeLoop: ~Copyable {
     let watch: PresenceWatch?
     private let routerPort: PortMapper?
     private let board: CounterBoard
+    private let pairing: PairingDesk
     private let dailyByteLimit: UInt64?
     /// The daily traffic limit of the fleet's policy. Unlike the owner's, it never silences the
     /// socket, so that the next policy can still arrive.
@@ -124,7 +125,7 @@ public struct NodeLoop: ~Copyable {
         }
         let loader = try LayerLoader(
             settings, store: store, engine: engine, compute: compute, answers: answers)
-        let board = CounterBoard()
+        let (board, pairing) = (CounterBoard(), PairingDesk())
         let ledger = LedgerFeed(settings, board: board)
         let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground) {
             ledger?.write() ?? .rest
@@ -135,7 +136,7 @@ public struct NodeLoop: ~Copyable {
         let servesDuring = settings.node.circle.servesDuring
         watch = try settings.presence.map { presence throws(SystemError) in
             try PresenceWatch(
-                settings: presence, directory: settings.directory, board: board
+                settings: presence, directory: settings.directory, board: board, pairing: pairing
             ) { news in
                 // Notify the engine first and directly: it must not wait for the loop.
                 if case .verdict(let verdict) = news {
@@ -150,6 +151,7 @@ public struct NodeLoop: ~Copyable {
         }
         tasks = TaskEngine(settings, store: store, doorbell: events.doorbell)
         (self.routerPort, self.board, self.ledger) = (routerPort, board, ledger)
+        self.pairing = pairing
         (self.compute, self.disk, self.loader) = (compute, disk, loader)
         (memory, retirement) = (MemoryWatch(settings), RetirementWatch(settings))
         (self.answers, self.engine, self.leader, self.helper) = (answers, engine, leader, helper)
@@ -250,6 +252,7 @@ public struct NodeLoop: ~Copyable {
             isWorking: node.isWorkingForOthers, trafficByteCount: socket.trafficByteCount)
         if watch != nil { board.update(node, socket, engine, at: now) }
         routerPort?.note(doubtCount: node.portMappingDoubtCount)
+        pairing.follow(node.memberList, at: now)
         tellPieceBudget(at: now)
         updateLedger(at: now)
         checkWeights(at: now)
@@ -302,7 +305,7 @@ public struct NodeLoop: ~Copyable {
     private mutating func receive() throws(SystemError) {
         var batchCount = 0
         while batchCount < RuntimeSettings.datagramBatchesPerTurn || socket.isHolding {
-            let isMore = try boxedNode.value.receiveBatch(from: &socket, into: &outbox)
+            let isMore = try boxedNode.value.receiveBatch(from: &socket, pairing, into: &outbox)
             makeRoom()
             guard isMore else { return }
             batchCount += 1
@@ -760,10 +763,11 @@ extension NodeLoop {
 extension Node {
     /// Receives a batch of datagrams, or as many as fit. Returns whether there may be more.
     fileprivate mutating func receiveBatch(
-        from socket: inout DatagramSocket, into outbox: inout Outbox
+        from socket: inout DatagramSocket, _ pairing: PairingDesk, into outbox: inout Outbox
     ) throws(SystemError) -> Bool {
         let now = SystemClock.now()
         return try socket.receiveWhile { bytes, address in
+            if pairing.receive(bytes, from: address, at: now, into: &outbox) { return true }
             receive(bytes, from: address, at: now, into: &outbox)
             return !isCrowded
         }

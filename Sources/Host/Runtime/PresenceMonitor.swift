@@ -17,14 +17,16 @@ struct PresenceMonitor: ~Copyable {
     var traffic: TrafficCounter
     private var socket: ControlSocket
     private let board: CounterBoard
+    private let pairing: PairingDesk
     private let directory: DataDirectory?
     private var energy: EnergySensor
     private let changeSwarm: @Sendable (String) throws -> Void
 
     init(
-        settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard, bell: Doorbell
+        settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard,
+        pairing: PairingDesk, bell: Doorbell
     ) throws(SystemError) {
-        self.board = board
+        (self.board, self.pairing) = (board, pairing)
         changeSwarm = settings.changeSwarm
         sensors = PresenceSensors(settings: settings, directory: directory)
         energy = EnergySensor(
@@ -82,7 +84,13 @@ struct PresenceMonitor: ~Copyable {
                             name: PresenceReport.groupSignal, value: group, source: "peers"))
                 }
                 return report.json
-            case .counters: return CounterText.json(board.modules(with: energy.counters))
+            case .counters:
+                return CounterText.json(
+                    board.modules(with: energy.counters, pairing: pairing.counters))
+            case .pairing(let request):
+                do { return Self.object("pairing", try pairing.answer(request)) } catch {
+                    return Self.object("error", "\(error)")
+                }
             case .look: return "{}"
             case .pause(let end): return Self.answer { try directory?.pause(until: end) }
             case .resume: return Self.answer { try directory?.resume() }
@@ -97,8 +105,12 @@ struct PresenceMonitor: ~Copyable {
     /// Runs a command from the control socket, and returns the reply: `{}`, or a JSON object with
     /// the error.
     private static func answer(_ body: () throws -> Void) -> String {
-        do { try body() } catch { return "{\"error\":\(JSONText.quoted("\(error)"))}" }
+        do { try body() } catch { return object("error", "\(error)") }
         return "{}"
+    }
+
+    private static func object(_ key: String, _ text: String) -> String {
+        "{\"\(key)\":\(JSONText.quoted(text))}"
     }
 }
 

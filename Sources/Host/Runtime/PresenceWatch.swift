@@ -25,12 +25,14 @@ public final class PresenceWatch: Sendable {
     /// - Parameters:
     ///   - directory: Holds the pause file, the day's traffic count and the control socket.
     ///   - board: The event loop's counters, for `bored counters`.
+    ///   - pairing: Takes the offers of `bored invite`.
     ///   - tell: Called with every change of presence, on the idle detection thread.
     public init(
         settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard,
-        tell: @escaping @Sendable (PresenceChange) -> Void
+        pairing: PairingDesk = PairingDesk(), tell: @escaping @Sendable (PresenceChange) -> Void
     ) throws(SystemError) {
-        let shared = try Shared(settings: settings, directory: directory, board: board)
+        let shared = try Shared(
+            settings: settings, directory: directory, board: board, pairing: pairing)
         self.shared = shared
         first = shared.update(trafficByteCount: 0)
         thread = try PlainThread(name: "bored-presence") { shared.serve(tell) }
@@ -82,12 +84,14 @@ public final class PresenceWatch: Sendable {
         private let monitor: Mutex<PresenceMonitor>
 
         init(
-            settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard
+            settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard,
+            pairing: PairingDesk
         ) throws(SystemError) {
             bell = try Doorbell.open()
             monitor = Mutex(
                 try PresenceMonitor(
-                    settings: settings, directory: directory, board: board, bell: bell))
+                    settings: settings, directory: directory, board: board, pairing: pairing,
+                    bell: bell))
         }
 
         func update(trafficByteCount: UInt64) -> [PresenceChange] {

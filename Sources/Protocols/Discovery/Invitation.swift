@@ -149,7 +149,10 @@ public struct Invitation: Hashable, Sendable {
 
     // MARK: writing
 
-    public var text: String {
+    public var text: String { String(decoding: Self.prefix, as: UTF8.self) + Base32.text(encoded) }
+
+    /// The bytes that the text spells out.
+    public var encoded: [UInt8] {
         var fields = ByteWriter()
         let fleet = swarm.fleet ?? curatedSwarm?.signer
         let credentials = [
@@ -186,7 +189,7 @@ public struct Invitation: Hashable, Sendable {
         writer.write(Self.version)
         writer.writeBlob(fields.bytes)
         writer.write(Self.checksum(writer.bytes))
-        return String(decoding: Self.prefix, as: UTF8.self) + Base32.text(writer.bytes)
+        return writer.bytes
     }
 
     private static func checksum(_ bytes: [UInt8]) -> ArraySlice<UInt8> {
@@ -223,7 +226,7 @@ public struct Invitation: Hashable, Sendable {
         throw failure
     }
 
-    private init(decoding bytes: [UInt8]) throws(InvitationError) {
+    public init(decoding bytes: [UInt8]) throws(InvitationError) {
         guard let version = bytes.first else { throw .absent }
         guard version == Self.version else { throw .unknownVersion }
         var reader = ByteReader(bytes)

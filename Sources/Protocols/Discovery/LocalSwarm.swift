@@ -16,6 +16,10 @@ public struct LocalSwarm: Hashable, Sendable {
     let mark: String
 
     public init(_ key: SwarmKey) { mark = "swarm=" + key.digest.short }
+    private init(mark: String) { self.mark = mark }
+
+    /// Stands for every swarm in a search.
+    public static let any = LocalSwarm(mark: "")
 
     /// The mDNS query that asks all BoredMesh nodes on a local network to announce themselves.
     public static var question: DNSMessage {
@@ -46,7 +50,11 @@ public struct LocalSwarm: Hashable, Sendable {
             else { return [] }
             let about = records.filter { $0.name == instance }.map(\.content)
             let isMember = about.contains { content in
-                if case .text(let texts) = content { texts.contains(mark) } else { false }
+                if case .text(let texts) = content {
+                    self == .any || texts.contains(mark)
+                } else {
+                    false
+                }
             }
             guard isMember else { return [] }
             for case .service(let port, let host) in about {

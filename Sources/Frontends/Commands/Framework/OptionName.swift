@@ -163,6 +163,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case service
     case shape
     case share
+    case short
     case signals
     case since
     case skipBadLines = "skip-bad-lines"

@@ -51,8 +51,8 @@ enum HomeFleet {
 
     /// Lists a new code, with which any number of computers can join.
     ///
-    /// - Parameter expires: False for a script, which may put the code into a disk image.
-    static func invitation(expires: Bool, in visit: inout HouseholdVisit) throws
+    /// - Parameter lifetime: In seconds. Nil for a script, which may put the code into a disk image.
+    static func invitation(lifetime: UInt64?, in visit: inout HouseholdVisit) throws
         -> (code: Invitation, name: String)
     {
         try visit.requireMembership()
@@ -68,8 +68,7 @@ enum HomeFleet {
             swarm: visit.client.swarm,
             addresses: try InviteCommand.addresses(ofOwnNode: visit.client))
         let (delegation, hints) = visit.list.addCode(
-            key, named: name, by: own, signer: signer,
-            lifetime: expires ? MemberList.codeLifetime : nil, at: now)
+            key, named: name, by: own, signer: signer, lifetime: lifetime, at: now)
         (code.secret, code.delegation, code.hints) = (key.signingSeed, delegation, hints)
         (code.isHome, code.rendezvousSecret) = (true, visit.rendezvousSecret)
         try visit.publish()
@@ -78,7 +77,7 @@ enum HomeFleet {
         }
         visit.noteIfAlone()
         let older = visit.list.outdated.map(\.label).sorted().joined(separator: ", ")
-        if !older.isEmpty, signer == nil || expires {
+        if !older.isEmpty, signer == nil || lifetime != nil {
             let fault = signer == nil ? "refuse the new computer" : "take the code after it expires"
             Console.note("(Until you update them, these will \(fault): \(older).)")
         }

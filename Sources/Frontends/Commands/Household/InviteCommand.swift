@@ -5,6 +5,7 @@ import JSON
 import Membership
 import MeshNode
 import MeshSession
+import Pairing
 import Platform
 import Primitives
 import Runtime
@@ -18,6 +19,7 @@ enum InviteCommand: Command {
         options: [
             .init(
                 .replace, .value("NAME"), "first revoke this computer, which the new one replaces"),
+            .init(.short, .flag, "print only a short code, also for a script"),
             .swarm, .data,
             .init(
                 .guest, .flag,
@@ -32,9 +34,16 @@ enum InviteCommand: Command {
                 + "admits any number of computers, for 24 hours if it is shown in a terminal, and "
                 + "otherwise until you revoke it. A node that already shares an open swarm with "
                 + "others stays there, and prints a code for that.",
+            "A terminal also shows a short code to type. It admits one computer on the same "
+                + "network, within \(PairingSettings.offerMinutes) minutes, and ends after "
+                + "\(Limits.pairingGuessCount) wrong tries or when the node restarts.",
             "example: bored join CODE",
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
+
+    /// The seconds for which the long code of `--short` is listed. It outlasts the offer, so that a
+    /// computer that pairs at the last moment can still restart its node and join.
+    private static let shortCodeListing = UInt64(PairingSettings.offerMinutes + 5) * 60
 
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
@@ -46,7 +55,9 @@ enum InviteCommand: Command {
             try !settings.typedNames.contains(.replace)
                 || settings.followingLocalNode().mesh.isHome
         else { throw CommandError("--replace needs a fleet from bored invite.") }
-        if let founder = try HomeFleet.founder(settings), !settings.flag(.guest) {
+        let founder = settings.flag(.guest) ? nil : try HomeFleet.founder(settings)
+        if settings.flag(.short) { try requireShortCodes(isFounding: founder != nil, settings) }
+        if let founder {
             try HomeFleet.create(for: founder, settings)
         } else if !node.swarm.isFleet {
             show(try swarmInvitation(to: node, settings, directory), settings)
@@ -55,6 +66,19 @@ enum InviteCommand: Command {
         return try inviteToFleet(settings)
     }
 
+    /// Throws, before anything has changed, if there can be no short code.
+    private static func requireShortCodes(isFounding: Bool, _ settings: Settings) throws {
+        if settings.flag(.guest) { throw UsageError("--short and --guest do not go together.") }
+        guard try isFounding || settings.followingLocalNode().mesh.isHome else {
+            throw needsHomeFleet
+        }
+        try settings.localNodeControl().requirePairing()
+    }
+
+    private static let needsHomeFleet = CommandError(
+        "Only a fleet that bored invite has created has short codes. Run bored invite without "
+            + "--short for a long one.")
+
     private static func inviteToFleet(_ given: Settings) throws -> Int32 {
         // The computer may have just moved.
         let settings = try Settings(
@@ -62,6 +86,7 @@ enum InviteCommand: Command {
         let client = try settings.followingLocalNode()
         guard client.mesh.isHome else {
             if client.isGuest { _ = try client.membership() }
+            if given.flag(.short) { throw needsHomeFleet }
             show(try HomeFleet.token(for: client.swarm, given), given)
             return 0
         }
@@ -73,15 +98,71 @@ enum InviteCommand: Command {
             }
         }
         let expires = isatty(STDOUT_FILENO) == 1
-        let (code, name) = try HomeFleet.invitation(expires: expires, in: &visit)
+        let lifetime =
+            given.flag(.short) ? shortCodeListing : expires ? MemberList.codeLifetime : nil
+        let (code, name) = try HomeFleet.invitation(lifetime: lifetime, in: &visit)
         try visit.finish()
+        if given.flag(.short) {
+            show(try given.localNodeControl().offer(code), for: code, named: name, given)
+            return exitCode
+        }
         show(code, named: name, given)
         Console.note(
             expires
-                ? "(It expires in 24 hours. To withdraw it sooner, run bored revoke \(name).)"
+                ? "(The long code expires in 24 hours. To withdraw this invitation, run bored "
+                    + "revoke \(name).)"
                 : "(A code for a script does not expire. To withdraw it, run bored revoke \(name).)"
         )
         return exitCode
+    }
+
+    /// Shows the result of `--short`.
+    private static func show(
+        _ code: ShortCode, for invitation: Invitation, named name: String, _ settings: Settings
+    ) {
+        if settings.wantsJSON {
+            var line = JSONLine()
+            line.add("shortCode", code.description)
+            line.add("expires", Int(SystemClock.wallSeconds()) + PairingSettings.offerMinutes * 60)
+            line.add("name", name)
+            line.add("swarm", invitation.swarm.name)
+            Console.line(line.text)
+        } else {
+            Console.line(Console.isScreen ? instruction(for: code, invitation) : code.description)
+            Console.note("(\(shortCodeTerms) To withdraw it sooner, run bored revoke \(name).)")
+        }
+        if let guest = GuestNetwork.confining(invitation.addresses) { note(guest) }
+    }
+
+    private static let shortCodeTerms =
+        "It admits one computer on this network, within \(PairingSettings.offerMinutes) minutes."
+
+    private static func instruction(for code: ShortCode, _ invitation: Invitation) -> String {
+        let peer = Settings.allowsLocalDiscovery ? nil : invitation.addresses.first(where: \.isIPv4)
+        return "On your other computer, run:\n\nbored join \(code)"
+            + (peer.map { " --peer \($0)" } ?? "") + "\n"
+    }
+
+    /// What a terminal shows before a long code: a short one, if the node can offer it.
+    private static func introduction(
+        to invitation: Invitation, isListed: Bool, _ settings: Settings
+    )
+        -> String
+    {
+        let plain = "On each of your other computers, run:"
+        guard isListed else { return plain }
+        do {
+            return instruction(for: try settings.localNodeControl().offer(invitation), invitation)
+                + "\n\(shortCodeTerms)\nFor more computers, other networks, scripts and older "
+                + "versions, use the long code:"
+        } catch {
+            Console.note("(There is no short code. \(error))")
+            return plain
+        }
+    }
+
+    private static func note(_ guest: GuestNetwork) {
+        Console.note("(This code may work only on this host. \(guest.sentence) \(guest.remedy))")
     }
 
     /// A code for the open swarm of the local node and, unless it is a guest's, for its circle.
@@ -117,12 +198,7 @@ enum InviteCommand: Command {
     ) {
         let addresses = invitation.addresses
         let guest = invitation.rendezvousSecret == nil ? GuestNetwork.confining(addresses) : nil
-        defer {
-            if let guest {
-                Console.note(
-                    "(This code may work only on this host. \(guest.sentence) \(guest.remedy))")
-            }
-        }
+        defer { if let guest { note(guest) } }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("invitation", invitation.text)
@@ -132,7 +208,10 @@ enum InviteCommand: Command {
             return Console.line(line.text)
         }
         // A script reads the bare code.
-        if Console.isScreen { Console.out("On each of your other computers, run:\n\nbored join ") }
+        if Console.isScreen {
+            Console.out(introduction(to: invitation, isListed: name != nil, settings))
+            Console.out("\n\nbored join ")
+        }
         Console.line(invitation.text + (Console.isScreen ? "\n" : ""))
         if invitation.admitsToFleet {
             Console.note("(Keep the code secret: anyone who has it can join, and read prompts.)")

@@ -4,6 +4,7 @@ import Identity
 import JSON
 import Membership
 import Networking
+import Pairing
 import Platform
 import Primitives
 import Store
@@ -18,9 +19,14 @@ enum JoinCommand: Command {
             .init(
                 .wait, .value("SECONDS"),
                 "how long to wait for another computer; 90 with rendezvous", standard: "15"),
+            .init(
+                .peer, .list("ADDR:PORT"),
+                "the computer that made a short code (default: search the local network)"),
             CuratedMembership.consentOption, .data, .config, .json,
         ],
         notes: [
+            "A short code, such as 1234-5678-9012, works on the inviting computer's network. A "
+                + "long one works wherever that computer can be reached.",
             "It also takes the codes of bored fleet invite, admit, token and delegate. If CODE is "
                 + "-, it is read from standard input, which hides it from other users.",
             "A code from bored curate lends this computer to strangers, and keeps it in its fleet.",
@@ -29,18 +35,14 @@ enum JoinCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let code = try code(settings.operands.joined(separator: " "))
+        let code = try invitation(in: text(of: settings.operands.joined(separator: " ")), settings)
         switch code.kind {
         case .administrator: return try FleetAcceptCommand.accept(code, settings)
         case .curated: return try CuratedMembership.join(code, settings)
         case .guest, .circle, .member, .enrollment: break
         }
         let computer = try settings.computer()
-        if let client = try? settings.followingLocalNode(), client.swarm.isFleet,
-            client.swarm != code.swarm, !isAlone(client)
-        {
-            throw CommandError("This computer is in another fleet. Run bored leave first.")
-        }
+        if let fleet = bindingFleet(settings), fleet != code.swarm { throw inAnotherFleet }
         try computer.change(.join(code))
         if code.hints?.expiresAt != nil, !computer.isRunning { try introduce(settings) }
         let isChecked = code.admitsToFleet && computer.isRunning
@@ -64,6 +66,37 @@ enum JoinCommand: Command {
                 + natAdvice(for: code) + "See bored status.", exitCode: 2)
     }
 
+    static let inAnotherFleet = CommandError(
+        "This computer is in another fleet. Run bored leave first.")
+
+    /// The long code in a text, or the one behind its short code.
+    private static func invitation(in text: String, _ settings: Settings) throws -> Invitation {
+        guard ShortCode.isMeant(by: text) else {
+            guard !settings.typedNames.contains(.peer) else {
+                throw UsageError("--peer goes with a short code. A long one has its own addresses.")
+            }
+            return try Invitation(typed: text)
+        }
+        guard let code = ShortCode(in: text) else {
+            throw MembershipError.usage(
+                "This code is mistyped: a short code has \(ShortCode.digitCount) digits, such as "
+                    + "1234-5678-9012.")
+        }
+        // Whatever would keep this computer from joining must not cost it the code.
+        let computer = try settings.computer()
+        try computer.requireMovable()
+        if !computer.isInstalled, !computer.isRunning { _ = try settings.dataDirectory().keys() }
+        return try ShortCodeJoining.redeem(code, stayingIn: bindingFleet(settings), settings)
+    }
+
+    /// The fleet that this computer has to leave before it joins another.
+    private static func bindingFleet(_ settings: Settings) -> Swarm? {
+        guard let client = try? settings.followingLocalNode(), client.swarm.isFleet,
+            !isAlone(client)
+        else { return nil }
+        return client.swarm
+    }
+
     /// What to do about a NAT that may keep this computer from the inviting one.
     private static func natAdvice(for code: Invitation) -> String {
         guard code.rendezvousSecret == nil else {
@@ -83,13 +116,18 @@ enum JoinCommand: Command {
 
     /// Decodes the invite code in an operand, or on standard input if the operand is `-`.
     static func code(_ operand: String) throws -> Invitation {
+        try Invitation(typed: text(of: operand))
+    }
+
+    private static func text(of operand: String) -> String {
         var text = operand
+        // A short code is complete with its line, so nobody has to end the input.
         while operand == "-", text.utf8.count < Limits.invitationCharacterCount,
-            let line = readLine()
+            ShortCode(in: text) == nil, let line = readLine()
         {
             text += line
         }
-        return try Invitation(typed: text)
+        return text
     }
 
     /// Warns that the installed services do not follow a user into a fleet.

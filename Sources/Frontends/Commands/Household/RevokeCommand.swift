@@ -2,6 +2,7 @@ import Discovery
 import FleetAdministration
 import Identity
 import Membership
+import Pairing
 import Primitives
 import Store
 
@@ -88,6 +89,8 @@ enum RevokeCommand: Command {
             }
             ids = [code.delegation?.id ?? code.certificate?.member].compactMap(\.self)
             if case .enrollment = code.kind { visit.list.update(code: ids[0]) { _ in } }
+        } else if ids.isEmpty, let code = ShortCode(in: word) {
+            ids = [try visit.client.listedCode(of: code)]
         } else if ids.isEmpty {
             // An administrator is only in the roster.
             let known = try? visit.roster?.ids(meantBy: word.lowercased(), at: visit.now).min()
