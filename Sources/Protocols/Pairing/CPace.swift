@@ -72,7 +72,7 @@ public struct CPace: Sendable {
         return Bytes32(element)
     }
 
-    /// The draft's `scalar_mult_vfy`. Nil if the encoding is invalid or the product is the identity.
+    /// The draft's `scalar_mult_vfy`. Nil for a bad encoding, or if the product is the identity.
     public static func multiply(_ element: Bytes32, by scalar: Bytes32) -> Bytes32? {
         precondition(isReady)
         // RFC 9496 rejects an encoding with this bit, which libsodium 1.0.18 ignores.

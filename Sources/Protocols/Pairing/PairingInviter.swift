@@ -5,7 +5,7 @@ public import Primitives
 /// computer that proves that it knows the short code.
 ///
 /// A request leaves no state. Its cookie and scalar are derived from the offer's key, so a flood of
-/// requests can't displace an exchange. Only a proof tests a guess, and each cookie is good for one.
+/// requests can't displace an exchange. Only a proof tests a guess, and a cookie is good for one.
 public struct PairingInviter: Sendable {
     public struct Counters: NamedCounters, Hashable {
         public var offers: UInt64 = 0

@@ -51,7 +51,7 @@ enum HomeFleet {
 
     /// Lists a new code, with which any number of computers can join.
     ///
-    /// - Parameter lifetime: In seconds. Nil for a script, which may put the code into a disk image.
+    /// - Parameter lifetime: In seconds. Nil for a script, which may put the code in a disk image.
     static func invitation(lifetime: UInt64?, in visit: inout HouseholdVisit) throws
         -> (code: Invitation, name: String)
     {
