@@ -8,7 +8,6 @@ records every packet. The earlier package is made by that commit's own scripts, 
 BORED in it. Needs root and the repository's history.
 """
 
-import json
 import re
 import shutil
 import socket
@@ -94,14 +93,12 @@ class Street:
 
     def can(self, computer: Host, port: int = 7777, seconds: int = 2) -> list[str]:
         """What the stranger can do with a computer's model, at one of its ports."""
-        data = f"--data visit-{computer.name}-{port}"
-        way = f"--peer {computer.address}:{port} --wait {seconds} {data}"
-        script = f"rm -rf {data.split()[1]}; bored health {way}; {ASK} {way}; bored model list {data}"
-        said = self.stranger.attempt(script).stdout
-        signs = {"list": r"(?m)^.*\b(diary|boredling)\b.* layers|" + computer.address, "run": '"ids"'}
-        found = [what for what, sign in signs.items() if re.search(sign, said)]
-        stored = self.stranger.attempt(f"bored model list --json {data}").stdout.splitlines()
-        return found + ["download" for line in stored if json.loads(line)["name"] == "diary"]
+        data = f"visit-{computer.name}-{port}"
+        way = f"--peer {computer.address}:{port} --wait {seconds} --data {data}"
+        said = self.stranger.attempt(f"""rm -rf {data}
+            bored health --json {way}; {ASK} {way}; bored model list --json --data {data}""").stdout
+        signs = {"list": '"nodes":', "run": '"ids":', "download": '"name":"diary"[^\\n]*"piecesHere"'}
+        return [what for what, sign in signs.items() if re.search(sign, said)]
 
     def check_private(self, computer: Host, when: str) -> None:
         # The API server has a port of its own for the mesh.
@@ -137,7 +134,7 @@ class Street:
 
         laptop.run(self.install)
         self.check_private(desk, "after a restart")
-        shown = desk.run("script --quiet --return --command 'bored invite' /dev/null")
+        shown = desk.run("TERM=xterm script --quiet --return --command 'bored invite' /dev/null")
         code = re.findall(r"bored join ([\d-]{,30})\s", shown)
         expect(code, f"there is no short code in {shown}")
         laptop.run(f"bored join {code[0]} && {ASK} --wait 60")
@@ -149,7 +146,9 @@ class Street:
         self.check_private(desk, "after leaving")
         desk.run("bored model load diary && bored invite --guest")
         until("a guest is served", lambda: "run" in self.can(desk, seconds=20))
-        desk.run("bored leave && sudo bored service set --swarm public && bored model load diary")
+        desk.run("""set -e; bored leave
+            echo BORED_SWARM=public | sudo tee -a /etc/bored/node.env
+            sudo bored service set --threads 1; bored model load diary""")
         until("a named swarm is served", lambda: "run" in self.can(desk, seconds=20))
         expect("have not chosen" not in desk.run("bored status"), "a named swarm counts as no choice")
         print("A new installation talks to nobody until it is told to")

@@ -50,7 +50,7 @@ final class Node: NetworkNode<PeerAddress> {
             case .observed(let address, _): observed.append(address)
             case .stalled(let id): stalled.append(id)
             case .reachedByStranger(let id, _): strangers.append(id)
-            case .unanswered, .cloned: break
+            case .unanswered, .cloned, .revoked: break
             }
         }
     }

@@ -55,7 +55,7 @@ struct Checkup {
         let isRunning = fleet?.isShutOut == true ? here.running != nil : mesh.place != .none
         let own = snapshot.members.first { $0.inventory.node == here.running?.id }
         let servesFleet = own?.state?.isWorking == true
-        if let report {
+        if let report, here.running?.isClosed != true {
             findings += Diagnosis.presence(report, isRunning: isRunning, servesFleet: servesFleet)
         }
         if let running {

@@ -12,7 +12,7 @@ enum HomeFleet {
     static func founder(_ settings: Settings) throws -> NodeID? {
         let directory = try settings.dataDirectory()
         guard let node = settings.askedNode(directory), node.hasChosenMesh == false,
-            !node.swarm.isFleet, !settings.hasInvited(directory),
+            !node.swarm.isFleet, node.isClosed || !settings.hasInvited(directory),
             !node.address.isLoopback
         else { return nil }
         return node.id

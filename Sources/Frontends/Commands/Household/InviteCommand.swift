@@ -60,6 +60,10 @@ enum InviteCommand: Command {
         if let founder {
             try HomeFleet.create(for: founder, settings)
         } else if !node.swarm.isFleet {
+            if settings.askedNode(directory)?.isClosed == true, settings.flag(.guest) {
+                try settings.computer().change(.join(Invitation(swarm: node.swarm, addresses: [])))
+                Console.note("(Anyone who can reach this computer can now use it.)")
+            }
             show(try swarmInvitation(to: node, settings, directory), settings)
             return 0
         }

@@ -50,6 +50,7 @@ struct FleetListing {
     var computers: [Row] { Row(json: json).rows("computers") }
     var models: [Row] { Row(json: json).rows("models") }
     var isPrivate: Bool { json["isPrivate"] == .bool(true) }
+    var isClosed: Bool { json["isClosed"] == .bool(true) }
     var omittedCount: Int { Row(json: json).number("omittedCount") }
 
     var computerTable: [String] {

@@ -74,7 +74,10 @@ enum StatusCommand: Command {
                     Finding(
                         computer.name, .fault, computer.text("problem"), "Run bored status there."))
             }
-            if computer.isLocal, ["paused", "busy"].contains(computer.state) {
+            // A closed computer serves only its owner anyway.
+            if computer.isLocal,
+                computer.state == "paused" || computer.state == "busy" && !listing.isClosed
+            {
                 findings.append(
                     Finding(
                         computer.name, .hint, "It serves only you now.",
