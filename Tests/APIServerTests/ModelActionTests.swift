@@ -13,7 +13,7 @@ private final class ScriptedActions {
     let actions: ModelActions
     private let place: TemporaryDirectory
 
-    init(isAlone: Bool = false, _ script: String) throws {
+    init(isAlone: Bool = false, hasChosenMesh: Bool = true, _ script: String) throws {
         let place = try TemporaryDirectory(prefix: "bored-actions")
         let program = place.path + "/bored"
         let text = "#!/bin/sh\ncd \(place.path)\necho \"$BORED_SWARM $*\" >> calls\n\(script)\n"
@@ -23,7 +23,8 @@ private final class ScriptedActions {
         try TestProcess.run("/usr/bin/install", install)
         actions = ModelActions(
             program: program, options: ["BORED_SWARM=home"],
-            store: ModelStore(path: place.path + "/models"), isAlone: isAlone)
+            store: ModelStore(path: place.path + "/models"), isAlone: isAlone,
+            hasChosenMesh: { hasChosenMesh })
         self.place = place
     }
 
@@ -48,6 +49,13 @@ private final class ScriptedActions {
 /// Tests how the API server runs downloads, loads and unloads as child processes.
 @Suite struct ModelActionTests {
     private let fetch = ModelAction.fetch(source: "a/b:Q8_0", name: nil)
+
+    @Test func `a download is not loaded where strangers could then use it`() throws {
+        let runner = try ScriptedActions(hasChosenMesh: false, #"echo '{"name":"small"}'"#)
+        try runner.actions.begin(fetch)
+        #expect(try runner.progress()["state"]?.string == "done")
+        #expect(runner.calls.count == 1)
+    }
 
     @Test func `a fetch reports its bytes, then loads the model that it stored`() throws {
         let runner = try ScriptedActions(

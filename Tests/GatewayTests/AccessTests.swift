@@ -20,7 +20,7 @@ struct AccessCase: Sendable {
     /// The verdict in short form: `ok`, `preflight` or a status.
     fileprivate var shortVerdict: String {
         switch verdict {
-        case .allowed, .customer: "ok"
+        case .allowed: "ok"
         case .preflight: "preflight"
         case .refused(let error, _): "\(error.kind.status)"
         }
@@ -77,7 +77,7 @@ struct AccessCase: Sendable {
         let access = AccessCase(
             headers: ["host": "127.0.0.1:7777", "origin": origin],
             rules: AccessRules(hosts: ["chat.example"]))
-        #expect(access.verdict == .allowed(headers: [:]))
+        #expect(access.verdict == .allowed(.keyless, headers: [:]))
     }
 
     @Test func `a browser's question is answered with what it asked for, and without a key`() {
@@ -106,7 +106,7 @@ struct AccessCase: Sendable {
             headers: [
                 "host": "127.0.0.1:7777", "origin": page, "access-control-request-method": "POST",
             ], rules: AccessRules())
-        guard case .allowed(let headers) = access.verdict else {
+        guard case .allowed(_, let headers) = access.verdict else {
             Issue.record("\(page) is refused")
             return
         }

@@ -28,8 +28,8 @@ struct CustomerAccessTests {
             method: "GET", path: path, isLoopback: true, customers: keys, today: day
         ) { $0 == "Host" ? "localhost" : headers[$0] }
         return switch verdict {
+        case .allowed(.customer(let customer), _): customer.name
         case .allowed, .preflight: "owner"
-        case .customer(let customer, _): customer.name
         case .refused(let error, _): "\(error.kind.status)"
         }
     }
@@ -78,7 +78,8 @@ struct CustomerAccessTests {
         `a customer's key opens none of the server's own routes but status, usage and PDF files`()
     {
         let routes = Gateway.routes.filter {
-            $0.needsKey && Gateway.builtin(method: $0.method, path: $0.path) != nil
+            !$0.callers.contains(.stranger)
+                && Gateway.builtin(method: $0.method, path: $0.path) != nil
         }
         for route in routes where !["/mesh", "/mesh/pdf", "/v1/usage"].contains(route.path) {
             #expect(verdict(keys(customer()), ["x-api-key": "theirs"], path: route.path) == "403")

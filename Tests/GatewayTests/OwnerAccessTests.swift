@@ -29,7 +29,7 @@ import Testing
         return Set(
             verdicts.map { verdict in
                 switch verdict {
-                case .allowed([:]): "ok"
+                case .allowed(.owner, [:]): "ok"
                 case .refused(let error, let headers)
                 where headers["Access-Control-Allow-Origin"] == nil:
                     error.code ?? "\(error.kind.status)"

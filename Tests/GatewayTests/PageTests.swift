@@ -56,7 +56,7 @@ let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
         let rules = AccessRules(key: "secret")
         func isOpen(_ path: String) -> Bool {
             let verdict = rules.verdict(method: "GET", path: path, isLoopback: false) { _ in nil }
-            return verdict == .allowed(headers: [:])
+            return verdict == .allowed(.stranger, headers: [:])
         }
         #expect(["/", "/page/page.js", "/page/page.css", "/health"].allSatisfy(isOpen))
         #expect(!["/mesh", "/v1/models", "/page", "/pages/x"].contains(where: isOpen))

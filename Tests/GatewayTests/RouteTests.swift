@@ -43,7 +43,9 @@ private func routingError(_ method: String, _ path: String) -> GatewayError.Kind
     }
 
     @Test func `only the web UI and the health check need no key`() {
-        let exempt: [String] = Gateway.routes.filter { !$0.needsKey }.map { $0.path }
+        let exempt: [String] = Gateway.routes.filter { $0.callers.contains(.stranger) }.map {
+            $0.path
+        }
         #expect(exempt == ["/", "/page/{id}", "/health"])
     }
 

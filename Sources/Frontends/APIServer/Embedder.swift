@@ -18,6 +18,7 @@ final class Embedder: Sendable {
         /// The HTTP client's identity for fair scheduling.
         var client: String
         var call: SequenceCall
+        var principal: Principal
         var meter: UsageMeter?
         /// The mesh client through which a large embedding or reranking request finds workers.
         var session: SessionLink
@@ -82,8 +83,8 @@ final class Embedder: Sendable {
     private func postpone(_ job: Job) {
         let cost = job.call.byteCount
         let isTaken = backlog.queue.withLock { queue in
-            // A customer gets a place only while it holds fewer than remain free.
-            let held = job.meter == nil ? 0 : queue.count(of: job.client)
+            // Anyone but the owner gets a place only while it holds fewer than remain free.
+            let held = job.principal == .owner ? 0 : queue.count(of: job.client)
             guard held < Limits.waitingSequenceCallCount - queue.jobs.count else { return false }
             queue.add((job.id, { self.run(job, isInBacklog: true) }), of: job.client, cost: cost)
             return true
@@ -94,7 +95,7 @@ final class Embedder: Sendable {
 
     private func run(_ job: Job, isInBacklog: Bool) {
         let customer = job.meter?.customer
-        if customer == nil, catalog.lacks(job.call.modelName) {
+        if !job.principal.isCustomer, catalog.lacks(job.call.modelName) {
             guard isInBacklog else { return postpone(job) }
             do { try copyModel.withLock { try $0(job.call.modelName) } } catch {
                 return end(job, .failure(GatewayError(.busy(retryAfter: 5), "\(error)")))
@@ -128,7 +129,7 @@ final class Embedder: Sendable {
     {
         let pool =
             model.isWorthSpreading(inputs)
-            ? try TaskPools(sharing: job.session, for: job.meter?.customerID ?? .owner).open(
+            ? try TaskPools(sharing: job.session, for: job.principal.id).open(
                 for: model) : nil
         return try model.outputs(
             for: inputs, pool: pool, begin: { job.meter?.begin(prompt: $0) },

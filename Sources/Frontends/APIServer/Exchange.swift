@@ -9,8 +9,7 @@ import Wire
 struct Exchange {
     let path: String
     private let sender: String
-    /// The customer whose API key came with an HTTP request; nil for the owner's requests.
-    var customer: Customer?
+    var caller = Caller.stranger
     var meter: UsageMeter?
     /// The file that is being sent as the response.
     var download: FileDownload?
@@ -30,6 +29,9 @@ struct Exchange {
         sender = client
         spokeAt = now
     }
+
+    /// The customer whose limits apply, and from whom the fleet's details are hidden.
+    var customer: Customer? { if case .customer(let customer) = caller { customer } else { nil } }
 
     /// An HTTP client's identity for fair scheduling. All programs of a customer share one.
     var client: String { customer?.id.description ?? sender }

@@ -47,7 +47,7 @@ public struct GatewayServer: ~Copyable {
     /// until such a signal arrives.
     private var stopAt = Instant.never
     private var isRestarting = false
-    private var nextSwarmCheck = Instant.origin
+    private var nextCheck = Instant.origin
 
     public var addresses: [PeerAddress] { http.addresses }
 
@@ -86,8 +86,10 @@ public struct GatewayServer: ~Copyable {
         service.preload()
         actions = ModelActions(
             program: ChildProcess.ownPath, options: settings.commandOptions,
-            store: inner.session.store,
-            isAlone: inner.session.isAlone)
+            store: inner.session.store, isAlone: inner.session.isAlone,
+            hasChosenMesh: { [session = inner.session] in
+                session.audience(of: .prompt(canRunHere: true)) == .mesh
+            })
         hub = HubQueries(
             program: ChildProcess.ownPath, environment: actions.environment,
             isAlone: inner.session.isAlone)
@@ -109,7 +111,7 @@ public struct GatewayServer: ~Copyable {
             beginUnchecked(at: SystemClock.now())
             for message in messages.takeAll() { message(&self) }
             keepAlive(at: SystemClock.now())
-            followLocalNode(at: SystemClock.now())
+            checkSurroundings(at: SystemClock.now())
         }
         for id in Array(exchanges.keys) { fail(id, .shuttingDown) }
         // Flush the remaining output.
@@ -129,10 +131,19 @@ public struct GatewayServer: ~Copyable {
         for (meter, outcome) in exchange(&ended, with: []) { meter.end(outcome) }
     }
 
-    private mutating func followLocalNode(at now: Instant) {
-        guard nextSwarmCheck <= now else { return }
-        nextSwarmCheck = now + .seconds(1)
-        guard stopAt == .never, settings.isOutdated() else { return }
+    /// Once a second, repairs the owner token's files and follows the local node to another swarm.
+    private mutating func checkSurroundings(at now: Instant) {
+        guard nextCheck <= now else { return }
+        nextCheck = now + .seconds(1)
+        // Once the server has stopped listening, its successor's token is the valid one.
+        guard stopAt == .never else { return }
+        if let token = settings.access.ownerToken,
+            OwnerToken(continuing: token).repair(
+                in: settings.data.path, for: addresses, isForGroup: settings.isInstalled)
+        {
+            settings.log("the owner token's file was missing or damaged, and has been rewritten")
+        }
+        guard settings.isOutdated() else { return }
         stop()
         isRestarting = true
     }
@@ -141,7 +152,7 @@ public struct GatewayServer: ~Copyable {
         guard ended.isEmpty else { return .origin }
         let poll =
             unchecked.isEmpty ? .never : SystemClock.now() + GatewaySettings.keyReloadPollInterval
-        return exchanges.values.reduce(min(stopAt, poll, nextSwarmCheck)) {
+        return exchanges.values.reduce(min(stopAt, poll, nextCheck)) {
             min($0, $1.nextDeadline)
         }
     }
@@ -192,11 +203,9 @@ public struct GatewayServer: ~Copyable {
     private mutating func begin(_ request: HTTPRequest) {
         var exchange = Exchange(
             path: request.path, client: request.head.client, at: SystemClock.now())
-        let verdict = settings.verdict(for: request.head)
-        if case .customer(let customer, _) = verdict { exchange.customer = customer }
-        switch verdict {
-        case .allowed(let headers), .customer(_, let headers):
-            exchange.headers = headers
+        switch settings.verdict(for: request.head) {
+        case .allowed(let caller, let headers):
+            (exchange.caller, exchange.headers) = (caller, headers)
             exchanges[request.id] = exchange
             do throws(GatewayError) { try receive(request) } catch { fail(request.id, error) }
         case .preflight(let headers):
@@ -233,9 +242,9 @@ public struct GatewayServer: ~Copyable {
         let (id, call) = (request.id, GatewayCall(request))
 
         if let (route, name) = try Gateway.batchRoute(of: call) {
-            let customer = exchanges[id]?.customer
+            let caller = exchanges[id]?.caller ?? .stranger
             return try batches.begin(
-                .init(route: route, id: name, call: call, query: request.query, customer: customer),
+                .init(route: route, id: name, call: call, query: request.query, caller: caller),
                 id
             ) { [messages] result in messages.require { $0.finish(id, result) } }
         }
@@ -392,8 +401,9 @@ public struct GatewayServer: ~Copyable {
         _ action: GatewayAction, _ id: ClientRequestID, byteCount: Int
     ) throws(GatewayError) {
         // The client may have disconnected while its request was being parsed.
-        guard let client = exchanges[id]?.client else { return }
-        let (complete, customer) = (completion(for: id), exchanges[id]?.customer)
+        guard let exchange = exchanges[id] else { return }
+        let (client, customer, complete) = (exchange.client, exchange.customer, completion(for: id))
+        let principal = try exchange.caller.principal()
         switch action {
         case .answer(var request, let writer):
             (request.client, request.byteCount) = (client, byteCount)
@@ -402,19 +412,21 @@ public struct GatewayServer: ~Copyable {
             let count = request.prompts.count * request.answerCount
             exchanges[id]?.expect(writer, to: request)
             metrics.asked(id, answerCount: count, at: SystemClock.now())
-            service.ask(request, id: id, account: meter) { [messages] update in
+            service.ask(request, id: id, account: principal.account(meter)) { [messages] update in
                 let event = update.mapFailure { GatewayError($0) }
                 messages.require { $0.pass(event, to: id) }
             }
         case .countTokens(let request, let reply):
             try customer?.check(requestedModel: request.model)
-            let account = customer.map(settings.customers.account)
+            let account = principal.account(customer.map(settings.customers.account))
             service.countTokens(request, id: id, account: account) { result in
                 complete(result.map(reply).mapError { GatewayError($0) })
             }
-        case .embed(let request, let reply): try compute(.embed(request, reply: reply), id)
-        case .rerank(let request, let reply): try compute(.rerank(request, reply: reply), id)
-        case .load(let request, let reply) where customer == nil:
+        case .embed(let request, let reply):
+            try compute(.embed(request, reply: reply), id, of: principal)
+        case .rerank(let request, let reply):
+            try compute(.rerank(request, reply: reply), id, of: principal)
+        case .load(let request, let reply) where principal == .owner:
             service.load(request, id: id, reply: reply, complete: complete)
         case .models(nil, let reply), .load(_, let reply):
             service.look { view in
@@ -433,14 +445,14 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    private mutating func compute(_ call: SequenceCall, _ id: ClientRequestID) throws(GatewayError)
-    {
+    private mutating func compute(
+        _ call: SequenceCall, _ id: ClientRequestID, of principal: Principal
+    ) throws(GatewayError) {
         let meter = try meter(for: id, model: call.modelName)
         embedder.begin(
             Embedder.Job(
-                id: id, client: exchanges[id]?.client ?? "", call: call,
-                meter: meter,
-                session: service.session, complete: completion(for: id)))
+                id: id, client: exchanges[id]?.client ?? "", call: call, principal: principal,
+                meter: meter, session: service.session, complete: completion(for: id)))
     }
 
     private mutating func meter(for id: ClientRequestID, model: String) throws(GatewayError)
@@ -600,7 +612,7 @@ extension AccessRules {
 extension GatewaySettings {
     fileprivate func verdict(for head: HTTPHead) -> AccessRules.Verdict {
         var access = access
-        access.phoneKey = phones.key
+        access.sharing = phones.sharing
         return access.verdict(for: head, customers: customers.keys)
     }
 }

@@ -24,6 +24,7 @@ public final class ModelActions: Sendable {
     let environment: [String]
     private let store: ModelStore
     private let isAlone: Bool
+    private let hasChosenMesh: @Sendable () -> Bool
     private let shared = Mutex(Shared())
 
     /// Creates the runner of model actions for one API server.
@@ -32,7 +33,13 @@ public final class ModelActions: Sendable {
     ///   - options: the `BORED_` variables for the commands, as `NAME=VALUE`. They replace this
     ///     process's own, which may hold the API key.
     ///   - isAlone: whether the server has no mesh to load models on.
-    public init(program: String, options: [String], store: ModelStore, isAlone: Bool) {
+    ///   - hasChosenMesh: whether the owner has chosen whom the node serves. If not, a download is
+    ///     not loaded, because the node would then offer it to strangers.
+    public init(
+        program: String, options: [String], store: ModelStore, isAlone: Bool,
+        hasChosenMesh: @escaping @Sendable () -> Bool
+    ) {
+        self.hasChosenMesh = hasChosenMesh
         self.program = program
         environment = SupervisedProcess.ownEnvironment.filter { !$0.hasPrefix("BORED_") } + options
         self.store = store
@@ -101,7 +108,7 @@ public final class ModelActions: Sendable {
             let options = ["--progress"] + (name.map { ["--name=" + $0] } ?? [])
             guard run("get", options, "hf://" + source) else { return }
             // The API server runs embedding models and rerankers itself.
-            guard !isAlone, let stored = shared.withLock({ $0.progress?.model }),
+            guard !isAlone, hasChosenMesh(), let stored = shared.withLock({ $0.progress?.model }),
                 store.models(matching: stored).allSatisfy(\.generatesText)
             else { break }
             shared.withLock { $0.progress?.step = .load }

@@ -27,6 +27,14 @@ public struct OwnerToken: Sendable {
         }
     }
 
+    /// Saves the owner token again if one of its files is missing or has other contents, and
+    /// returns whether it has.
+    func repair(in directory: String, for addresses: [PeerAddress], isForGroup: Bool) -> Bool {
+        let faulty = addresses.filter { Files.text(Self.path(in: directory, for: $0)) != text }
+        return !faulty.isEmpty
+            && (try? publish(in: directory, for: faulty, isForGroup: isForGroup)) != nil
+    }
+
     /// Removes the files with the owner token, except any that a newer server has replaced.
     public func withdraw(in directory: String, for addresses: [PeerAddress]) {
         for address in addresses {

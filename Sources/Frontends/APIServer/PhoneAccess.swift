@@ -10,19 +10,25 @@ import Synchronization
 /// Opens the API server to other devices on the network, under a key of their own, and remembers
 /// that across restarts. Programs on this computer are not affected.
 final class PhoneAccess: Sendable {
-    private let path: String
-    private let current = Mutex<String?>(nil)
+    let file: PhoneKeyFile
+    private let current = Mutex(AccessRules.Sharing.off)
 
-    init(in directory: DataDirectory) { path = directory.file("phone-key") }
+    init(in directory: DataDirectory) { file = PhoneKeyFile(in: directory.path) }
 
-    /// The value for `AccessRules.phoneKey`.
-    var key: String? { current.withLock { $0 } }
+    var sharing: AccessRules.Sharing { current.withLock { $0 } }
 
     /// Opens the server again if an earlier run on the same port was open.
     func restore(on http: inout HTTPServer) throws {
-        let saved = Files.text(path)?.split(separator: " ") ?? []
-        guard saved.count == 2, UInt16(saved[0]) == http.ipv4?.port else { return }
-        try open(&http, key: String(saved[1]))
+        switch file.read() {
+        case .unshared: break
+        case .shared(let key, let port):
+            guard port == http.ipv4?.port else { return }
+            if !file.isSealed { try? file.write(key, port: port) }
+            try open(&http, key: key)
+        case .faulty:
+            current.withLock { $0 = .closed }
+            throw DataError("\(AccessFault.phoneKey.sentence) \(AccessFault.phoneKey.remedy)")
+        }
     }
 
     /// Opens the server, and returns the key and the addresses for other devices.
@@ -35,32 +41,36 @@ final class PhoneAccess: Sendable {
         guard !addresses.isEmpty else {
             throw DataError("This computer has no IPv4 network. Connect it to the phone's network.")
         }
-        if key?.isEmpty != false {
-            let key = String(Bytes32(SystemEntropy.bytes(32)).hexadecimal.prefix(32))
-            try Files.write(Array("\(own.port) \(key)\n".utf8), to: path, mode: 0o600)
+        let key = sharing.key ?? PhoneKey(randomBytes: SystemEntropy.bytes(16))
+        try file.write(key, port: own.port)
+        if sharing.key == nil {
             do { try open(&http, key: key) } catch {
-                try Files.remove(path)
+                try file.withdraw()
                 throw error
             }
         }
         var line = JSONLine()
-        line.add("key", key ?? "")
+        line.add("key", key.text)
         line.add("addresses", addresses.map(\.description))
         return line
     }
 
     func unshare(on http: inout HTTPServer) throws {
-        try Files.remove(path)
-        guard key?.isEmpty == false, let own = http.ipv4 else { return }
-        current.withLock { $0 = own.isLoopback ? "" : nil }
-        if own.isLoopback { try http.moveListener(from: own.onAllAddresses, to: own) }
+        let (wasOpen, own) = (sharing.key != nil, http.ipv4)
+        // Connections from other devices outlast a listener that returns to loopback.
+        if sharing != .off { current.withLock { $0 = own?.isLoopback == true ? .closed : .off } }
+        let withdrawal = Result { try file.withdraw() }
+        if wasOpen, let own, own.isLoopback {
+            try http.moveListener(from: own.onAllAddresses, to: own)
+        }
+        try withdrawal.get()
     }
 
-    private func open(_ http: inout HTTPServer, key: String) throws {
+    private func open(_ http: inout HTTPServer, key: PhoneKey) throws {
         if let own = http.ipv4, own.isLoopback {
             try http.moveListener(from: own, to: own.onAllAddresses)
         }
-        current.withLock { $0 = key }
+        current.withLock { $0 = .open(key) }
     }
 }
 

@@ -17,9 +17,17 @@ public struct AccessRules: Hashable, Sendable {
     public var key: String?
     /// The secret that requests must carry in `X-Owner-Token` to manage models. If nil, none may.
     public var ownerToken: String?
-    /// The key of `bored page --share`, which opens a server that is otherwise for this computer
-    /// alone. Once it is withdrawn it is empty, and matches nothing on connections that remain.
-    public var phoneKey: String?
+    public var sharing = Sharing.off
+
+    /// Whether `bored page --share` has opened a server that is otherwise for this computer alone.
+    public enum Sharing: Hashable, Sendable {
+        case off
+        case open(PhoneKey)
+        /// The key was withdrawn or can't be read. Other devices still need one.
+        case closed
+
+        public var key: PhoneKey? { if case .open(let key) = self { key } else { nil } }
+    }
 
     public init(hosts: [String] = [], origins: [String] = [], key: String? = nil) {
         self.hosts = hosts
@@ -29,10 +37,8 @@ public struct AccessRules: Hashable, Sendable {
 
     /// The result of the API server's host, origin and API key checks for one request.
     public enum Verdict: Hashable, Sendable {
-        /// The request passed the access checks, and its response gets these extra CORS headers.
-        case allowed(headers: [String: String])
-        /// The request passed the access checks with a customer's API key, whose limits apply.
-        case customer(Customer, headers: [String: String])
+        /// The caller may use the route, and its response gets these extra CORS headers.
+        case allowed(Caller, headers: [String: String])
         /// The request is a CORS preflight, to be answered with status 204 and these headers.
         case preflight(headers: [String: String])
         /// The request failed an access check, and the error response gets these extra headers.
@@ -45,13 +51,13 @@ public struct AccessRules: Hashable, Sendable {
         method: String, path: String, isLoopback: Bool, customers: CustomerKeys = CustomerKeys(),
         today: CalendarDay = .first, header: (String) -> String?
     ) -> Verdict {
-        let route = Gateway.match(path)?.route
-        let needsOwner = route?.builtin?.needsOwner == true
-        if needsOwner, let error = ownerRefusal(method: method, header: header) {
+        // A path without a route has no handler. Only clients are told so, with status 404.
+        let permitted = Gateway.route(method: method, path: path)?.callers ?? .clients
+        if permitted == .ownerOnly, let error = ownerRefusal(method: method, header: header) {
             return .refused(error, headers: [:])
         }
         let (host, hasKeys) = (
-            header("Host"), key != nil || customers.isRequired || phoneKey != nil && !isLoopback
+            header("Host"), key != nil || customers.isRequired || sharing != .off && !isLoopback
         )
         // Remote clients with a key skip the host check, because a foreign page can't know the key.
         if isLoopback || !hasKeys, let host, !knows(host) {
@@ -63,43 +69,51 @@ public struct AccessRules: Hashable, Sendable {
             guard allows(origin) || !isOfBrowser(origin) else {
                 return .refused(foreign(origin), headers: [:])
             }
-            headers = sharing(with: origin)
+            headers = corsHeaders(for: origin)
             if method == "OPTIONS", let wanted = header("Access-Control-Request-Method") {
                 return .preflight(
                     headers: headers.merging(permission(for: wanted, header)) { _, new in new })
             }
         }
-        guard hasKeys, route?.needsKey ?? true else { return .allowed(headers: headers) }
+        guard !permitted.contains(.stranger) else { return .allowed(.stranger, headers: headers) }
         do throws(GatewayError) {
-            let isOpen = route?.builtin?.isOpenToCustomers ?? true
-            let customer = try caller(
-                among: customers, on: today, mayBeCustomer: isOpen, header: header)
-            return customer.map { .customer($0, headers: headers) } ?? .allowed(headers: headers)
+            let caller = try caller(
+                among: permitted, requiresKey: hasKeys, customers, on: today, header: header)
+            return .allowed(caller, headers: headers)
         } catch {
             if error.kind == .unauthorized { headers["WWW-Authenticate"] = "Bearer" }
             return .refused(error, headers: headers)
         }
     }
 
-    /// Identifies who sent a request that needs an API key: a customer, or nil for the owner.
+    /// Identifies who has sent a request. If it proves several identities, the first that its route
+    /// permits counts.
     private func caller(
-        among customers: CustomerKeys, on today: CalendarDay, mayBeCustomer: Bool,
-        header: (String) -> String?
-    ) throws(GatewayError) -> Customer? {
+        among permitted: [Caller.Kind], requiresKey: Bool, _ customers: CustomerKeys,
+        on today: CalendarDay, header: (String) -> String?
+    ) throws(GatewayError) -> Caller {
         let offered = [bearer(header("Authorization")), header("x-api-key")].compactMap(\.self)
         // Compare every offered key, so that timing reveals nothing.
-        let known = [key, phoneKey].map { Array(($0 ?? "").utf8) }
-        if offered.flatMap({ text in known.map { isSame(Array(text.utf8), $0) } }).contains(true) {
-            return nil
+        func isOffered(_ known: String?) -> Bool {
+            offered.map { isSame(Array($0.utf8), Array((known ?? "").utf8)) }.contains(true)
         }
-        let found = Result { () throws(GatewayError) in
+        let (hasServerKey, hasPhoneKey) = (isOffered(key), isOffered(sharing.key?.text))
+        let customer = Result { () throws(GatewayError) in
             try customers.customer(offering: offered, on: today)
         }
-        if mayBeCustomer, case .success(let customer?) = found { return customer }
+        var proven: [Caller] = []
+        if !hasServerKey, case .success(let found?) = customer { proven.append(.customer(found)) }
         // An owner who has set no key must not be locked out by adding a customer.
-        if key == nil, hasOwnerToken(header) { return nil }
-        guard try found.get() == nil else { throw notForCustomers }
-        guard !offered.isEmpty else { throw missingKey }
+        if hasOwnerToken(header), key == nil || hasServerKey || hasPhoneKey {
+            proven.append(.owner)
+        }
+        if hasServerKey { proven.append(.serverKey) }
+        if hasPhoneKey, let phone = sharing.key { proven.append(.phone(phone)) }
+        if !requiresKey { proven.append(.keyless) }
+        if let caller = proven.first(where: { permitted.contains($0.kind) }) { return caller }
+        guard proven.isEmpty else { throw notPermitted }
+        _ = try customer.get()
+        guard !offered.isEmpty else { throw .missingKey }
         throw customers.isRequired ? .wrongCustomerKey : key == nil ? wrongPhoneKey : wrongKey
     }
 
@@ -196,7 +210,7 @@ private func hostName(_ address: String) -> String {
 
 /// The CORS headers that let a page read the response. The origin is never `*`, which browsers
 /// reject for requests with credentials.
-private func sharing(with origin: String) -> [String: String] {
+private func corsHeaders(for origin: String) -> [String: String] {
     [
         "Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": "Retry-After",
         "Vary": "Origin",
@@ -240,9 +254,11 @@ private func isSame(_ offered: [UInt8], _ key: [UInt8]) -> Bool {
 
 // MARK: errors
 
-private let missingKey = GatewayError(
-    .unauthorized, "This server requires an API key. Send it as `Authorization: Bearer KEY`.",
-    code: "invalid_api_key")
+extension GatewayError {
+    static let missingKey = GatewayError(
+        .unauthorized, "This server requires an API key. Send it as `Authorization: Bearer KEY`.",
+        code: "invalid_api_key")
+}
 
 private let wrongKey = GatewayError(
     .unauthorized, "Incorrect API key. Use the one that was passed to `bored serve --key`.",
@@ -252,10 +268,10 @@ private let wrongPhoneKey = GatewayError(
     .unauthorized, "Incorrect API key. Run `bored page --share` on the server for the current one.",
     code: "invalid_api_key")
 
-private let notForCustomers = GatewayError(
+private let notPermitted = GatewayError(
     .forbidden,
-    "A customer's API key can't use this route. Use the key that was passed to `bored serve "
-        + "--key`.", code: "owner_only")
+    "This API key can't use this route. Use the key that was passed to `bored serve --key`.",
+    code: "owner_only")
 
 private let notOwner = GatewayError(
     .forbidden,

@@ -1,64 +1,69 @@
 /// The API server's routing: maps a request's method and path to the work it asks for.
 public enum Gateway {
-    /// Every route of `bored serve`. A test compares this table with docs/reference/http-api.md.
+    /// Every route of `bored serve`, with who may call it. No handler can be reached except through
+    /// its row. A test compares this table with docs/reference/http-api.md.
     public static let routes: [Route] = [
-        Route("POST", "/v1/chat/completions", .openAI, parse: OpenAI.chat),
-        Route("POST", "/v1/completions", .openAI, parse: OpenAI.completions),
-        Route("POST", "/infill", .openAI, parse: InfillRequest.read),
-        Route("POST", "/v1/responses", .openAI, parse: Responses.create),
-        Route("POST", "/v1/responses/input_tokens", .openAI, parse: Responses.countTokens),
-        Route("POST", "/v1/embeddings", .openAI, parse: OpenAI.embeddings),
-        Route("POST", "/v1/rerank", .openAI, parse: Rerank.rerank),
-        Route("POST", "/v1/reranking", .openAI, parse: Rerank.rerank),
-        Route("POST", "/v2/rerank", .openAI, parse: Rerank.rerank),
-        Route("GET", "/v1/models", .openAI, parse: OpenAI.models),
-        Route("GET", "/v1/models/{id}", .openAI, parse: OpenAI.models),
-        Route("POST", "/v1/files", batch: .upload),
-        Route("GET", "/v1/files", batch: .listFiles),
-        Route("GET", "/v1/files/{id}/content", batch: .content),
-        Route("GET", "/v1/files/{id}", batch: .file),
-        Route("DELETE", "/v1/files/{id}", batch: .deleteFile),
-        Route("POST", "/v1/batches", batch: .create),
-        Route("GET", "/v1/batches", batch: .listBatches),
-        Route("POST", "/v1/batches/{id}/cancel", batch: .cancel),
-        Route("GET", "/v1/batches/{id}", batch: .batch),
-        Route("POST", "/v1/messages", .anthropic, parse: Anthropic.messages),
-        Route("POST", "/v1/messages/count_tokens", .anthropic, parse: Anthropic.countTokens),
-        Route("POST", "/api/chat", .ollama, parse: Ollama.chat),
-        Route("POST", "/api/generate", .ollama, parse: Ollama.generate),
-        Route("POST", "/api/embed", .ollama, parse: Ollama.embed),
-        Route("POST", "/api/embeddings", .ollama, parse: Ollama.embeddings),
-        Route("GET", "/api/tags", .ollama, parse: Ollama.tags),
-        Route("GET", "/api/ps", .ollama, parse: Ollama.running),
-        Route("POST", "/api/show", .ollama, parse: Ollama.show),
-        Route("POST", "/api/pull", .ollama, parse: Ollama.pull),
-        Route("GET", "/api/version", .ollama, parse: Ollama.version),
+        Route("POST", "/v1/chat/completions", for: .clients, .openAI, parse: OpenAI.chat),
+        Route("POST", "/v1/completions", for: .clients, .openAI, parse: OpenAI.completions),
+        Route("POST", "/infill", for: .clients, .openAI, parse: InfillRequest.read),
+        Route("POST", "/v1/responses", for: .clients, .openAI, parse: Responses.create),
+        Route(
+            "POST", "/v1/responses/input_tokens", for: .clients, .openAI,
+            parse: Responses.countTokens),
+        Route("POST", "/v1/embeddings", for: .clients, .openAI, parse: OpenAI.embeddings),
+        Route("POST", "/v1/rerank", for: .clients, .openAI, parse: Rerank.rerank),
+        Route("POST", "/v1/reranking", for: .clients, .openAI, parse: Rerank.rerank),
+        Route("POST", "/v2/rerank", for: .clients, .openAI, parse: Rerank.rerank),
+        Route("GET", "/v1/models", for: .clients, .openAI, parse: OpenAI.models),
+        Route("GET", "/v1/models/{id}", for: .clients, .openAI, parse: OpenAI.models),
+        Route("POST", "/v1/files", for: .clients, batch: .upload),
+        Route("GET", "/v1/files", for: .clients, batch: .listFiles),
+        Route("GET", "/v1/files/{id}/content", for: .clients, batch: .content),
+        Route("GET", "/v1/files/{id}", for: .clients, batch: .file),
+        Route("DELETE", "/v1/files/{id}", for: .clients, batch: .deleteFile),
+        Route("POST", "/v1/batches", for: .clients, batch: .create),
+        Route("GET", "/v1/batches", for: .clients, batch: .listBatches),
+        Route("POST", "/v1/batches/{id}/cancel", for: .clients, batch: .cancel),
+        Route("GET", "/v1/batches/{id}", for: .clients, batch: .batch),
+        Route("POST", "/v1/messages", for: .clients, .anthropic, parse: Anthropic.messages),
+        Route(
+            "POST", "/v1/messages/count_tokens", for: .clients, .anthropic,
+            parse: Anthropic.countTokens),
+        Route("POST", "/api/chat", for: .clients, .ollama, parse: Ollama.chat),
+        Route("POST", "/api/generate", for: .clients, .ollama, parse: Ollama.generate),
+        Route("POST", "/api/embed", for: .clients, .ollama, parse: Ollama.embed),
+        Route("POST", "/api/embeddings", for: .clients, .ollama, parse: Ollama.embeddings),
+        Route("GET", "/api/tags", for: .clients, .ollama, parse: Ollama.tags),
+        Route("GET", "/api/ps", for: .clients, .ollama, parse: Ollama.running),
+        Route("POST", "/api/show", for: .clients, .ollama, parse: Ollama.show),
+        Route("POST", "/api/pull", for: .clients, .ollama, parse: Ollama.pull),
+        Route("GET", "/api/version", for: .clients, .ollama, parse: Ollama.version),
         // The web UI needs no key because users enter the key there, and the health check needs
         // none so that process supervisors can call it.
-        Route("GET", "/", builtin: .home, needsKey: false, allowsHead: true),
-        Route("GET", "/page/{id}", builtin: .asset, needsKey: false, allowsHead: true),
-        Route("GET", "/health", builtin: .health, needsKey: false, allowsHead: true),
-        Route("GET", "/metrics", builtin: .metrics, needsKey: true, allowsHead: false),
-        Route("GET", "/v1/usage", builtin: .usage, needsKey: true, allowsHead: false),
-        Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/pdf", builtin: .pdf, needsKey: true, allowsHead: false),
-        Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
-        Route("GET", "/mesh/earnings", builtin: .earnings, needsKey: true, allowsHead: false),
-        Route("GET", "/mesh/jobs", builtin: .jobs, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/jobs/cancel", builtin: .cancelJob, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/search", builtin: .search, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/plan", builtin: .plan, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/fetch", builtin: .fetch, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/load", builtin: .load, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/unload", builtin: .unload, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/cancel", builtin: .cancel, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/delete", builtin: .delete, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/pause", builtin: .pause, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/resume", builtin: .resume, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/revoke", builtin: .revoke, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/share", builtin: .share, needsKey: true, allowsHead: false),
-        Route("POST", "/mesh/unshare", builtin: .unshare, needsKey: true, allowsHead: false),
-        Route("DELETE", "/api/delete", builtin: .ollamaDelete, needsKey: true, allowsHead: false),
+        Route("GET", "/", for: .everyone, builtin: .home, allowsHead: true),
+        Route("GET", "/page/{id}", for: .everyone, builtin: .asset, allowsHead: true),
+        Route("GET", "/health", for: .everyone, builtin: .health, allowsHead: true),
+        Route("GET", "/metrics", for: .operators, builtin: .metrics),
+        Route("GET", "/v1/usage", for: .clients, builtin: .usage),
+        Route("GET", "/mesh", for: .clients, builtin: .mesh),
+        Route("POST", "/mesh/pdf", for: .clients, builtin: .pdf),
+        Route("GET", "/mesh/action", for: .ownerOnly, builtin: .action),
+        Route("GET", "/mesh/earnings", for: .ownerOnly, builtin: .earnings),
+        Route("GET", "/mesh/jobs", for: .ownerOnly, builtin: .jobs),
+        Route("POST", "/mesh/jobs/cancel", for: .ownerOnly, builtin: .cancelJob),
+        Route("POST", "/mesh/search", for: .ownerOnly, builtin: .search),
+        Route("POST", "/mesh/plan", for: .ownerOnly, builtin: .plan),
+        Route("POST", "/mesh/fetch", for: .ownerOnly, builtin: .fetch),
+        Route("POST", "/mesh/load", for: .ownerOnly, builtin: .load),
+        Route("POST", "/mesh/unload", for: .ownerOnly, builtin: .unload),
+        Route("POST", "/mesh/cancel", for: .ownerOnly, builtin: .cancel),
+        Route("POST", "/mesh/delete", for: .ownerOnly, builtin: .delete),
+        Route("POST", "/mesh/pause", for: .ownerOnly, builtin: .pause),
+        Route("POST", "/mesh/resume", for: .ownerOnly, builtin: .resume),
+        Route("POST", "/mesh/revoke", for: .ownerOnly, builtin: .revoke),
+        Route("POST", "/mesh/share", for: .ownerOnly, builtin: .share),
+        Route("POST", "/mesh/unshare", for: .ownerOnly, builtin: .unshare),
+        Route("DELETE", "/api/delete", for: .ownerOnly, builtin: .ollamaDelete),
     ]
 
     /// One row of the route table: either an API route or a built-in one.
@@ -69,8 +74,8 @@ public enum Gateway {
         public let method: String
         /// The route's URL path, as documented. `{id}` matches any text, including slashes.
         public let path: String
-        /// Whether the route requires the API key, if the server has one.
-        public let needsKey: Bool
+        /// Who may call the route. Everyone else is refused.
+        public let callers: [Caller.Kind]
         /// Which of the server's own endpoints this route is, such as the health check. Nil for an
         /// OpenAI, Anthropic or Ollama route.
         let builtin: BuiltinRoute?
@@ -82,17 +87,20 @@ public enum Gateway {
         /// Which route of the Batch API this is. These match as API routes do.
         fileprivate var batch: BatchRoute?
 
-        fileprivate init(_ method: String, _ path: String, batch: BatchRoute) {
-            (self.method, self.path, self.batch) = (method, path, batch)
-            (needsKey, builtin, allowsHead, dialect, parse) = (true, nil, false, .openAI, nil)
+        fileprivate init(
+            _ method: String, _ path: String, for callers: [Caller.Kind], batch: BatchRoute
+        ) {
+            (self.method, self.path, self.callers, self.batch) = (method, path, callers, batch)
+            (builtin, allowsHead, dialect, parse) = (nil, false, .openAI, nil)
         }
 
         fileprivate init(
-            _ method: String, _ path: String, _ dialect: Dialect, parse: @escaping Parser
+            _ method: String, _ path: String, for callers: [Caller.Kind], _ dialect: Dialect,
+            parse: @escaping Parser
         ) {
             self.method = method
             self.path = path
-            self.needsKey = true
+            self.callers = callers
             self.builtin = nil
             self.allowsHead = method == "GET"
             self.dialect = dialect
@@ -100,12 +108,12 @@ public enum Gateway {
         }
 
         fileprivate init(
-            _ method: String, _ path: String, builtin: BuiltinRoute, needsKey: Bool,
-            allowsHead: Bool
+            _ method: String, _ path: String, for callers: [Caller.Kind], builtin: BuiltinRoute,
+            allowsHead: Bool = false
         ) {
             self.method = method
             self.path = path
-            self.needsKey = needsKey
+            self.callers = callers
             self.builtin = builtin
             self.allowsHead = allowsHead
             self.dialect = builtin == .ollamaDelete ? Dialect.ollama : Dialect.openAI
@@ -150,22 +158,6 @@ public enum Gateway {
         case earnings
         /// The route that serves the progress of the `bored job run` commands on this computer.
         case jobs, cancelJob
-
-        /// Whether a built-in route accepts a customer's API key. The mesh status does because the
-        /// web UI polls it, but tells customers nothing.
-        var isOpenToCustomers: Bool { self == .mesh || self == .usage || self == .pdf }
-
-        /// Whether a built-in route changes anything or shows earnings or jobs, and so needs the
-        /// owner token.
-        var needsOwner: Bool {
-            switch self {
-            case .home, .asset, .health, .metrics, .usage, .mesh, .pdf: false
-            case .action, .fetch, .load, .unload, .cancel, .delete, .ollamaDelete, .pause, .resume,
-                .revoke,
-                .share, .unshare, .earnings, .jobs, .cancelJob, .search, .plan:
-                true
-            }
-        }
     }
 
     /// The compatible API that a route belongs to, which determines the format of its errors.
@@ -177,7 +169,8 @@ public enum Gateway {
     /// Parses an API request. Throws 404 if its path is not an API route, and 405 if its method is
     /// wrong.
     public static func action(for call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        guard let route = match(call.path)?.route, let parse = route.parse else {
+        guard let route = route(method: call.method, path: call.path), let parse = route.parse
+        else {
             let remedy =
                 ["/api/copy", "/api/create", "/api/push"].contains(call.path)
                 ? "To add or name a model, use bored pull or bored model import."
@@ -194,7 +187,9 @@ public enum Gateway {
     /// The server's own endpoint (web UI, health, metrics or mesh status) that handles a request,
     /// or nil if the request is left to the API routes.
     public static func builtin(method: String, path: String) -> BuiltinRoute? {
-        guard let route = match(path)?.route, route.accepts(method) else { return nil }
+        guard let route = route(method: method, path: path), route.accepts(method) else {
+            return nil
+        }
         return route.builtin
     }
 
@@ -203,12 +198,10 @@ public enum Gateway {
     public static func batchRoute(of call: GatewayCall) throws(GatewayError) -> (
         route: BatchRoute, id: String
     )? {
-        guard let (first, id) = match(call.path), first.batch != nil else { return nil }
-        let all = routes.filter { $0.path == first.path }
-        if let route = all.first(where: { $0.accepts(call.method) })?.batch {
-            return (route, id ?? "")
-        }
-        let methods = all.map(\.method).joined(separator: ", ")
+        guard let route = route(method: call.method, path: call.path), let batch = route.batch
+        else { return nil }
+        if route.accepts(call.method) { return (batch, match(call.path)?.id ?? "") }
+        let methods = routes.filter { $0.path == route.path }.map(\.method).joined(separator: ", ")
         throw GatewayError(.wrongMethod(allowed: methods), "\(call.path) only accepts \(methods).")
     }
 
@@ -245,10 +238,16 @@ public enum Gateway {
         return reply
     }
 
+    /// The row that both authorizes and handles a request. If none accepts the method, it is the
+    /// path's first row.
+    static func route(method: String, path: String) -> Route? {
+        guard let first = match(path)?.route else { return nil }
+        return routes.first { $0.path == first.path && $0.accepts(method) } ?? first
+    }
+
     /// Finds the HTTP route for a URL path, regardless of method. `id` is the text that the route's
     /// `{id}` parameter matched, or nil if it has none.
     static func match(_ path: String) -> (route: Route, id: String?)? {
-
         let apiPath = normalized(path)
         for route in routes {
             let isAPI = route.builtin == nil

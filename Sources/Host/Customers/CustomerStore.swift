@@ -7,6 +7,7 @@ public import Primitives
 /// Several processes may have it open. Use each instance from one thread at a time.
 public final class CustomerStore {
     let database: Database
+    private let seal: KeySeal
 
     private static let migrations = [
         """
@@ -46,8 +47,32 @@ public final class CustomerStore {
     /// Opens the API key database of a data directory, and creates it if there is none.
     public init(in directory: String) throws(DataError) {
         database = try Database(path: Self.path(in: directory), migrations: Self.migrations)
+        seal = KeySeal(in: directory)
         try database.execute(Self.additions)
         UsageJournal.recover(in: directory, to: self)
+        // Keys without a seal are from an earlier release or a backup, or the operator has accepted
+        // them. In a read-only directory they stay without one.
+        if !Self.isSealed(directory), (try? rows().isEmpty) == false {
+            try? changeKeys { () throws(DataError) in
+                if try seal.read() == nil { try seal.write(rows().map(KeySeal.digest)) }
+            }
+        }
+    }
+
+    init(reading directory: String) throws(DataError) {
+        database = try Database(
+            path: Self.path(in: directory), migrations: Self.migrations, isReadOnly: true)
+        seal = KeySeal(in: directory)
+    }
+
+    /// The paths of the database and its seal, which together decide whose keys work.
+    public static func keyPaths(in directory: String) -> [String] {
+        [path(in: directory), KeySeal.path(in: directory)]
+    }
+
+    /// Whether a data directory has or had customers, so that its server requires a key.
+    public static func isSealed(_ directory: String) -> Bool {
+        Files.stamp(KeySeal.path(in: directory)) != nil
     }
 
     /// Opens the API key database of a data directory, if it has one.
@@ -61,28 +86,51 @@ public final class CustomerStore {
     }
 
     /// Lists an API server's customers in the order in which they were added, with revoked ones.
-    public func customers() throws(DataError) -> [StoredCustomer] {
-        let rows = try database.rows(
+    public func customers() throws(DataError) -> [StoredCustomer] { try sealed().customers }
+
+    /// The customers, of whom those that the seal does not confirm have no key.
+    public func sealed() throws(DataError) -> (customers: [StoredCustomer], fault: KeyFault?) {
+        // The shared lock lasts until the release, and keeps writers away from both files.
+        try database.execute("SAVEPOINT sealed")
+        defer { try? database.execute("RELEASE sealed") }
+        let rows = try rows()
+        guard let digests = try seal.read() else { return (rows.map(Self.customer), nil) }
+        let known = Set(digests)
+        let customers = rows.map { row in
+            var customer = Self.customer(row)
+            if !known.contains(KeySeal.digest(of: row)) {
+                (customer.isConfirmed, customer.keyHash, customer.oldKey) = (false, nil, nil)
+            }
+            return customer
+        }
+        let names = customers.filter { !$0.isConfirmed }.map { $0.name.isPlain ? $0.name : "?" }
+        let isWhole = names.isEmpty && !rows.isEmpty && rows.count == digests.count
+        return (customers, isWhole ? nil : .unconfirmed(names: names))
+    }
+
+    private func rows() throws(DataError) -> [[SQLValue]] {
+        try database.rows(
             """
             SELECT id, name, key_hash, token_limit, request_limit, is_daily, last_day, models,
                 concurrent_limit, rate_limit, old_key_hash, old_last_day, successor = key_hash,
                 (SELECT count FROM revocations WHERE revocations.customer = id)
             FROM customers LEFT JOIN key_details ON customer = id ORDER BY number LIMIT ?
             """, [SQLValue(Limits.customerCount)])
-        return rows.map { row in
-            var terms = StoredCustomer.Terms()
-            (terms.tokenLimit, terms.requestLimit) = (row[3].number, row[4].number)
-            terms.isDaily = row[5].integer != 0
-            terms.lastDay = row[6].number.map { CalendarDay(number: $0) }
-            terms.models = row[7].text.split(separator: "\n").map(String.init)
-            (terms.concurrentLimit, terms.rateLimit) = (row[8].number, row[9].number)
-            let old = row[12].integer == 0 ? nil : row[10].digest
-            return StoredCustomer(
-                id: row[0].customer, name: row[1].text, keyHash: row[2].digest, terms: terms,
-                oldKey: old.map {
-                    .init(hash: $0, lastDay: CalendarDay(number: row[11].number ?? 0))
-                }, revocationCount: row[13].number ?? 0)
-        }
+    }
+
+    private static func customer(_ row: [SQLValue]) -> StoredCustomer {
+        var terms = StoredCustomer.Terms()
+        (terms.tokenLimit, terms.requestLimit) = (row[3].number, row[4].number)
+        terms.isDaily = row[5].integer != 0
+        terms.lastDay = row[6].number.map { CalendarDay(number: $0) }
+        terms.models = row[7].text.split(separator: "\n").map(String.init)
+        (terms.concurrentLimit, terms.rateLimit) = (row[8].number, row[9].number)
+        let old = row[12].integer == 0 ? nil : row[10].digest
+        return StoredCustomer(
+            id: row[0].customer, name: row[1].text, keyHash: row[2].digest, terms: terms,
+            oldKey: old.map {
+                .init(hash: $0, lastDay: CalendarDay(number: row[11].number ?? 0))
+            }, revocationCount: row[13].number ?? 0)
     }
 
     /// Creates a random API key for the named customer and stores its hash. A customer whose key
@@ -91,7 +139,7 @@ public final class CustomerStore {
         for name: String, terms: StoredCustomer.Terms, on today: CalendarDay
     ) throws(DataError) -> (key: String, customer: StoredCustomer) {
         let (key, hash) = Self.newKey()
-        return try database.transaction { () throws(DataError) in
+        return try changeKeys { () throws(DataError) in
             let all = try customers()
             let known = all.first { $0.isNamed(name) }
             if let known, known.keyHash != nil, !known.isExpired(on: today) {
@@ -153,7 +201,7 @@ public final class CustomerStore {
     private func change(_ name: String, _ body: (inout StoredCustomer) throws(DataError) -> Void)
         throws(DataError) -> StoredCustomer
     {
-        try database.transaction { () throws(DataError) in
+        try changeKeys { () throws(DataError) in
             guard var customer = try customers().first(where: { $0.isNamed(name) }) else {
                 throw DataError("No customer is named '\(name)'. See bored api-key list.")
             }
@@ -163,7 +211,27 @@ public final class CustomerStore {
         }
     }
 
+    /// Runs a transaction that also changes the seal. No reader sees one without the other.
+    private func changeKeys<Value>(_ body: () throws(DataError) -> Value) throws(DataError) -> Value
+    {
+        try database.execute("BEGIN EXCLUSIVE")
+        let before = Result { () throws(DataError) in try seal.read() }
+        do throws(DataError) {
+            let value = try body()
+            try database.execute("COMMIT")
+            return value
+        } catch {
+            if case .success(let digests) = before, (try? seal.read()) != digests {
+                try? seal.write(digests)
+            }
+            try? database.execute("ROLLBACK")
+            throw error
+        }
+    }
+
+    /// Saves and seals a customer. Others that the seal did not confirm stay unconfirmed.
     private func save(_ customer: StoredCustomer) throws(DataError) {
+        let confirmed = Set(try customers().filter(\.isConfirmed).map(\.id) + [customer.id])
         let terms = customer.terms
         try database.run(
             """
@@ -190,6 +258,7 @@ public final class CustomerStore {
         try database.run(
             "INSERT OR REPLACE INTO revocations VALUES (?, ?)",
             [SQLValue(customer: customer.id), SQLValue(customer.revocationCount)])
+        try seal.write(rows().filter { confirmed.contains($0[0].customer) }.map(KeySeal.digest))
     }
 
     private static func newKey() -> (key: String, hash: Digest) {
@@ -197,8 +266,10 @@ public final class CustomerStore {
         return (key, Digest.of(Array(key.utf8), for: .apiKey))
     }
 
-    /// Zero is the owner's.
-    private static func newID() -> CustomerID { CustomerID(rawValue: randomPositiveNumber()) }
+    /// Smaller numbers are those of the owner and of phones.
+    private static func newID() -> CustomerID {
+        CustomerID(rawValue: max(1 << 32, randomPositiveNumber()))
+    }
 }
 
 func randomPositiveNumber() -> UInt64 {

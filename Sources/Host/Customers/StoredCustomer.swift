@@ -33,6 +33,8 @@ public struct StoredCustomer: Hashable, Sendable {
     public internal(set) var oldKey: OldKey?
     /// How many of the customer's keys have been revoked.
     public internal(set) var revocationCount = 0
+    /// Whether `api-keys.seal` confirms the key and its limits. If not, `keyHash` is nil.
+    public internal(set) var isConfirmed = true
 
     /// Whether a customer's API key has passed its last day.
     public func isExpired(on day: CalendarDay) -> Bool { day > terms.lastDay ?? .last }

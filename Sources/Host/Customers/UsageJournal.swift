@@ -1,4 +1,5 @@
 import Glibc
+import Identity
 public import Platform
 public import Primitives
 import Synchronization
@@ -49,12 +50,9 @@ public final class UsageJournal: Sendable {
             var entry = state.entries[key] ?? Entry(offset: state.byteCount)
             entry.total += tokens
             state.entries[key] = entry
-            let row = UsageRow(key, entry.total).encoded
             var slot = ByteWriter()
-            slot.writeBlob(
-                row
-                    + repeatElement(
-                        0, count: max(0, key.encoded.count + Self.countsByteCount - row.count)))
+            let row = Self.padded(UsageRow(key, entry.total))
+            slot.writeBlob(row + Self.checksum(of: row))
             state.byteCount = max(state.byteCount, entry.offset + slot.count)
             if state.lock == nil { state.lock = try? create(state.serial) }
             // If the disk fails, `save` reports it.
@@ -70,6 +68,26 @@ public final class UsageJournal: Sendable {
             state.entries[row.key, default: Entry(saved: before, offset: 0)].total = row.tokens
             then()
         }
+    }
+
+    private static func padded(_ row: UsageRow) -> [UInt8] {
+        let bytes = row.encoded
+        return bytes
+            + repeatElement(0, count: max(0, row.key.encoded.count + countsByteCount - bytes.count))
+    }
+
+    private static func checksum(of bytes: [UInt8]) -> [UInt8] {
+        Array(Digest.of(bytes, for: .apiKey).bytes.prefix(8))
+    }
+
+    /// Whether a journal could not be recovered in full.
+    public static func hasDamage(in directory: String) -> Bool {
+        Files.stamp(damagedPath(in: directory)) != nil
+    }
+
+    /// Only the latest damaged journal is kept.
+    private static func damagedPath(in directory: String) -> String {
+        folder(in: directory) + "/damaged"
     }
 
     /// Locks a new file before it gets the name under which `recover` looks for it.
@@ -121,14 +139,28 @@ public final class UsageJournal: Sendable {
                 let lock = FileLock(file),
                 let bytes = try? FileBytes.read(path, limit: Limits.journalRowCount * 2_048)
             else { continue }
-            var (reader, rows) = (ByteReader(bytes), [UsageRow]())
-            while var slot = try? ByteReader(reader.readBlob(limit: bytes.count)) {
-                if let row = try? UsageRow(from: &slot), row.key.serial == serial {
-                    rows.append(row)
-                }
+            let (rows, isWhole) = rows(in: bytes, serial: serial)
+            guard (try? store.keep(rows)) != nil else { continue }
+            if isWhole {
+                try? Files.remove(path)
+            } else {
+                try? Files.rename(path, to: damagedPath(in: directory), isDurable: false)
             }
-            if (try? store.keep(rows)) != nil { try? Files.remove(path) }
             _ = consume lock
         }
+    }
+
+    /// The intact totals of a file. Those of earlier releases have no checksum.
+    private static func rows(in bytes: [UInt8], serial: UInt64) -> ([UsageRow], isWhole: Bool) {
+        var (reader, rows, intact) = (ByteReader(bytes), [UsageRow](), ByteWriter())
+        while let slot = try? Array(reader.readBlob(limit: bytes.count)) {
+            var fields = ByteReader(slot)
+            guard let row = try? UsageRow(from: &fields), row.key.serial == serial else { continue }
+            let plain = padded(row)
+            guard slot == plain || slot == plain + checksum(of: plain) else { continue }
+            rows.append(row)
+            intact.writeBlob(slot)
+        }
+        return (rows, intact.count == bytes.count)
     }
 }

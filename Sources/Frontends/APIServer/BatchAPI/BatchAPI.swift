@@ -13,9 +13,7 @@ final class BatchAPI: Sendable {
         let id: String
         let call: GatewayCall
         let query: String?
-        let customer: Customer?
-
-        var owner: CustomerID { customer?.id ?? .owner }
+        let caller: Caller
     }
 
     enum Reply: Sendable {
@@ -50,8 +48,9 @@ final class BatchAPI: Sendable {
         _ request: Request, _ id: ClientRequestID,
         complete: @escaping @Sendable (Result<Reply, GatewayError>) -> Void
     ) throws(GatewayError) {
-        let isTaken = worker.submit(id, of: "\(request.owner)", byteCount: request.call.body.count)
-        { [self] in
+        let principal = try request.caller.principal()
+        let isTaken = worker.submit(id, of: "\(principal.id)", byteCount: request.call.body.count) {
+            [self] in
             let result = Result { try reply(to: request, BatchStore(in: queue.folder)) }
             complete(result.mapError { $0 as? GatewayError ?? GatewayError(.failed, "\($0)") })
         }
@@ -59,45 +58,47 @@ final class BatchAPI: Sendable {
     }
 
     private func reply(to request: Request, _ store: BatchStore) throws -> Reply {
-        let (id, owner) = (request.id, request.owner)
+        let (id, principal) = (request.id, try request.caller.principal())
         switch request.route {
-        case .upload: return .json(try upload(FileUpload(request.call), of: owner, store).json)
+        case .upload: return .json(try upload(FileUpload(request.call), of: principal, store).json)
         case .listFiles:
             let query = try ListQuery(request.query, standardLimit: 10_000, maximum: 10_000)
             return .json(
-                query.page(of: try store.files(of: owner, on: query).map { ($0.id, $0.json) }))
-        case .file: return .json(try file(id, of: owner, store).json)
+                query.page(of: try store.files(of: principal, on: query).map { ($0.id, $0.json) }))
+        case .file: return .json(try file(id, of: principal, store).json)
         case .content:
-            let file = try file(id, of: owner, store)
+            let file = try file(id, of: principal, store)
             return .file(try FileDownload(store.path(of: file.id), byteCount: file.byteCount))
         case .deleteFile:
-            try store.deleteFile(file(id, of: owner, store).id)
+            try store.deleteFile(file(id, of: principal, store))
             return .json(#"{"id":\#(JSONText.quoted(id)),"object":"file","deleted":true}"#)
         case .create: return .json(try create(request, store).json)
         case .listBatches:
             let query = try ListQuery(request.query, standardLimit: 20, maximum: 100)
             return .json(
-                query.page(of: try store.batches(of: owner, on: query).map { ($0.id, $0.json) }))
+                query.page(of: try store.batches(of: principal, on: query).map { ($0.id, $0.json) })
+            )
         case .batch, .cancel:
-            guard let batch = try store.batch(id), batch.customer == owner else {
+            guard let batch = try store.batch(id, of: principal) else {
                 throw GatewayError.missing("batch", id)
             }
-            return .json(try (request.route == .cancel ? cancel(id, store) : batch).json)
+            return .json(try (request.route == .cancel ? cancel(batch, store) : batch).json)
         }
     }
 
-    private func file(_ id: String, of owner: CustomerID, _ store: BatchStore) throws -> StoredFile
+    private func file(_ id: String, of principal: Principal, _ store: BatchStore) throws
+        -> StoredFile
     {
-        guard let file = try store.file(id, of: owner) else {
+        guard let file = try store.file(id, of: principal) else {
             throw GatewayError.missing("file", id)
         }
         return file
     }
 
-    private func upload(_ upload: FileUpload, of owner: CustomerID, _ store: BatchStore) throws
+    private func upload(_ upload: FileUpload, of principal: Principal, _ store: BatchStore) throws
         -> StoredFile
     {
-        let (held, bytes) = (try store.holdings(of: owner), upload.bytes)
+        let (held, bytes) = (try store.holdings(of: principal), upload.bytes)
         guard held.fileCount < Limits.storedFileCountPerKey,
             held.byteCount + bytes.count <= Limits.storedByteCountPerKey
         else { throw GatewayError.storageFull }
@@ -105,24 +106,24 @@ final class BatchAPI: Sendable {
             throw GatewayError(
                 .unavailable, "The server's disk is nearly full. Free up some space.")
         }
-        let id = try store.addFile(named: upload.name, purpose: "batch", of: owner) { file in
+        let id = try store.addFile(named: upload.name, purpose: "batch", of: principal) { file in
             for start in stride(from: 0, to: bytes.count, by: 1 << 20) {
                 try file.append(Array(bytes.dropFirst(start).prefix(1 << 20)))
             }
         }
         try store.publish(file: id, lifeSeconds: upload.lifeSeconds)
-        return try file(id, of: owner, store)
+        return try file(id, of: principal, store)
     }
 
     private func create(_ request: Request, _ store: BatchStore) throws -> StoredBatch {
-        let (new, owner) = (try NewBatch(request.call.body), request.owner)
-        guard try file(new.fileID, of: owner, store).purpose == "batch" else {
+        let (new, principal) = (try NewBatch(request.call.body), try request.caller.principal())
+        guard try file(new.fileID, of: principal, store).purpose == "batch" else {
             throw GatewayError(
                 .invalidRequest,
                 "That file holds results. Upload requests with the purpose 'batch'.",
                 parameter: "input_file_id")
         }
-        let held = try store.holdings(of: owner)
+        let held = try store.holdings(of: principal)
         guard held.openCount < Limits.openBatchCountPerKey,
             held.batchCount < Limits.storedBatchCountPerKey
         else {
@@ -131,13 +132,17 @@ final class BatchAPI: Sendable {
                 "An API key may have \(Limits.openBatchCountPerKey) unfinished batches, and "
                     + "\(Limits.storedBatchCountPerKey) in 30 days. Wait, or send larger ones.")
         }
-        if let customer = request.customer { try queue.settings.customers.checkQuota(of: customer) }
+        var revocationCount = 0
+        if case .customer(let customer) = request.caller {
+            try queue.settings.customers.checkQuota(of: customer)
+            revocationCount = customer.revocationCount
+        }
         defer { queueThread.wake() }
-        return try store.addBatch(new, of: request.customer)
+        return try store.addBatch(new, of: principal, revocationCount: revocationCount)
     }
 
-    private func cancel(_ id: String, _ store: BatchStore) throws -> StoredBatch {
-        let batch = try store.change(id) { if $0.status.isOpen { $0.status = .cancelling } }
+    private func cancel(_ batch: StoredBatch, _ store: BatchStore) throws -> StoredBatch {
+        let batch = try store.change(batch) { if $0.status.isOpen { $0.status = .cancelling } }
         guard batch.status == .cancelling || batch.status == .cancelled else {
             throw GatewayError(
                 .invalidRequest, "The batch can't be canceled: it has \(batch.status.rawValue).")

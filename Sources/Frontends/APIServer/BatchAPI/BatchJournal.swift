@@ -1,4 +1,5 @@
 import Database
+import Gateway
 import JSON
 import Platform
 import Primitives
@@ -93,7 +94,7 @@ final class BatchJournal {
         numbers.insert(values[0])
         guard values[1] != 0 else { return nil }
         let key = UsageRow.Key(
-            serial: batch.serial, day: CalendarDay(number: values[2]), customer: batch.customer,
+            serial: batch.serial, day: CalendarDay(number: values[2]), customer: batch.principal.id,
             model: row[3].text, isCanceled: false)
         let tokens = ServedTokens(requestCount: 1, inputCount: values[4], outputCount: values[5])
         totals[key, default: ServedTokens()] += tokens

@@ -1,3 +1,4 @@
+import Gateway
 import Generating
 import Glibc
 import Platform
@@ -20,7 +21,7 @@ final class BatchQueue: @unchecked Sendable {
     private let runningCount = Atomic(0)
     /// The batches whose threads have returned, each with the error that has stopped it.
     private let returned = Mutex<[(id: String, error: String?)]>([])
-    private var running: [String: (customer: CustomerID, thread: PlainThread)] = [:]
+    private var running: [String: (principal: Principal, thread: PlainThread)] = [:]
     private var failures: [String: (error: String, retryAt: Instant)] = [:]
     private var lock: FileLock?
     private var nextSweep = Instant.origin
@@ -80,7 +81,7 @@ final class BatchQueue: @unchecked Sendable {
             for batch in open
             where running[batch.id] == nil && failures[batch.id]?.retryAt ?? now <= now {
                 guard failures[batch.id] == nil || seconds < batch.expiresAt + 86_400 else {
-                    try store.change(batch.id) {
+                    try store.change(batch) {
                         $0.set(errors: [("server_error", "The server has lost the results.", nil)])
                         $0.status = .failed
                     }
@@ -88,7 +89,7 @@ final class BatchQueue: @unchecked Sendable {
                 }
                 // One that only has to end need not wait for its turn.
                 let isEnding = batch.status == .cancelling || seconds >= batch.expiresAt
-                let isDue = isEnding || running.count { $1.customer == batch.customer } < place
+                let isDue = isEnding || running.count { $1.principal == batch.principal } < place
                 if isDue, running.count < Limits.runningBatchCount * (isEnding ? 2 : 1) / place {
                     try start(batch)
                 }
@@ -104,6 +105,6 @@ final class BatchQueue: @unchecked Sendable {
             }
             returned.withLock { [failure] in $0.append((batch.id, failure)) }
         }
-        running[batch.id] = (batch.customer, thread)
+        running[batch.id] = (batch.principal, thread)
     }
 }

@@ -33,6 +33,23 @@ final class BatchStore {
 
     static func exists(in folder: String) -> Bool { Files.stamp(folder + "/index.db") != nil }
 
+    /// Whether the index is consistent and knows every stored file. It changes nothing.
+    static func isIntact(in folder: String) -> Bool {
+        let names = Files.list(folder)
+        let stored = names.filter { $0.hasPrefix("file-") && !$0.contains(".") }
+        guard names.contains("index.db"), Files.byteCount(folder + "/index.db") != 0 else {
+            return stored.isEmpty
+        }
+        guard
+            let index = try? Database(
+                path: folder + "/index.db", migrations: migrations, isReadOnly: true),
+            (try? index.rows("PRAGMA integrity_check(1)")) == [[.text("ok")]],
+            let known = try? Set(index.rows("SELECT id FROM files").map { $0[0].text })
+        else { return false }
+        // A file that was deleted meanwhile is in neither.
+        return stored.allSatisfy { known.contains($0) || Files.stamp(folder + "/" + $0) == nil }
+    }
+
     init(in folder: String) throws(DataError) {
         do { try Files.makeDirectory(folder, mode: 0o700) } catch { throw DataError(error) }
         self.folder = folder
@@ -42,15 +59,25 @@ final class BatchStore {
     func path(of id: String) -> String { folder + "/" + id }
 
     /// The time, a count within that second, and random digits.
-    private func newID(_ prefix: String, in table: String, of customer: CustomerID)
+    private func newID(_ prefix: String, in table: String, of principal: Principal)
         throws(DataError) -> String
     {
         let start = prefix + String(now, radix: 16)
         let count = try database.rows(
             "SELECT count(*) FROM \(table) WHERE customer = ? AND id > ?",
-            [SQLValue(customer), .text(start)])[0][0].integer
+            [SQLValue(principal), .text(start)])[0][0].integer
         return start + String(0x10000 + count, radix: 16).suffix(4)
             + hexadecimal(SystemEntropy.bytes(8))
+    }
+
+    /// The clauses that select the rows of the principal `?1`. Both the table and its index must
+    /// name it, so that damage to either gives a row to nobody instead of somebody else.
+    private func held(in table: String) -> String {
+        """
+        \(table) INDEXED BY \(table)_by_customer WHERE customer = ?1 AND EXISTS (
+            SELECT 1 FROM \(table) AS twin NOT INDEXED
+                WHERE twin.rowid = \(table).rowid AND +twin.customer = ?1 AND +twin.id = \(table).id)
+        """
     }
 
     /// The clauses that select a page. `?2` is the cursor, and `?3` the number of rows.
@@ -59,15 +86,15 @@ final class BatchStore {
         return "(?2 IS NULL OR id \(relation) ?2) ORDER BY id \(order) LIMIT ?3 + 1"
     }
 
-    /// How much a customer stores.
-    func holdings(of customer: CustomerID) throws(DataError) -> (
+    /// How much a principal stores.
+    func holdings(of principal: Principal) throws(DataError) -> (
         byteCount: Int, fileCount: Int, batchCount: Int, openCount: Int
     ) {
         let row = try database.rows(
             """
             SELECT * FROM (SELECT sum(bytes), count(*) FROM files WHERE customer = ?1),
                 (SELECT count(*), sum(ended IS NULL) FROM batches WHERE customer = ?1)
-            """, [SQLValue(customer)])[0].map { Int($0.integer) }
+            """, [SQLValue(principal)])[0].map { Int($0.integer) }
         return (row[0], row[1], row[2], row[3])
     }
 
@@ -106,13 +133,13 @@ final class BatchStore {
 
     /// Writes a file and returns its ID. Unless it is published, it is deleted after an hour.
     func addFile(
-        named name: String, purpose: String, of customer: CustomerID,
+        named name: String, purpose: String, of principal: Principal,
         write: (inout NewFile) throws -> Void
     ) throws -> String {
-        let id = try newID("file-", in: "files", of: customer)
+        let id = try newID("file-", in: "files", of: principal)
         try database.run(
             "INSERT INTO files VALUES (?, ?, ?, ?, 0, ?5, ?5 + 3600, 0)",
-            [.text(id), SQLValue(customer), .text(purpose), .text(name), SQLValue(now)])
+            [.text(id), SQLValue(principal), .text(purpose), .text(name), SQLValue(now)])
         var file = try NewFile(at: path(of: id) + ".new", mode: 0o600, isDurable: true)
         try write(&file)
         try file.name(path(of: id))
@@ -128,7 +155,8 @@ final class BatchStore {
             [SQLValue(byteCount), SQLValue(lifeSeconds), .text(id)])
     }
 
-    func deleteFile(_ id: String) throws(DataError) {
+    func deleteFile(_ file: StoredFile) throws(DataError) {
+        let id = file.id
         // The contents go first, because the index can't change on a full disk.
         if try !openBatches().contains(where: { $0.inputID == id }) {
             try? Files.remove(path(of: id))
@@ -137,63 +165,68 @@ final class BatchStore {
         try deleteExpiredFiles()
     }
 
-    func file(_ id: String, of customer: CustomerID) throws(DataError) -> StoredFile? {
-        try files(of: customer, where: "id = ?2", [.text(id)]).first
+    func file(_ id: String, of principal: Principal) throws(DataError) -> StoredFile? {
+        try files(of: principal, where: "id = ?2", [.text(id)]).first
     }
 
-    func files(of customer: CustomerID, on page: ListQuery) throws(DataError) -> [StoredFile] {
+    func files(of principal: Principal, on page: ListQuery) throws(DataError) -> [StoredFile] {
         try files(
-            of: customer, where: "purpose = coalesce(?4, purpose) AND " + clauses(of: page),
+            of: principal, where: "purpose = coalesce(?4, purpose) AND " + clauses(of: page),
             [SQLValue(page.after), SQLValue(page.limit), SQLValue(page.purpose)])
     }
 
-    private func files(of customer: CustomerID, where clauses: String, _ values: [SQLValue])
+    private func files(of principal: Principal, where clauses: String, _ values: [SQLValue])
         throws(DataError) -> [StoredFile]
     {
         try database.rows(
             """
-            SELECT id, purpose, name, bytes, created, expires FROM files
-                WHERE customer = ?1 AND is_complete AND expires > \(now) AND \(clauses)
-            """, [SQLValue(customer)] + values
+            SELECT id, purpose, name, bytes, created, expires FROM \(held(in: "files"))
+                AND is_complete AND expires > \(now) AND \(clauses)
+            """, [SQLValue(principal)] + values
         ).map(StoredFile.init)
     }
 
     // MARK: batches
 
-    func addBatch(_ new: NewBatch, of customer: Customer?) throws(DataError) -> StoredBatch {
+    func addBatch(_ new: NewBatch, of principal: Principal, revocationCount: Int) throws(DataError)
+        -> StoredBatch
+    {
         let batch = StoredBatch(
-            id: try newID("batch_", in: "batches", of: customer?.id ?? .owner), of: customer, new)
+            id: try newID("batch_", in: "batches", of: principal), of: principal,
+            revocationCount: revocationCount, new)
         try database.run(
             "INSERT INTO batches VALUES (?, ?, ?, ?, NULL, ?, ?)",
             [
-                .text(batch.id), SQLValue(batch.customer), .text(new.fileID),
+                .text(batch.id), SQLValue(principal), .text(new.fileID),
                 SQLValue(new.outputLifeSeconds), .text(batch.json), SQLValue(batch.revocationCount),
             ])
         return batch
     }
 
-    func batch(_ id: String) throws(DataError) -> StoredBatch? {
-        try batches(where: "id = ?", [.text(id)]).first
+    func batch(_ id: String, of principal: Principal) throws(DataError) -> StoredBatch? {
+        try batches(from: held(in: "batches") + " AND id = ?2", [SQLValue(principal), .text(id)])
+            .first
     }
 
-    func batches(of customer: CustomerID, on page: ListQuery) throws(DataError) -> [StoredBatch] {
+    func batches(of principal: Principal, on page: ListQuery) throws(DataError) -> [StoredBatch] {
         try batches(
-            where: "customer = ?1 AND " + clauses(of: page),
-            [SQLValue(customer), SQLValue(page.after), SQLValue(page.limit)])
+            from: held(in: "batches") + " AND " + clauses(of: page),
+            [SQLValue(principal), SQLValue(page.after), SQLValue(page.limit)])
     }
 
     /// The batches that have not ended, oldest first.
     func openBatches() throws(DataError) -> [StoredBatch] {
-        try batches(where: "ended IS NULL", []).sorted { $0.id < $1.id }
+        try batches(from: "batches WHERE ended IS NULL", []).sorted { $0.id < $1.id }
     }
 
     /// Changes a batch atomically, along with whatever else `body` changes, and returns it.
     @discardableResult
-    func change(_ id: String, _ body: (inout StoredBatch) throws(DataError) -> Void)
+    func change(_ batch: StoredBatch, _ body: (inout StoredBatch) throws(DataError) -> Void)
         throws(DataError) -> StoredBatch
     {
-        try database.transaction { () throws(DataError) in
-            guard let old = try batch(id) else {
+        let id = batch.id
+        return try database.transaction { () throws(DataError) in
+            guard let old = try self.batch(id, of: batch.principal) else {
                 throw DataError("\(id) is missing from \(folder).")
             }
             var new = old
@@ -206,16 +239,15 @@ final class BatchStore {
         }
     }
 
-    private func batches(where clauses: String, _ values: [SQLValue]) throws(DataError)
+    private func batches(from clauses: String, _ values: [SQLValue]) throws(DataError)
         -> [StoredBatch]
     {
         try database.rows(
-            "SELECT id, customer, output_seconds, object, revocations FROM batches WHERE "
-                + clauses,
-            values
+            "SELECT id, customer, output_seconds, object, revocations FROM " + clauses, values
         ).map { row in
             StoredBatch(
-                id: row[0].text, customer: CustomerID(rawValue: UInt64(bitPattern: row[1].integer)),
+                id: row[0].text,
+                principal: Principal(id: CustomerID(rawValue: UInt64(bitPattern: row[1].integer))),
                 revocationCount: Int(row[4].integer), outputLifeSeconds: Int(row[2].integer),
                 fields: (try? JSONValue(parsing: Array(row[3].text.utf8)).object) ?? JSONObject())
         }
@@ -247,8 +279,8 @@ struct StoredFile {
 }
 
 extension SQLValue {
-    fileprivate init(_ customer: CustomerID) {
-        self = .integer(Int64(bitPattern: customer.rawValue))
+    fileprivate init(_ principal: Principal) {
+        self = .integer(Int64(bitPattern: principal.id.rawValue))
     }
     fileprivate init(_ text: String?) { self = text.map(SQLValue.text) ?? .null }
 }

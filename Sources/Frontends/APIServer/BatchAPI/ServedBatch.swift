@@ -31,9 +31,13 @@ final class ServedBatch {
     init(_ batch: StoredBatch, _ queue: BatchQueue) throws {
         (self.batch, self.queue) = (batch, queue)
         store = try BatchStore(in: queue.folder)
+        guard try store.batch(batch.id, of: batch.principal) != nil else {
+            throw DataError("batches/index.db is damaged, and does not say whose batch it is.")
+        }
         journal = try BatchJournal(of: batch, in: store)
         input = BatchInput(upload: store.path(of: batch.inputID))
-        client = try BatchClient(queue.service, queue.settings.service) { [id = batch.id] in
+        client = try BatchClient(queue.service, queue.settings.service, for: batch.principal) {
+            [id = batch.id] in
             queue.settings.log("\(id): \($0)")
         }
         listing = JobStatusFile(in: queue.settings.data)
@@ -43,7 +47,7 @@ final class ServedBatch {
 
     /// Throws if the batch has to be resumed later.
     func run() throws {
-        if batch.customer != .owner { try customers.restore(journal.totals.map(UsageRow.init)) }
+        if batch.principal.isCustomer { try customers.restore(journal.totals.map(UsageRow.init)) }
         var end = BatchEnd(status: .completed)
         do {
             if batch.status != .finalizing { try runRequests() }
@@ -72,7 +76,7 @@ final class ServedBatch {
         }
         var models: [BatchModelName: BatchModel] = [:]
         for (name, request) in plan.models { models[name] = try model(name, line: request.line) }
-        batch = try store.change(batch.id) {
+        batch = try store.change(batch) {
             guard $0.status == .validating else { return }
             $0.status = .inProgress
             $0.setCounts(total: plan.items.count, completed: 0, failed: 0)
@@ -96,14 +100,14 @@ final class ServedBatch {
             listing?.update(runner.progress, stall: runner.stall?.clause)
         }
         try save()
-        batch = try store.change(batch.id) {
+        batch = try store.change(batch) {
             if $0.status == .inProgress { $0.status = .finalizing }
         }
     }
 
     private func model(_ name: BatchModelName, line: Int) throws -> BatchModel {
         if let model = try journal.model(name) { return model }
-        if name.purpose != nil, batch.customer == .owner,
+        if name.purpose != nil, !batch.principal.isCustomer,
             SequenceCatalog(client.settings.session).lacks(name.text)
         {
             try queue.settings.copyModel(name.text)
@@ -124,7 +128,7 @@ final class ServedBatch {
 
     private func save() throws(DataError) {
         try journal.add(exchange(&unsaved, with: []))
-        batch = try store.change(batch.id) {
+        batch = try store.change(batch) {
             if listing?.isCanceled == true { $0.status = .cancelling }
             report(to: &$0)
         }
@@ -146,7 +150,7 @@ final class ServedBatch {
         try checkKey()
         let byteCount = journal.byteCount
         guard
-            try store.holdings(of: batch.customer).byteCount + byteCount
+            try store.holdings(of: batch.principal).byteCount + byteCount
                 <= Limits.storedByteCountPerKey
         else { throw BatchEnd.failed("storage_limit_exceeded", GatewayError.storageFull.message) }
         // The results are copied at the end.
@@ -156,14 +160,23 @@ final class ServedBatch {
     }
 
     private func checkKey() throws {
-        guard batch.customer != .owner else { return }
-        guard let customer = try customers.customer(of: batch) else {
-            throw BatchEnd.failed("invalid_api_key", "The API key was revoked or has expired.")
+        let revoked = BatchEnd.failed("invalid_api_key", "The API key was revoked or has expired.")
+        switch batch.principal {
+        case .owner: break
+        case .phone:
+            // Another server of this data directory may have shared the web UI.
+            switch queue.settings.phones.file.read() {
+            case .shared(let key, _) where key.principal == batch.principal: break
+            case .shared, .unshared: throw revoked
+            case .faulty: throw DataError(AccessFault.phoneKey.sentence)
+            }
+        case .customer:
+            guard let customer = try customers.customer(of: batch) else { throw revoked }
+            if client.account == nil {
+                listing?.describe(.batch, name: batch.id, output: "the files of \(customer.name)")
+            }
+            client.account = (customer, customers)
         }
-        if client.account == nil {
-            listing?.describe(.batch, name: batch.id, output: "the files of \(customer.name)")
-        }
-        client.account = (customer, customers)
     }
 
     // MARK: the end
@@ -176,10 +189,10 @@ final class ServedBatch {
         for (kind, count) in [("output", journal.goodCount), ("error", journal.failedCount)]
         where count > 0 {
             files[kind + "_file_id"] = try store.addFile(
-                named: "\(batch.id)_\(kind).jsonl", purpose: "batch_output", of: batch.customer
+                named: "\(batch.id)_\(kind).jsonl", purpose: "batch_output", of: batch.principal
             ) { try journal.copy(good: kind == "output", to: &$0) }
         }
-        try store.change(batch.id) { batch throws(DataError) in
+        try store.change(batch) { batch throws(DataError) in
             for (field, id) in files {
                 try store.publish(file: id, lifeSeconds: batch.outputLifeSeconds)
                 batch.fields.set(.string(id), for: field)

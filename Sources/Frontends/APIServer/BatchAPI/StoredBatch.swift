@@ -15,8 +15,8 @@ struct StoredBatch: Sendable {
     }
 
     let id: String
-    let customer: CustomerID
-    /// That of the customer when the batch was created.
+    let principal: Principal
+    /// How many of its customer's keys had been revoked when the batch was created.
     let revocationCount: Int
     let outputLifeSeconds: Int
     var fields: JSONObject
@@ -70,10 +70,9 @@ struct StoredBatch: Sendable {
 }
 
 extension StoredBatch {
-    init(id: String, of customer: Customer?, _ new: NewBatch) {
+    init(id: String, of principal: Principal, revocationCount: Int, _ new: NewBatch) {
         self.init(
-            id: id, customer: customer?.id ?? .owner,
-            revocationCount: customer?.revocationCount ?? 0,
+            id: id, principal: principal, revocationCount: revocationCount,
             outputLifeSeconds: new.outputLifeSeconds, fields: JSONObject())
         let now = Int64(SystemClock.wallSeconds())
         let values: KeyValuePairs<String, JSONValue> = [

@@ -1,4 +1,4 @@
-import Gateway
+public import Gateway
 public import Generating
 import Glibc
 import Mailboxes
@@ -9,7 +9,7 @@ import TaskRunning
 import Wire
 import Workloads
 
-/// One batch's access to the mesh, on behalf of the owner or a customer. One thread uses it.
+/// One batch's access to the mesh, on behalf of one principal. One thread uses it.
 public final class BatchClient {
     /// The IDs of HTTP requests count from 1.
     private static let lastID = Atomic<UInt64>(1 << 63)
@@ -19,17 +19,20 @@ public final class BatchClient {
     let doorbell: Doorbell
     /// Receives status lines for the user or the operator.
     let note: (String) -> Void
-    /// Whom the requests are charged to; nil for the owner.
+    let principal: Principal
+    /// The current terms of a principal that is a customer, and where its requests are charged.
     var account: (customer: Customer, accounts: CustomerAccounts)?
     private let catalog: SequenceCatalog
     private var notices = AnswerSettings.noticeRate
 
     public init(
-        _ service: AnswerService, _ settings: AnswerSettings, note: @escaping (String) -> Void
+        _ service: AnswerService, _ settings: AnswerSettings, for principal: Principal,
+        note: @escaping (String) -> Void
     )
         throws
     {
         (self.service, self.settings, self.note) = (service, settings, note)
+        self.principal = principal
         doorbell = try Doorbell()
         catalog = SequenceCatalog(settings.session)
     }

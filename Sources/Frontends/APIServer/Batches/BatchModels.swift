@@ -114,7 +114,9 @@ extension BatchClient {
     {
         let found = Mailbox<Result<ModelTraits, RequestError>>(capacity: 1, doorbell: doorbell)
         let (id, notices) = (Self.newID(), Mailbox<String>(capacity: 16))
-        service.open(name, id: id, account: newMeter(), onNotice: { _ = notices.post($0) }) {
+        service.open(
+            name, id: id, account: principal.account(newMeter()), onNotice: { _ = notices.post($0) }
+        ) {
             _ = found.post($0)
         }
         defer { service.cancel(id) }

@@ -117,10 +117,11 @@ public final class BatchRunner {
                 if asked.model.isEmpty, client.settings.followsUpdates {
                     asked.model = model?.name ?? ""
                 }
-                asked.client = "batches of \(client.customer?.id ?? .owner)"
+                asked.client = "batches of \(client.principal.id)"
                 let id = BatchClient.newID()
                 running[id] = BatchAnswer(item, asked, writer, isAlone: window == 1)
-                client.service.ask(asked, id: id, account: item.meter) { [events] update in
+                client.service.ask(asked, id: id, account: client.principal.account(item.meter)) {
+                    [events] update in
                     events.require((id, update.mapFailure { GatewayError($0) }))
                 }
             case .sequence(let call):

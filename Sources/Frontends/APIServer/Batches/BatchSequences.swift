@@ -30,7 +30,7 @@ struct BatchSequences {
 
     init(_ client: BatchClient) {
         self.client = client
-        pools = TaskPools(sharing: client.service.session, for: client.customer?.id ?? .owner)
+        pools = TaskPools(sharing: client.service.session, for: client.principal.id)
     }
 
     /// Whether all requests so far have their results.

@@ -12,7 +12,7 @@ extension CustomerAccounts {
     /// the batch was created, even if it has a new one.
     func customer(of batch: StoredBatch) throws(DataError) -> Customer? {
         try wait(until: checkIsCurrent)
-        let found = registry.state.withLock { $0.quotas.customer(batch.customer) }
+        let found = registry.state.withLock { $0.quotas.customer(batch.principal.id) }
         guard keys.isReadable, let customer = found else {
             throw DataError("Its API key can't be read. Restore api-keys.db.")
         }
@@ -34,7 +34,7 @@ extension CustomerAccounts {
     /// Waits until a batch's totals are in the database, if there still is one.
     func awaitSaved(serial: UInt64) throws(DataError) {
         try wait {
-            registry.fileStamp.isEmpty
+            !registry.hasDatabase
                 || !registry.journal.rows.contains { $0.key.serial == serial }
         }
     }

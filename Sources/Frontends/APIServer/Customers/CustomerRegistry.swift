@@ -13,7 +13,7 @@ final class CustomerRegistry: Sendable {
         var keys = CustomerKeys()
         var quotas = Quotas()
         var admission = CustomerAdmission(capacity: Limits.openRequestCount)
-        /// The modification time and size of the API key database when it was last read.
+        /// The modification time and size of the API key files when they were last read.
         var stamp: [Int] = []
     }
 
@@ -24,10 +24,12 @@ final class CustomerRegistry: Sendable {
 
     init(directory: String) { (self.directory, journal) = (directory, UsageJournal(in: directory)) }
 
-    /// The modification time and size of the API key database; empty if there is none.
+    var hasDatabase: Bool { Files.stamp(CustomerStore.path(in: directory)) != nil }
+
+    /// The modification time and size of the API key database and its seal, where they exist.
     var fileStamp: [Int] {
-        Files.stamp(CustomerStore.path(in: directory))
-            .map { [$0.seconds, $0.nanoseconds, $0.byteCount] } ?? []
+        CustomerStore.keyPaths(in: directory).compactMap { Files.stamp($0) }
+            .flatMap { [$0.seconds, $0.nanoseconds, $0.byteCount] }
     }
 
     /// Whether the API key database has changed since it was last read.

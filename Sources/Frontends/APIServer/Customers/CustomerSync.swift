@@ -16,6 +16,7 @@ final class CustomerSync: @unchecked Sendable {
     private var nextSave = Instant.origin
     private var isUnreadable = false
     private var isUnwritable = false
+    private var fault: KeyFault?
 
     init(_ registry: CustomerRegistry, log: @escaping @Sendable (String) -> Void) {
         self.registry = registry
@@ -29,8 +30,10 @@ final class CustomerSync: @unchecked Sendable {
         // The file may have been replaced, which an open connection would not notice.
         if registry.isStale { (store, revision) = (nil, nil) }
         var stamp = registry.fileStamp
-        guard !stamp.isEmpty else {
-            take([], on: .ofQuotas, stamp: stamp)
+        guard registry.hasDatabase else {
+            let isLost = CustomerStore.isSealed(registry.directory)
+            note(isLost ? .missing : nil)
+            take([], on: .ofQuotas, stamp: stamp, isLost: isLost)
             return .rest
         }
         do throws(DataError) {
@@ -41,7 +44,10 @@ final class CustomerSync: @unchecked Sendable {
             try read(store, stamp: stamp)
         } catch {
             (store, revision) = (nil, nil)
-            if !isUnreadable { log("customers' API keys are refused: \(error)") }
+            if !isUnreadable {
+                let remedy = KeyFault(in: registry.directory).map { " " + $0.remedy } ?? ""
+                log("customers' API keys are refused: \(error)\(remedy)")
+            }
             isUnreadable = true
             registry.state.withLock { [stamp] in
                 $0.keys.lose()
@@ -78,22 +84,31 @@ final class CustomerSync: @unchecked Sendable {
     private func read(_ store: CustomerStore, stamp: [Int]) throws(DataError) {
         let (latest, today) = (try store.revision(), CalendarDay.ofQuotas)
         guard latest != revision else { return registry.state.withLock { $0.stamp = stamp } }
-        take(try store.currentUsage(on: today), on: today, stamp: stamp)
+        let stored = try store.currentUsage(on: today)
+        let confirmed = stored.filter(\.customer.isConfirmed)
+        note(try store.sealed().fault)
+        take(confirmed, on: today, stamp: stamp, isLost: confirmed.isEmpty && fault != nil)
         revision = latest
         if isUnreadable { log("customers' API keys are accepted again") }
         isUnreadable = false
     }
 
+    private func note(_ latest: KeyFault?) {
+        if let latest, latest != fault { log("\(latest.sentence) \(latest.remedy)") }
+        fault = latest
+    }
+
+    /// - Parameter isLost: Whether the server has had customers, but knows none of their keys.
     private func take(
         _ stored: [(customer: StoredCustomer, usage: StoredUsage)], on today: CalendarDay,
-        stamp: [Int]
+        stamp: [Int], isLost: Bool
     ) {
         let loaded = stored.map {
             (customer: Customer($0.customer), usage: CustomerUsage($0.usage))
         }
         registry.journal.withUnsaved { rows in
             registry.state.withLock { state in
-                state.keys.load(loaded.map(\.customer))
+                if isLost { state.keys.lose() } else { state.keys.load(loaded.map(\.customer)) }
                 state.quotas.load(loaded, on: today)
                 for row in rows {
                     state.quotas.add(

@@ -1,4 +1,5 @@
 import APIServer
+import Gateway
 import Generating
 import JSON
 import MeshSession
@@ -56,7 +57,9 @@ enum BatchCommand: Command {
         let service = try AnswerService(answering)
         defer { service.finish(waitsForWorkers: false) }
         let watch = try BatchWatch(listed)
-        let client = try BatchClient(service, answering) { watch.reporter.note("(\($0))") }
+        let client = try BatchClient(service, answering, for: .owner) {
+            watch.reporter.note("(\($0))")
+        }
         let rest = try BatchRest(plan, output, answering) { name, isNeeded in
             try client.resolve(name) { stall in
                 if let stall, isDryRun || !isNeeded { throw stall }

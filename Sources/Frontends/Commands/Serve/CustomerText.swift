@@ -5,7 +5,8 @@ import Primitives
 /// How the `bored api-key` commands show a customer.
 extension StoredCustomer {
     func status(on today: CalendarDay) -> String {
-        keyHash == nil ? "revoked" : isExpired(on: today) ? "expired" : "active"
+        guard isConfirmed else { return "unconfirmed" }
+        return keyHash == nil ? "revoked" : isExpired(on: today) ? "expired" : "active"
     }
 
     func json(on today: CalendarDay) -> JSONLine {

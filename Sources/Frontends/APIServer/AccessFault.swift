@@ -1,0 +1,48 @@
+import Customers
+import Glibc
+import Platform
+
+/// A damaged or missing file that decides who may use the API server. Until it is repaired, those
+/// whom it would admit are refused.
+public struct AccessFault: Hashable, Sendable {
+    public let subject: String
+    public let sentence: String
+    public let remedy: String
+
+    /// The faults of a data directory. The contents of another user's private files are not judged.
+    public static func all(in directory: String) -> [AccessFault] {
+        var faults: [AccessFault] = []
+        if mayRead(CustomerStore.path(in: directory)), let fault = KeyFault(in: directory) {
+            faults.append(
+                AccessFault(subject: "API keys", sentence: fault.sentence, remedy: fault.remedy))
+        }
+        if UsageJournal.hasDamage(in: directory) { faults.append(.journal) }
+        let phone = PhoneKeyFile(in: directory)
+        if mayRead(phone.path), mayRead(phone.sealPath), phone.read() == .faulty {
+            faults.append(.phoneKey)
+        }
+        if !BatchStore.isIntact(in: directory + "/batches") { faults.append(.batches) }
+        return faults
+    }
+
+    private static func mayRead(_ path: String) -> Bool {
+        geteuid() == 0 || Files.owner(of: path)?.user ?? geteuid() == geteuid()
+    }
+
+    static let phoneKey = AccessFault(
+        subject: "web UI",
+        sentence: "phone-key is missing or damaged, or is an older copy, so phones are refused.",
+        remedy: "Run bored page --share to share the web UI again, or bored page --unshare.")
+
+    private static let journal = AccessFault(
+        subject: "API keys",
+        sentence:
+            "A usage journal was damaged, so the last requests before a crash may be unbilled.",
+        remedy: "To dismiss this, delete api-keys.journal/damaged.")
+
+    private static let batches = AccessFault(
+        subject: "Batch API",
+        sentence: "batches/index.db is missing or damaged, or is an older copy, so some files and "
+            + "batches are unavailable.",
+        remedy: "Stop the server, and restore the directory batches from a backup or delete it.")
+}

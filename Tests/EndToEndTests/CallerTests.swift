@@ -1,0 +1,20 @@
+import TestProcesses
+import Testing
+
+/// Tests from outside who may use `bored serve`. Each script makes a network namespace of its own.
+@Suite(.built("bored"), .namespaces)
+struct CallerTests {
+    private func run(_ script: String) throws {
+        let run = try TestProcess.run(
+            "/usr/bin/env", ["python3", "Tests/Clients/" + script, try BuiltProgram("bored").path])
+        #expect(run.code == 0, "\(run.output)")
+    }
+
+    @Test func `each route admits only its callers, and each key sees only its own data`() throws {
+        try run("try_routes.py")
+    }
+
+    @Test func `a damaged, emptied, deleted or older file of keys admits nobody new`() throws {
+        try run("damage_keys.py")
+    }
+}
