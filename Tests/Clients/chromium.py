@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 JSON = dict[str, Any]
@@ -125,7 +125,8 @@ class Tab:
 class Browser:
     """Chromium with its own profile, and the errors that its pages logged."""
 
-    def __init__(self) -> None:
+    def __init__(self, prefix: Sequence[str] = ()) -> None:
+        """`prefix` is a command that runs it, such as one that enters a network namespace."""
         self.folder = tempfile.mkdtemp()
         self.downloads = os.path.join(self.folder, "downloads")
         commands, self.output = os.pipe()
@@ -147,7 +148,7 @@ class Browser:
         # Chromium reads commands from descriptor 3, and answers to 4.
         shell = f'exec chromium "$@" 3<&{commands} 4>&{answers}'
         self.process = subprocess.Popen(
-            ["bash", "-c", shell, "chromium", *flags], pass_fds=(commands, answers),
+            [*prefix, "bash", "-c", shell, "chromium", *flags], pass_fds=(commands, answers),
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
         )  # fmt: skip
         os.close(commands)

@@ -76,6 +76,7 @@ class Fleet(Owned):
 
     is_down: ClassVar[bool] = False
     is_customer: ClassVar[bool] = False
+    invitations: ClassVar[list[JSON]] = []
     may_answer: ClassVar[threading.Event] = threading.Event()
 
     def listed(self) -> list[JSON]:
@@ -98,11 +99,15 @@ class Fleet(Owned):
             super().do_GET()
 
     def do_POST(self) -> None:
-        if self.path not in ["/mesh/pause", "/mesh/resume", "/mesh/revoke"]:
+        if self.path not in ["/mesh/pause", "/mesh/resume", "/mesh/revoke", "/mesh/invite"]:
             super().do_POST()
             return
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
-        if self.is_owner():
+        if not self.is_owner():
+            return
+        if self.path == "/mesh/invite":
+            self.reply(self.invitations.pop(0))
+        else:
             self.posts.append(f"{self.path.removeprefix('/mesh/')} {body}")
             self.reply({}, 202)
 

@@ -114,6 +114,52 @@ def computers_and_codes_are_removed_after_a_question(tab: Tab, address: str) -> 
         posted(tab, "revoke", "id", name)
 
 
+def removals_show_what_is_pending_and_lost(tab: Tab, address: str) -> None:
+    fleet = Fleet.status["fleet"]
+    entry("attic").update(canRevoke=True, onlyModels=["diary", "<b>"])
+    fleet["pending"] = {"removals": ["guest", "invite-2"], "computers": ["studio"]}
+    fleet["lostModels"] = [{"name": "notes", "source": "a/b", "command": "bored pull"}, {"name": "own"}]
+    own(tab, address, "computers")
+    assert "studio has yet to confirm the removal of guest and invite-2" in tab.value(texts("#standing"))
+    look(tab, "pending")
+    click(tab, row("attic", "button.icon"))
+    assert "only copy of diary and <b>," in tab.value(texts("#delete-text"))
+    click(tab, "#delete-cancel")
+    del fleet["pending"]
+    tab.value(REFRESH)
+    shows(tab, "#standing", "")
+    click(tab, "#show-models")
+    shows(tab, "#lost .fit", "notes from a/b Download again | own To get it again, import its file.")
+    look(tab, "lost")
+    click(tab, "#lost button")
+    tab.until(lambda: Fleet.posts, "a download")
+    expect(Fleet.posts.pop(), 'fetch {"source":"a/b","name":"notes"}')
+
+
+def a_computer_says_who_can_use_it(tab: Tab, address: str) -> None:
+    fleet = Fleet.status["fleet"]
+    own(tab, address, "computers")
+    shows(tab, "#exposure, #join-form", "")
+    fleet["isRevoked"] = True
+    tab.value(REFRESH)
+    assert "was removed from its fleet" in tab.value(texts("#standing"))
+    shows(tab, "#join, #add-computer", "Join")
+    look(tab, "revoked")
+    fleet.update(isRevoked=False, isPrivate=False, isClosed=True, computers=[entry("desk")])
+    tab.value(REFRESH)
+    assert "talks to no other computer" in tab.value(texts("#overview"))
+    fleet.update(isClosed=False, isOpenByDefault=True, closeCommand="bored close")
+    tab.value(REFRESH)
+    for page in ["#show-models", "#show-computers", "#new"]:
+        click(tab, page)
+        shows(tab, "#exposure code", "bored close")
+    look(tab, "open")
+    tab.value("localStorage.clear()")
+    visit(tab, f"{address}#computers")
+    click(tab, "#add-computer")
+    shows(tab, "#join-form, #phone, #steps li:nth-child(2)", "On desk, get a code. bored invite")
+
+
 def polls_keep_clicks_and_focus(tab: Tab, address: str) -> None:
     own(tab, address, "computers")
     button = row("attic", "button")
@@ -141,9 +187,14 @@ def polls_keep_clicks_and_focus(tab: Tab, address: str) -> None:
 def a_newcomer_is_announced_after_a_restart(tab: Tab, address: str) -> None:
     fleet = Fleet.status["fleet"]
     fleet.update(isPrivate=False, computers=[entry("desk")])
+    Fleet.invitations = [{"shortCode": code, "secondsLeft": left} for code, left in [("1", 0), ("12-34", 900)]]
     own(tab, address, "computers")
     click(tab, "#add-computer")
-    shows(tab, "#steps li:nth-child(2)", "On desk, get a code. bored invite")
+    click(tab, "#steps .pill")
+    tab.wait(count(".short-code"))
+    shows(tab, ".short-code, #steps li:nth-child(2) code", "12-34 | bored join 12-34")
+    assert re.search(r"expires in 1[0-5]:\d\d\.", tab.value(texts("#steps")))
+    look(tab, "code")
     click(tab, "#steps li:nth-child(2) button")
     Fleet.is_down = True
     tab.value(REFRESH)
@@ -159,7 +210,7 @@ def a_newcomer_is_announced_after_a_restart(tab: Tab, address: str) -> None:
     assert "that created the fleet" in tab.value(texts("#steps"))
     click(tab, "#new")
     tab.paste()
-    expect(tab.value(f"[isSecureContext, {element('#prompt')}.value]"), [False, "bored invite"])
+    expect(tab.value(f"[isSecureContext, {element('#prompt')}.value]"), [False, "bored join 12-34"])
 
 
 def models_have_the_actions_that_apply(tab: Tab, address: str) -> None:
@@ -325,6 +376,8 @@ def a_shared_key_lasts_until_it_is_withdrawn(tab: Tab, address: str) -> None:
 SCENARIOS = [
     each_computer_has_a_row,
     computers_and_codes_are_removed_after_a_question,
+    removals_show_what_is_pending_and_lost,
+    a_computer_says_who_can_use_it,
     polls_keep_clicks_and_focus,
     a_newcomer_is_announced_after_a_restart,
     models_have_the_actions_that_apply,

@@ -38,6 +38,7 @@ OWNER = {
     "POST /mesh/fetch": 400, "POST /mesh/load": 400, "POST /mesh/unload": 400,
     "POST /mesh/cancel": 202, "POST /mesh/delete": 400, "DELETE /api/delete": 400,
     "POST /mesh/pause": 400, "POST /mesh/resume": 400, "POST /mesh/revoke": 400,
+    "POST /mesh/invite": 400, "POST /mesh/join": 400,
     "POST /mesh/share": 200, "POST /mesh/unshare": 200,
 }  # fmt: skip
 ROUTES = PUBLIC | CLIENTS | OPERATORS | OWNER

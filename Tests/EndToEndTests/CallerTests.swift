@@ -1,5 +1,8 @@
+import Platform
 import TestProcesses
 import Testing
+
+private let hasTools = ["chromium", "zbarimg"].allSatisfy { Files.stamp("/usr/bin/" + $0) != nil }
 
 /// Tests from outside who may use `bored serve`. Each script makes a network namespace of its own.
 @Suite(.built("bored"), .namespaces)
@@ -16,5 +19,10 @@ struct CallerTests {
 
     @Test func `a damaged, emptied, deleted or older file of keys admits nobody new`() throws {
         try run("damage_keys.py")
+    }
+
+    @Test(.enabled(if: hasTools, "needs a browser: sudo apt-get install chromium zbar-tools"))
+    func `two new computers pair in the browser, and a phone gets in by its QR code`() throws {
+        try run("pair_in_page.py")
     }
 }

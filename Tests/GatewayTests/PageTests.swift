@@ -46,7 +46,7 @@ let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
                 String($0.split(separator: "\"")[1].dropFirst(2))
             }
         }
-        #expect(seen.count == 33)
+        #expect(seen.count == 35)
         for path in ["/page", "/page/", "/page/page.html", "/page/../page.js", "/other"] {
             #expect(Gateway.page(at: path) == nil, "\(path)")
         }

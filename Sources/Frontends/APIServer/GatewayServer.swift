@@ -31,6 +31,7 @@ public struct GatewayServer: ~Copyable {
     private let reader: FairWorker
     private let actions: ModelActions
     private let hub: HubQueries
+    private let pairing: PairingRequests
     private let pdfs: PDFReader
     private let messages: Mailbox<Message>
     private let settings: GatewaySettings
@@ -90,9 +91,9 @@ public struct GatewayServer: ~Copyable {
             hasChosenMesh: { [session = inner.session] in
                 session.audience(of: .prompt(canRunHere: true)) == .mesh
             })
-        hub = HubQueries(
-            program: ChildProcess.ownPath, environment: actions.environment,
-            isAlone: inner.session.isAlone)
+        let command = ChildCommand(program: ChildProcess.ownPath, environment: actions.environment)
+        hub = HubQueries(command: command, isAlone: inner.session.isAlone)
+        pairing = PairingRequests(command: command, isAlone: inner.session.isAlone)
         self.reader = reader
         self.pdfs = pdfs
         self.embedder = embedder
@@ -143,7 +144,7 @@ public struct GatewayServer: ~Copyable {
         {
             settings.log("the owner token's file was missing or damaged, and has been rewritten")
         }
-        guard settings.isOutdated() else { return }
+        guard !pairing.isRunning, settings.isOutdated() else { return }
         stop()
         isRestarting = true
     }
@@ -312,6 +313,11 @@ public struct GatewayServer: ~Copyable {
             service.look { [service, settings, complete = completion(for: id)] view in
                 complete(request.perform(in: view.fleet, service, settings))
             }
+        case .invite, .join:
+            guard stopAt == .never else { throw .shuttingDown }
+            let complete = completion(for: id)
+            try builtin == .invite
+                ? pairing.invite(complete: complete) : pairing.join(call.body, complete: complete)
         case .revoke:
             let request = try RevokeRequest(call.body)
             service.look { [service, complete = completion(for: id)] view in
@@ -320,8 +326,10 @@ public struct GatewayServer: ~Copyable {
         case .share, .unshare:
             do {
                 if builtin == .unshare { try settings.phones.unshare(on: &http) }
-                let body = builtin == .share ? try settings.phones.share(on: &http).text : "{}"
-                finish(id, GatewayReply(body: body))
+                let shared =
+                    builtin == .share
+                    ? try settings.phones.share(on: &http, encode: settings.encodeQRCode) : nil
+                finish(id, GatewayReply(body: shared?.text ?? "{}"))
             } catch { throw GatewayError(.failed, "\(error)") }
         case .ollamaDelete:
             let action = try ModelAction(builtin, body: call.body, isName: ModelStore.isUsableName)

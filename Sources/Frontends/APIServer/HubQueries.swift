@@ -11,15 +11,11 @@ final class HubQueries: Sendable {
     private static let runningLimit = 4
     private static let planTime = Interval.minutes(3)
 
-    private let program: String
-    /// The variables for `bored model plan`, as `NAME=VALUE`.
-    private let environment: [String]
+    private let command: ChildCommand
     private let isAlone: Bool
     private let runningCount = Atomic(0)
 
-    init(program: String, environment: [String], isAlone: Bool) {
-        (self.program, self.environment, self.isAlone) = (program, environment, isAlone)
-    }
+    init(command: ChildCommand, isAlone: Bool) { (self.command, self.isAlone) = (command, isAlone) }
 
     /// Called on the server's thread only.
     func begin(
@@ -62,23 +58,10 @@ final class HubQueries: Sendable {
     private func plan(_ source: String) throws -> String {
         let arguments =
             ["model", "plan", "--json", "hf://" + source] + (isAlone ? ["--alone"] : [])
-        let child = try SupervisedProcess(
-            path: program, arguments: arguments, environment: environment)
-        let end = SystemClock.now() + Self.planTime
-        var (output, errors, hasExited) = ([UInt8](), [UInt8](), false)
-        while true {
-            // Only output that is read after the exit is known to be the last.
-            hasExited = hasExited || child.exitCode() != nil
-            let more = child.read(patience: hasExited ? .zero : .milliseconds(100))
-            (output, errors) = (output + more.output, errors + more.errors)
-            if hasExited, more.output.isEmpty, more.errors.isEmpty { break }
-            if !hasExited, end <= SystemClock.now() { child.stop(isForced: true) }
+        let outcome = try command.run(arguments, limit: Self.planTime)
+        guard let plan = outcome.json else {
+            throw DataError(outcome.message ?? "Hugging Face is too slow.")
         }
-        guard (try? JSONValue(parsing: output)) != nil else {
-            let reason = String(decoding: errors, as: UTF8.self).split(separator: "\n").first
-            throw DataError(
-                String(reason?.trimmingPrefix("bored: ") ?? "Hugging Face is too slow."))
-        }
-        return String(decoding: output, as: UTF8.self)
+        return JSONText.of(plan)
     }
 }

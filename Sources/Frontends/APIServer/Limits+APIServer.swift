@@ -24,6 +24,10 @@ extension Limits {
     /// How many bytes of a `bored model` command's standard error the API server keeps, for the
     /// error message of a model action.
     static let actionMessageByteCount = 4_096
+    /// How many bytes of a command's JSON output the API server reads. More is a failure.
+    static let commandOutputByteCount = 1_024 * 1_024
+    /// The maximum size of a request to join a fleet, which has room for any invite code.
+    static let pairingBodyByteCount = 16 * 1_024
     /// How many bytes of an unfinished line of a `bored model` command's output the API server
     /// keeps. A longer line is ignored.
     static let actionLineByteCount = 65_536

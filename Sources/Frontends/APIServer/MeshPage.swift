@@ -24,6 +24,7 @@ extension MeshView {
         line.add("fleet", fleet.json)
         if let name = gateway.service.settledDefaultModel { line.add("defaultModel", name) }
         line.add("memoryMebibytes", Int(clamping: MachineMemory.byteCount >> 20))
+        line.add("isShared", gateway.phones.sharing.key != nil)
         line.add("isInstalled", gateway.isInstalled)
         let stored = settings.store.models().filter {
             ($0.isKept || $0.hasAllPieces) && $0.isReadable && $0.generatesText

@@ -31,8 +31,9 @@ final class PhoneAccess: Sendable {
         }
     }
 
-    /// Opens the server, and returns the key and the addresses for other devices.
-    func share(on http: inout HTTPServer) throws -> JSONLine {
+    /// Opens the server, and returns the key, the addresses for other devices, and a link to the
+    /// first with its QR code.
+    func share(on http: inout HTTPServer, encode: (String) -> [String]?) throws -> JSONLine {
         guard let own = http.ipv4 else {
             throw DataError("The server has no IPv4 address. Start it without --listen.")
         }
@@ -52,6 +53,9 @@ final class PhoneAccess: Sendable {
         var line = JSONLine()
         line.add("key", key.text)
         line.add("addresses", addresses.map(\.description))
+        let url = "http://\(addresses[0])/#key=\(key.text)"
+        line.add("url", url)
+        if let rows = encode(url) { line.add("qrCode", rows) }
         return line
     }
 

@@ -4,8 +4,8 @@ import Platform
 import Primitives
 
 /// The key of `bored page --share` on disk. `phone-key` has the server's port and the key.
-/// `phone-key.seal` has the digest of that text, or says that the key was withdrawn, so that neither
-/// damage nor an older copy of one file lets a device in.
+/// `phone-key.seal` has the digest of that text, or says that the key was withdrawn, so that
+/// neither damage nor an older copy of one file lets a device in.
 struct PhoneKeyFile {
     enum Contents: Equatable {
         case unshared

@@ -16,6 +16,7 @@ import CPage
 /// - `suggestedFor`: the `memoryMebibytes` and `computerCount` that the suggestions fit, and
 ///   `isLocal`, whether that is this computer alone.
 /// - `storedModels`: the names of the stored models that the mesh could load.
+/// - `isShared`: whether phones are admitted with the key of `bored page --share`.
 /// - `isInstalled`: whether the server is the installed service.
 /// - `energy`: `tokensPerJoule` and `pricePerMillionTokens`.
 ///

@@ -60,6 +60,8 @@ public enum Gateway {
         Route("POST", "/mesh/delete", for: .ownerOnly, builtin: .delete),
         Route("POST", "/mesh/pause", for: .ownerOnly, builtin: .pause),
         Route("POST", "/mesh/resume", for: .ownerOnly, builtin: .resume),
+        Route("POST", "/mesh/invite", for: .ownerOnly, builtin: .invite),
+        Route("POST", "/mesh/join", for: .ownerOnly, builtin: .join),
         Route("POST", "/mesh/revoke", for: .ownerOnly, builtin: .revoke),
         Route("POST", "/mesh/share", for: .ownerOnly, builtin: .share),
         Route("POST", "/mesh/unshare", for: .ownerOnly, builtin: .unshare),
@@ -150,6 +152,8 @@ public enum Gateway {
         case ollamaDelete
         /// The routes that pause and resume a computer of the fleet.
         case pause, resume
+        /// The routes that create a short code for another computer, and join with one.
+        case invite, join
         /// The route that shuts a computer or a code out of the fleet.
         case revoke
         /// The routes that open the server to phones on the network, and close it again.

@@ -74,6 +74,9 @@ static const unsigned char invitation_js[] = {
 static const unsigned char jobs_js[] = {
 #embed "page/jobs.js"
 };
+static const unsigned char joining_js[] = {
+#embed "page/joining.js"
+};
 static const unsigned char log_js[] = {
 #embed "page/log.js"
 };
@@ -103,6 +106,9 @@ static const unsigned char owner_js[] = {
 };
 static const unsigned char pages_js[] = {
 #embed "page/pages.js"
+};
+static const unsigned char phone_js[] = {
+#embed "page/phone.js"
 };
 static const unsigned char remember_js[] = {
 #embed "page/remember.js"
@@ -147,6 +153,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("images.js", images_js),
     SCRIPT("invitation.js", invitation_js),
     SCRIPT("jobs.js", jobs_js),
+    SCRIPT("joining.js", joining_js),
     SCRIPT("log.js", log_js),
     SCRIPT("map.js", map_js),
     SCRIPT("markdown.js", markdown_js),
@@ -157,6 +164,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("originals.js", originals_js),
     SCRIPT("owner.js", owner_js),
     SCRIPT("pages.js", pages_js),
+    SCRIPT("phone.js", phone_js),
     SCRIPT("remember.js", remember_js),
     SCRIPT("search.js", search_js),
     SCRIPT("store.js", store_js),

@@ -7,8 +7,8 @@ package struct SupervisedProcess: ~Copyable {
     private let processID: pid_t
     private let output: Descriptor
     private let errors: Descriptor
-    /// The parent's end of the child's standard input. When it closes, the kernel sends the child
-    /// SIGIO, which terminates it (fcntl(2), O_ASYNC).
+    /// The parent's end of the child's standard input, or of its descriptor 3 if it is given input.
+    /// When it closes, the kernel sends the child SIGIO, which terminates it (fcntl(2), O_ASYNC).
     private let lifeline: Descriptor
 
     /// The environment variables of this process, each as `NAME=VALUE`.
@@ -23,19 +23,30 @@ package struct SupervisedProcess: ~Copyable {
 
     /// Spawns the program at `path`, with only the given `NAME=VALUE` environment variables.
     ///
-    /// - Parameter isDetached: Whether the child gets a process group of its own, so that the
-    ///   terminal's Ctrl-C does not reach it.
+    /// - Parameters:
+    ///   - text: The child's whole standard input, which must fit in a socket's buffer.
+    ///   - isDetached: Whether the child gets a process group of its own, so that the terminal's
+    ///     Ctrl-C does not reach it.
     package init(
-        path: String, arguments: [String], environment: [String], isDetached: Bool = false
+        path: String, arguments: [String], environment: [String], input text: [UInt8]? = nil,
+        isDetached: Bool = false
     ) throws(SystemError) {
         let input = try Channel()
         let output = try Channel()
         let errors = try Channel()
+        var streams = [input.far.number, output.far.number, errors.far.number]
+        var filled: Channel?
+        if let text {
+            // Writing to the lifeline would raise SIGIO too.
+            let channel = try Channel()
+            try channel.fill(with: text)
+            streams = [channel.far.number] + streams[1...] + streams[..<1]
+            filled = consume channel
+        }
         let processID = try Self.spawn(
-            [path] + arguments, environment,
-            streams: [input.far.number, output.far.number, errors.far.number],
-            isDetached: isDetached)
-        // The child's standard input shares its owner and flags with this descriptor.
+            [path] + arguments, environment, streams: streams, isDetached: isDetached)
+        _ = consume filled
+        // The child's end of the lifeline shares its owner and flags with this descriptor.
         _ = fcntl(input.far.number, F_SETOWN, processID)
         _ = fcntl(input.far.number, F_SETFL, O_ASYNC | O_NONBLOCK)
         self.processID = processID
@@ -120,5 +131,13 @@ private struct Channel: ~Copyable {
         let far = try Descriptor(ends[1], "socketpair")
         self.near = near
         self.far = far
+    }
+
+    /// Makes the far end read `bytes`, and then the end of the file.
+    func fill(with bytes: [UInt8]) throws(SystemError) {
+        // The length is the array's.
+        guard unsafe send(near.number, bytes, bytes.count, CInt(MSG_DONTWAIT)) == bytes.count,
+            shutdown(near.number, CInt(SHUT_WR)) == 0
+        else { throw .last("send") }
     }
 }

@@ -76,7 +76,8 @@ final class BatchStore {
         """
         \(table) INDEXED BY \(table)_by_customer WHERE customer = ?1 AND EXISTS (
             SELECT 1 FROM \(table) AS twin NOT INDEXED
-                WHERE twin.rowid = \(table).rowid AND +twin.customer = ?1 AND +twin.id = \(table).id)
+                WHERE twin.rowid = \(table).rowid AND +twin.customer = ?1
+                    AND +twin.id = \(table).id)
         """
     }
 

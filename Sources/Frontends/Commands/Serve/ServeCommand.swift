@@ -70,6 +70,7 @@ enum ServeCommand: Command {
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
         gateway.watts = watts
+        gateway.encodeQRCode = { QRCode($0)?.rows }
         gateway.commandOptions = commandOptions(settings, data: data.path)
         gateway.isOutdated = { isOutdated(settings, data) }
         gateway.copyModel = { try settings.copyFromFleet($0) { $0.kind != .chat } }

@@ -1,6 +1,6 @@
 import CQRCode
 
-/// A QR code that can be drawn in a terminal.
+/// A QR code that can be drawn in a terminal or by the web UI.
 struct QRCode {
     private let width: Int
     private let modules: [Bool]
@@ -13,6 +13,13 @@ struct QRCode {
         width = Int(unsafe bored_qr_code(text, &modules))
         guard width > 0 else { return nil }
         self.modules = modules.prefix(width * width).map { $0 != 0 }
+    }
+
+    /// The rows without a border, with `1` for a dark module and `0` for a light one.
+    var rows: [String] {
+        (0..<width).map { row in
+            String(modules[row * width..<(row + 1) * width].map { $0 ? "1" : "0" })
+        }
     }
 
     /// The width of the blank border (quiet zone) that scanners require around a QR code, in

@@ -1,7 +1,7 @@
 // The Computers page: a row for each of the fleet's computers.
 
 import { fleet, layerRange, mesh, refresh } from "./mesh.js";
-import { $, askToConfirm, gauge, iconButton, isolated, keyed, make, many, patch, pill, remark, size, stateLabel, toast } from "./nodes.js";
+import { $, askToConfirm, gauge, iconButton, isolated, keyed, listOf, make, many, patch, pill, remark, size, stateLabel, toast } from "./nodes.js";
 import * as owner from "./owner.js";
 
 const patienceMilliseconds = 10000;
@@ -32,8 +32,11 @@ function revokeButton(id, verb, name, consequence) {
   return owner.token ? iconButton("delete", `${verb} ${name}`, () => askToConfirm(`${verb} ${isolated(name)}?`, consequence, verb, revoke)) : null;
 }
 
-const removeButton = ({ id, name, canRevoke }) => canRevoke ? revokeButton(id, "Remove", name,
-  "It can no longer use your fleet, and the codes that it made or joined with stop working. It needs a new code to come back.") : null;
+function removeButton({ id, name, canRevoke, onlyModels = [] }) {
+  const loss = onlyModels.length ? ` It has the only copy of ${listOf(onlyModels)}, which your fleet will lose.` : "";
+  return canRevoke ? revokeButton(id, "Remove", name, "Each of your computers refuses it, and the codes that it made or joined with, "
+    + `as soon as it hears of this. One that is off hears later. It needs a new code to come back.${loss}`) : null;
+}
 
 const dateOf = (unixSeconds, options) => new Date(unixSeconds * 1000).toLocaleString("en", { dateStyle: "medium", ...options });
 
@@ -48,7 +51,7 @@ const clientRow = client => plainRow(client, `Runs no node${client.lastSeen ? `,
 function codeRow(code) {
   const isLasting = code.expires - Date.now() / 1000 > 50 * 365 * 86400;
   return plainRow(code, `Invite code, ${isLasting ? "does not expire" : `open until ${dateOf(code.expires, { timeStyle: "short" })}`}`,
-    revokeButton(code.id, "Withdraw", code.name, "Nobody else can join with it. The computers that have joined stay."));
+    revokeButton(code.id, "Withdraw", code.name, "Each of your computers refuses it as soon as it hears of this. The computers that have joined stay."));
 }
 
 function ago(unixSeconds) {
@@ -96,6 +99,8 @@ function rows(computer) {
 function overview() {
   if (mesh.isAlone) return "This server runs with --alone, so it uses no other computers.";
   if (!fleet.computers.length) return "No node is running on this computer. “bored status” says why.";
+  if (fleet.isClosed) return "This computer is private: it talks to no other computer until you add one or join a fleet.";
+  if (fleet.isRevoked) return "This computer is on its own.";
   if (!fleet.isPrivate) return "Add a computer to start a fleet. Together they can run larger models.";
   const online = fleet.computers.filter(({ state }) => state !== "offline");
   const memory = size(online.reduce((sum, { memoryBytes }) => sum + memoryBytes, 0));
@@ -103,12 +108,24 @@ function overview() {
   return `${online.length} of ${many(fleet.computers.length, "computer")} online, with ${memory} of memory for models.${rest}`;
 }
 
+/// What the owner has to know about the fleet's membership, if anything.
+function standing() {
+  if (fleet.isRevoked) {
+    return make("p", "notice", "This computer was removed from its fleet. To come back, get a new code on one of the fleet's computers.");
+  }
+  if (!fleet.pending) return null;
+  const { removals, computers } = fleet.pending, [has, admits, it] = computers.length === 1 ? ["has", "admits", "it is"] : ["have", "admit", "they are"];
+  return make("p", "warning", `${listOf(computers)} ${has} yet to confirm the removal of ${listOf(removals)}, and still ${admits} `
+    + `${removals.length === 1 ? "it" : "them"}. This ends once ${it} on and in reach of your other computers.`);
+}
+
 export function draw() {
   // The order ignores the state, so that rows don't move under the pointer.
   const sorted = fleet.computers.toSorted((one, other) =>
     other.isLocal - one.isLocal || one.name.localeCompare(other.name) || one.id.localeCompare(other.id));
   patch($("overview"), overview());
+  patch($("standing"), standing());
   patch($("members"), ...sorted.flatMap(rows), ...(fleet.clients || []).map(clientRow), ...(fleet.codes || []).map(codeRow));
   $("members").parentNode.hidden = !sorted.length;
-  $("add-computer").hidden = !!mesh.isAlone;
+  $("add-computer").hidden = !!(mesh.isAlone || fleet.isRevoked);
 }

@@ -1,7 +1,7 @@
 // The Models page: the fleet's models with the actions that apply to each, and models to download.
 
 import { fleet, idOf, labelOf, mesh } from "./mesh.js";
-import { $, askToConfirm, command, iconButton, keyed, listOf, make, patch, pill, remark, size, stateLabel } from "./nodes.js";
+import { $, askToConfirm, command, iconButton, isolated, keyed, listOf, make, patch, pill, remark, size, stateLabel } from "./nodes.js";
 import * as owner from "./owner.js";
 import * as search from "./search.js";
 
@@ -68,12 +68,21 @@ function suggestion({ name, byteCount, about, command: text, source }) {
     owner.token ? starter("fetch", pill("Download", name, () => start("fetch", { source }))) : command(text)));
 }
 
+/// A model whose only copy went with a removed computer.
+function lost({ name, source, command: text }) {
+  const words = make("div", "words", make("b", "", isolated(name)), remark(source ? `from ${source}` : "To get it again, import its file."));
+  const control = owner.token ? source && starter("fetch", pill("Download again", name, () => start("fetch", { source, name }))) : text && command(text);
+  return keyed(name, make("div", "fit", words, control || null));
+}
+
 export function draw() {
   const { suggestions = [], suggestedFor: { computerCount = 1, isLocal = true, memoryMebibytes = 0 } = {} } = mesh;
   // The order ignores the state, so that rows don't move under the pointer.
   const sorted = fleet.models.toSorted((one, other) =>
     one.isBuiltIn - other.isBuiltIn || labelOf(one).localeCompare(labelOf(other)));
   patch($("stored"), ...sorted.map(row));
+  $("lost").hidden = !fleet.lostModels?.length;
+  patch($("lost"), make("h3", "", "Lost with a removed computer"), ...(fleet.lostModels || []).map(lost));
   patch($("fits"), isLocal ? "Fits this computer"
     : computerCount === 1 ? "Fits your other computer" : `Fits your ${computerCount} computers`);
   patch($("suggestions"), ...suggestions.map(suggestion),

@@ -8,7 +8,6 @@ import { beginningOf, firstThatFits, roomOf } from "./memory.js";
 import * as chats from "./chats.js";
 import * as composer from "./composer.js";
 import * as earnings from "./earnings.js";
-import * as invitation from "./invitation.js";
 import * as jobs from "./jobs.js";
 import * as log from "./log.js";
 import * as map from "./map.js";
@@ -406,7 +405,7 @@ function drawState() {
 }
 
 function meshChanged(error) {
-  meshError = invitation.expects(error) ? null : error;
+  meshError = pages.expects(error) ? null : error;
   composer.drawModels();
   if (!error) owner.poll();
   drawView();

@@ -3,10 +3,12 @@
 import * as action from "./action.js";
 import * as computers from "./computers.js";
 import * as invitation from "./invitation.js";
+import * as joining from "./joining.js";
 import * as models from "./models.js";
-import { mesh } from "./mesh.js";
-import { $ } from "./nodes.js";
+import { fleet, mesh } from "./mesh.js";
+import { $, command, make, patch } from "./nodes.js";
 import { token } from "./owner.js";
+import * as phone from "./phone.js";
 
 const names = ["computers", "models"];
 /// The name of the page in view, or undefined for the chat.
@@ -21,6 +23,18 @@ export function begin({ open, choose }) {
   action.begin(choose);
   models.begin(choose);
   invitation.begin();
+  joining.begin();
+}
+
+/// Takes in the result of a poll, and says whether its error is due to a restart that a page has caused.
+export const expects = error => invitation.expects(error) || joining.expects(error);
+
+/// Warns, above the chat and every page, that strangers can use this computer.
+function drawExposure() {
+  $("exposure").hidden = !fleet.isOpenByDefault;
+  if (!fleet.isOpenByDefault) return;
+  patch($("exposure"), make("p", "", "Anyone who can reach this computer can use the models that it serves. To close it, run:"),
+    command(fleet.closeCommand));
 }
 
 /// `needsKey` brings back the chat, which asks for the API key.
@@ -34,5 +48,6 @@ export function draw(needsKey) {
     $(name).hidden = name !== shown;
     Object.assign($(`show-${name}`), { hidden: !isAllowed, ariaCurrent: name === shown ? "page" : null });
   }
-  for (const part of [action, computers, invitation, models]) part.draw();
+  for (const part of [action, computers, invitation, joining, models, phone]) part.draw();
+  drawExposure();
 }
