@@ -36,11 +36,10 @@ final class AccessFileTests {
         #expect(try FleetMembership.join(with: code, in: directory))
         try directory.lend(
             to: Invitation(swarm: .curated(CuratedSwarm(curator: root.signingKey)), addresses: []))
-        var list = MemberList()
+        var list = MemberList(of: fleet, savedIn: directory)
         for keys in [fellow, listed, signed] {
             list.update(member: keys.id) { $0.flags = [.confirmed, .keepsList] }
         }
-        list.update(member: id) { _ in }
         try save(list, revoking: NodeKeys.seeded(4).id, sequence: 5)
         earlier = files.merging(former) { $1 }
         list.revoke(listed.id, at: now)

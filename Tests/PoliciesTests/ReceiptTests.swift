@@ -52,7 +52,7 @@ struct ReceiptTests {
                 #expect(!known.contains(where: member.admits))
             }
         }
-        for other in [1, 2, 3, 1, 2] { Self.meet(&all, 0, other) }
+        for other in [1, 2, 3, 4, 5, 6, 1, 2, 3] { Self.meet(&all, 0, other) }
         #expect(all[..<4].allSatisfy { $0.list.pending == nil })
     }
 

@@ -175,8 +175,9 @@ public struct FleetBackup {
         try access { directory in
             let lock = try directory.lock(
                 otherwise: "A node is running in \(directory.path). Stop it first.")
+            // These would contradict the restored files.
             let companions =
-                Self.databases.map { $0 + "-journal" }
+                Self.databases.map { $0 + "-journal" } + ["api-keys.seal"]
                 + Self.names.map { AccessFile.sparePrefix + $0 }
             let present = (Self.names + companions).filter {
                 Files.byteCount(directory.file($0)) != nil

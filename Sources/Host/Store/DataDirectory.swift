@@ -16,7 +16,7 @@ public import Platform
 ///     inventories    the models of the circle's other nodes, and deletions that await them
 ///     curated        with curated-node/ and curated-ledger/: see CuratedSwarmFiles
 ///     curator/       the keys and catalog of `bored curate`
-///     phone-key      the API key of `bored page --share`
+///     phone-key      the API key of `bored page --share`, with phone-key.seal
 ///     node.json      how to reach the running node; absent if none runs
 ///     lock           locked by the running node
 ///     presence.sock  the running node's socket: see ControlSocket

@@ -168,7 +168,7 @@ final class ServedBatch {
             switch queue.settings.phones.file.read() {
             case .shared(let key, _) where key.principal == batch.principal: break
             case .shared, .unshared: throw revoked
-            case .faulty: throw DataError(AccessFault.phoneKey.sentence)
+            case .faulty: throw DataError(ServerFault.phoneKey.sentence)
             }
         case .customer:
             guard let customer = try customers.customer(of: batch) else { throw revoked }

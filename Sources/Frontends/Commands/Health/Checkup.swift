@@ -1,3 +1,4 @@
+import APIServer
 import Circle
 import Discovery
 import Glibc
@@ -78,14 +79,7 @@ struct Checkup {
         findings += warnings(here).filter { !isDelisted || $0.subject != "local network" }
         findings += accessFaults(here) + storeFaults(here, own) + Diagnosis.cpu()
         findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
-        if let path = here.node?.path ?? here.directory?.path,
-            Files.stamp(path + "/phone-key") != nil
-        {
-            findings.append(
-                Finding(
-                    "web UI", .hint, "Shared with the devices that have its key.",
-                    "To end that, run bored page --unshare."))
-        }
+        findings += server(here)
         if let store = here.store {
             findings += Diagnosis.damage(in: store, hashes: hashesModels)
             findings.append(Diagnosis.store(store.models()))
@@ -106,6 +100,21 @@ struct Checkup {
             let isFault = $0 == CuratedNodeSupervisor.failure || AccessPatrol.isFault($0)
             return Finding($0.subject, isFault ? .fault : .hint, $0.sentence, $0.remedy)
         }
+    }
+
+    /// Who has the API server's keys, and which of their files are damaged.
+    private static func server(_ here: Surroundings) -> [Finding] {
+        guard let path = here.node?.path ?? here.directory?.path else { return [] }
+        let faults = ServerFault.all(in: path).map {
+            Finding($0.subject, .fault, $0.sentence, $0.remedy)
+        }
+        let sharing = Finding(
+            "web UI", .hint, "Shared with the devices that have its key.",
+            "To end that, run bored page --unshare.")
+        let isShared =
+            Files.stamp(path + "/phone-key") != nil
+            && !faults.contains { $0.subject == sharing.subject }
+        return faults + (isShared ? [sharing] : [])
     }
 
     /// The damaged access files of this user's data directory that no node has reported.

@@ -4,17 +4,17 @@ import Platform
 
 /// A damaged or missing file that decides who may use the API server. Until it is repaired, those
 /// whom it would admit are refused.
-public struct AccessFault: Hashable, Sendable {
+public struct ServerFault: Hashable, Sendable {
     public let subject: String
     public let sentence: String
     public let remedy: String
 
     /// The faults of a data directory. The contents of another user's private files are not judged.
-    public static func all(in directory: String) -> [AccessFault] {
-        var faults: [AccessFault] = []
+    public static func all(in directory: String) -> [ServerFault] {
+        var faults: [ServerFault] = []
         if mayRead(CustomerStore.path(in: directory)), let fault = KeyFault(in: directory) {
             faults.append(
-                AccessFault(subject: "API keys", sentence: fault.sentence, remedy: fault.remedy))
+                ServerFault(subject: "API keys", sentence: fault.sentence, remedy: fault.remedy))
         }
         if UsageJournal.hasDamage(in: directory) { faults.append(.journal) }
         let phone = PhoneKeyFile(in: directory)
@@ -29,18 +29,18 @@ public struct AccessFault: Hashable, Sendable {
         geteuid() == 0 || Files.owner(of: path)?.user ?? geteuid() == geteuid()
     }
 
-    static let phoneKey = AccessFault(
+    static let phoneKey = ServerFault(
         subject: "web UI",
         sentence: "phone-key is missing or damaged, or is an older copy, so phones are refused.",
         remedy: "Run bored page --share to share the web UI again, or bored page --unshare.")
 
-    private static let journal = AccessFault(
+    private static let journal = ServerFault(
         subject: "API keys",
         sentence:
             "A usage journal was damaged, so the last requests before a crash may be unbilled.",
         remedy: "To dismiss this, delete api-keys.journal/damaged.")
 
-    private static let batches = AccessFault(
+    private static let batches = ServerFault(
         subject: "Batch API",
         sentence: "batches/index.db is missing or damaged, or is an older copy, so some files and "
             + "batches are unavailable.",
