@@ -179,7 +179,7 @@ def earlier_package(lab: Lab, folder: Path) -> str:
     sources.mkdir()
     export = 'git -C "$0" archive "$1" Makefile Packaging | tar -x -C "$2"'
     output_of("sh", "-c", export, ROOT, EARLIER, sources)
-    build = ["env", "COMPRESSION=none", "VERSION=0.2.0", sources / "Packaging/deb.sh"]
+    build = ("env", "COMPRESSION=none", "VERSION=0.2.0", sources / "Packaging/deb.sh")
     return output_of(*build, Path(sys.argv[-1]).resolve(), folder / "earlier").strip()
 
 
