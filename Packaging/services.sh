@@ -46,9 +46,11 @@ prepare)
     ;;
 keep-open)
     # Before 0.3.0, a computer that had joined nothing served anyone, and an upgrade changes nobody's
-    # access. bored status then says how to close it.
-    [ ! -d /var/lib/bored ] || [ -e /var/lib/bored/joined ] || [ -e /var/lib/bored/curated ] \
-        || install -m 644 /dev/null /var/lib/bored/open
+    # access.
+    if [ -d /var/lib/bored ] && [ ! -e /var/lib/bored/joined ] && [ ! -e /var/lib/bored/curated ]; then
+        install -m 644 /dev/null /var/lib/bored/open
+        echo "This computer is in no fleet, and stays as open as it was. To see who can use it, run: bored status"
+    fi
     ;;
 wait)
     # The next command should find the node, which lists its models once it has started.

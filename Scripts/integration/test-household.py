@@ -290,16 +290,20 @@ class Household:
     def lose_the_first(self) -> None:
         """It is removed with the web UI's button, and comes back in a thief's hands."""
         lost = last_json(self.desktop.run("bored key --json"))["id"]
-        self.desktop.shut_down()
+        self.desktop.run("sudo ip link set eth0 down")
         token = self.server.run("bored page --no-browser").split("=")[-1].strip()
         self.server.run(curl("/mesh/revoke", {"id": lost}) + f" -H 'X-Owner-Token: {token}'")
         await_members([self.laptop, self.server], ["laptop", "server"])
+        # Away from the network, it has not heard of its removal.
+        code = self.desktop.run("bored invite").strip()
+        self.desktop.attempt("bored revoke server")
+        expect("revoked" in self.desktop.run("bored fleet list"), "the thief revoked nobody")
+        self.desktop.shut_down()
         self.desktop.boot_again()
-        code = until("the thief invites", lambda: self.desktop.attempt("bored invite").stdout.strip())
+        until("it is told", lambda: "was revoked" in self.desktop.attempt("bored status").stdout)
         seen = self.stranger.attempt(
             f"bored health --data thief --json --peer {self.server.address}:7777 --join {code}")
-        expect(len(last_json(seen.stdout)["nodes"]) == 1, f"the thief reaches the fleet: {seen}")
-        self.desktop.run("bored revoke server")
+        expect(seen.returncode == 2, f"the thief reaches a node of the fleet: {seen}")
         self.desktop.run(f"bored join {invite_in_a_terminal(self.laptop)}")
         await_members(self.home, ["desktop", "laptop", "server"])
 

@@ -59,6 +59,11 @@ def counters(lab: Lab, machine: str) -> dict[str, int]:
     return counts
 
 
+def open_codes(lab: Lab) -> list[str]:
+    rows = json.loads(command(lab, DESK, "fleet", "list", "--json"))["members"]
+    return [row["name"] for row in rows if row["state"] == "open"]
+
+
 def pairs_from_a_terminal_beside_another_inviter(lab: Lab) -> None:
     words = shlex.join([str(lab.bored), "invite", "--data", lab.data(DESK)])
     script = ["env", "TERM=xterm", "script", "--quiet", "--return", "--command", words, "/dev/null"]
@@ -82,6 +87,8 @@ def three_wrong_tries_end_a_code(lab: Lab) -> None:
     for offset, reason in enumerate(["is wrong", "is wrong", "after 3 wrong tries"], 1):
         refused(lab, SPARE, reason, "join", mistyped(code, offset), "--peer", DESK_ADDRESS, *PATIENT)
     refused(lab, SPARE, "after 3 wrong tries", "join", code, "--peer", DESK_ADDRESS, *PATIENT)
+    # The terminal's long code stays.
+    wait_for("the invitation closes", lambda: open_codes(lab) == ["invite-1"])
 
 
 def revoking_ends_a_code(lab: Lab) -> None:

@@ -153,6 +153,21 @@ class Street:
         expect("have not chosen" not in desk.run("bored status"), "a named swarm counts as no choice")
         print("A new installation talks to nobody until it is told to")
 
+    def keys_of_the_service(self) -> None:
+        """The owner's account can't read these files."""
+        laptop = self.laptop
+        laptop.run("bored page --share --no-browser; echo junk | sudo tee /var/lib/bored/phone-key")
+        status = laptop.attempt("bored status")
+        expect(status.returncode == 1 and "phone-key is missing or" in status.stdout, str(status))
+        laptop.run("bored page --unshare && bored leave")
+        token = until("the web UI is back", lambda: laptop.attempt("bored page --no-browser").stdout)
+        invite = package.curl("/mesh/invite", {}) + f" -H 'X-Owner-Token: {token.split('=')[-1].strip()}'"
+        until("the web UI creates a fleet", lambda: "shortCode" in laptop.attempt(invite).stdout)
+        expect("with sudo" in laptop.attempt("bored fleet invite --name van").stderr, "no remedy")
+        laptop.run("sudo bored fleet invite --name van")
+        expect(not laptop.run("sudo find /var/lib/bored/fleet ! -user bored"), "root owns the key")
+        print("The owner's commands reach the service's keys")
+
     def upgrade(self, earlier: str) -> None:
         old = self.old
         old.run(f"""set -e; sudo apt-get install --yes {earlier}
@@ -165,6 +180,7 @@ class Street:
         until("the router maps its port", lambda: self.router.maps(old))
         status = " ".join(old.attempt("bored status").stdout.split())
         expect("have not chosen that. To close it, run bored leave." in status, status)
+        expect("have not chosen that" in old.attempt("bored doctor").stdout, "doctor is silent")
         mesh = "curl --silent http://127.0.0.1:7777/mesh"
         until("the web UI says so too", lambda: "closeCommand" in old.attempt(mesh).stdout)
         old.run(f"bored leave && {self.install}")
@@ -196,6 +212,7 @@ def test(lab: Lab) -> None:
     street = Street(lab, router, hub)
     try:
         street.new_installation()
+        street.keys_of_the_service()
         # Open computers would find each other, and serve each other's models.
         street.desk.shut_down()
         street.upgrade(earlier_package(lab, street.share))

@@ -48,6 +48,17 @@ import Testing
         #expect(table.update(gone, isFirstHand: true).isEmpty && table.inventories == [gone])
     }
 
+    @Test(arguments: [[false, true], [false, false], [true, false]])
+    func `a part of a model is a loss only if the others have the rest`(rest: [Bool]) {
+        var (table, gone) = (InventoryTable(), inventory(stamp: 5))
+        gone.copies[0].hasPiece = [true, false]
+        _ = table.update(gone, isFirstHand: true)
+        _ = table.noteDepartures(own: [ModelCopy(of: model, name: "model", hasPiece: rest)]) { _ in
+            true
+        }
+        #expect(table.departed.isEmpty == (rest != [false, true]))
+    }
+
     @Test func `a computer that joins after a deletion keeps its copy`() {
         var table = InventoryTable()
         let newcomer = inventory(stamp: 5)

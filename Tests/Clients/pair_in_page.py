@@ -94,6 +94,12 @@ def pair(desk, laptop, late):
     desk.lists("invite-1")
     assert desk.text(".short-code") == code
     desk.look("code")
+    seen = code
+    click(desk.tab, "#steps .pill")
+    desk.lists("invite-2")
+    code = desk.text(".short-code, #steps .notice")
+    has_worked, sentence = laptop.join(seen)
+    assert not has_worked and "was revoked" in sentence, sentence
     for wrong in ["12", code[:-1] + str((int(code[-1]) + 1) % 10)]:
         has_worked, sentence = laptop.join(wrong)
         assert not has_worked and "code" in sentence, sentence
@@ -107,6 +113,7 @@ def pair(desk, laptop, late):
     has_worked, sentence = late.join(code)
     assert not has_worked and "code" in sentence, sentence
     late.look("used")
+    desk.tab.wait(f"!{element('#members')}.innerText.includes('invite-')")
     click(desk.tab, "#invitation-close")
 
 

@@ -180,7 +180,7 @@ struct HomeFleetTests {
             laptop leave
             desk revoke laptop
             await Working desk status
-            """#, prints: ["Only attic had all of wide", "Only this computer has all of other"])
+            """#, prints: ["wide went with attic", "The others lose other with this computer"])
     }
 
     @Test func `a fresh start makes a new fleet, and the old one goes on without its founder`()

@@ -119,9 +119,10 @@ struct PackageTests {
             .split(separator: "\n")
         #expect(unit.contains("ExecStart=/usr/bin/bored \(service)"))
         let command = try Help.command(service, among: Program.specifications)
-        let known = Set(command.options.map(\.environmentName))
+        let known = Set(command.options.map(\.environmentName) + ["BORED_CLOSED"])
         let own = unit.filter { $0.hasPrefix("Environment=") }
             .flatMap { $0.dropFirst("Environment=".count).split(separator: " ") }
+        #expect(own.contains("BORED_CLOSED=1"))
         let settings = try text("\(root)/usr/share/bored/\(service).env").split(separator: "\n")
             .filter { $0.hasPrefix("#BORED_") }.map { $0.dropFirst() }
         #expect(settings.count > 3)

@@ -40,6 +40,8 @@ final class AccessFileTests {
         for keys in [fellow, listed, signed] {
             list.update(member: keys.id) { $0.flags = [.confirmed, .keepsList] }
         }
+        // A member that has no code may hold the fleet's key, whose signatures would go with it.
+        list.update(member: listed.id) { $0.code = NodeKeys.seeded(5).id }
         try save(list, revoking: NodeKeys.seeded(4).id, sequence: 5)
         earlier = files.merging(former) { $1 }
         list.revoke(listed.id, at: now)

@@ -66,6 +66,16 @@ struct ReceiptTests {
         #expect(list.pending?.members.map(\.name) == ["attic"])
     }
 
+    @Test func `computers of one name are told apart by their IDs`() {
+        var all = Self.household(of: 4)
+        for id in [all[1].id, all[2].id] {
+            all[0].admission.members?.describe(id, name: "attic", node: id)
+        }
+        all[0].revoke(all[3].id)
+        Self.meet(&all, 0, 1)
+        #expect(all[0].list.pending?.computers == ["attic (\(all[2].id.short))"])
+    }
+
     @Test func `receipts have the bytes of another implementation, and can't be given in advance`()
         throws
     {

@@ -42,6 +42,9 @@ public struct AccessFault: Hashable, Sendable {
     public var remedy: String {
         switch effect {
         case .none: "The other one stands in, and a node repairs it. Check the disk."
+        case .closes where name == "key":
+            "On another computer of the fleet, run bored invite --replace with this one's name, "
+                + "and then bored join here. Or run bored leave."
         case .closes:
             "Run bored invite on another computer of the fleet, and bored join here. Or run bored "
                 + "leave."

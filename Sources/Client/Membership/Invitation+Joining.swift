@@ -13,7 +13,9 @@ extension Invitation {
                 switch error {
                 case .absent where ShortCode(in: line) != nil:
                     "is a short one, which only bored join takes. Use the long code here"
-                case .absent: "is invalid: it has no word that starts with 'bored'"
+                case .absent:
+                    "is invalid: it has no word that starts with 'bored', as a long code does, and "
+                        + "is not the \(ShortCode.digitCount) digits of a short one"
                 case .short: "is incomplete. Copy all of it"
                 case .damaged: "has a wrong or missing character. Copy it again"
                 case .unknownVersion: "cannot be read. It may be mistyped or from a newer version"

@@ -317,7 +317,8 @@ public struct GatewayServer: ~Copyable {
             guard stopAt == .never else { throw .shuttingDown }
             let complete = completion(for: id)
             try builtin == .invite
-                ? pairing.invite(complete: complete) : pairing.join(call.body, complete: complete)
+                ? pairing.invite(call.body, complete: complete)
+                : pairing.join(call.body, complete: complete)
         case .revoke:
             let request = try RevokeRequest(call.body)
             service.look { [service, complete = completion(for: id)] view in

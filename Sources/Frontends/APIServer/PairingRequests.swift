@@ -22,11 +22,16 @@ final class PairingRequests: Sendable {
     typealias Completion = @Sendable (Result<GatewayReply, GatewayError>) -> Void
 
     /// Responds with a short code. A long one never leaves, since the traffic may be unencrypted.
-    func invite(complete: @escaping Completion) throws(GatewayError) {
-        try begin(["invite", "--short", "--json"], input: nil, complete: complete) { json in
+    ///
+    /// - Parameter body: May have the name of an earlier code to withdraw, as `replace`.
+    func invite(_ body: [UInt8], complete: @escaping Completion) throws(GatewayError) {
+        let earlier = (try? JSONValue(parsing: body))?["replace"]?.string
+        let words = ["invite", "--short", "--json"] + (earlier.map { ["--replace=" + $0] } ?? [])
+        try begin(words, input: nil, complete: complete) { json in
             let expires = json["expires"]?.integer ?? 0
             var line = JSONLine()
             line.add("shortCode", json["shortCode"]?.string ?? "")
+            line.add("name", json["name"]?.string ?? "")
             line.add("expires", expires)
             // The browser's clock may differ from this one.
             line.add("secondsLeft", max(0, expires - Int(SystemClock.wallSeconds())))

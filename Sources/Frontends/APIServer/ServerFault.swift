@@ -1,5 +1,6 @@
 import Customers
 import Glibc
+import JSON
 import Platform
 
 /// A damaged or missing file that decides who may use the API server. Until it is repaired, those
@@ -23,6 +24,30 @@ public struct ServerFault: Hashable, Sendable {
         }
         if !BatchStore.isIntact(in: directory + "/batches") { faults.append(.batches) }
         return faults
+    }
+
+    /// The faults of a data directory, as its node reports them to users who can't read the files.
+    public static func report(on directory: String) -> String {
+        var line = JSONLine()
+        line.add(
+            "faults",
+            all(in: directory).map { fault in
+                var object = JSONLine()
+                object.add("subject", fault.subject)
+                object.add("sentence", fault.sentence)
+                object.add("remedy", fault.remedy)
+                return object
+            })
+        return line.text
+    }
+
+    /// Nil if the bytes are no report.
+    public static func all(inReport bytes: [UInt8]) -> [ServerFault]? {
+        (try? JSONValue(parsing: bytes))?["faults"]?.array?.map { object in
+            func text(_ key: String) -> String { object[key]?.string ?? "" }
+            return ServerFault(
+                subject: text("subject"), sentence: text("sentence"), remedy: text("remedy"))
+        }
     }
 
     private static func mayRead(_ path: String) -> Bool {

@@ -86,6 +86,11 @@ public struct ControlClient: Sendable {
         ask(.counters).flatMap { CounterText.modules(json: $0) }
     }
 
+    /// The node's verdict on the API server's files, as a line of JSON. An older node answers `{}`.
+    public func askServerFaults() -> [UInt8]? {
+        ask(.serverFaults, .look).map { Array($0.prefix { $0 != 0x0A }) }
+    }
+
     /// Asks the running node to stop working for others, by writing the pause file in its own data
     /// directory. Returns false if it is not running.
     public func pause(until end: UInt64?) throws(DataError) -> Bool {

@@ -141,6 +141,8 @@ struct ControlSocket: ~Copyable {
 enum ControlRequest: Hashable {
     case presence
     case counters
+    /// Asks which of the API server's files are damaged. Only the node's user can read them.
+    case serverFaults
     /// Makes the node reread the file in which `bored pause` records a pause.
     case look
     /// Pauses the node's work for others until a time in seconds since 1970, or until it is resumed
@@ -155,6 +157,7 @@ enum ControlRequest: Hashable {
         switch self {
         case .presence: "presence"
         case .counters: "counters"
+        case .serverFaults: "server faults"
         case .look: "look"
         case .pause(let end): "pause until " + (end.map(String.init) ?? "resumed")
         case .resume: "resume"
@@ -178,7 +181,7 @@ enum ControlRequest: Hashable {
             self = .pairing(request)
             return
         }
-        let plain: [ControlRequest] = [.presence, .counters, .look, .resume]
+        let plain: [ControlRequest] = [.presence, .counters, .serverFaults, .look, .resume]
         guard let request = plain.first(where: { $0.line == line }) else { return nil }
         self = request
     }

@@ -252,7 +252,9 @@ public struct NodeLoop: ~Copyable {
             isWorking: node.isWorkingForOthers, trafficByteCount: socket.trafficByteCount)
         if watch != nil { board.update(node, socket, engine, at: now) }
         routerPort?.note(doubtCount: node.portMappingDoubtCount)
-        pairing.follow(node.memberList, at: now)
+        if let list = pairing.follow(node.memberList, at: now) {
+            with { $0.publish(list, at: $1, into: &$2) }
+        }
         tellPieceBudget(at: now)
         updateLedger(at: now)
         checkWeights(at: now)

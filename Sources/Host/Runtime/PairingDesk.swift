@@ -13,6 +13,8 @@ public final class PairingDesk: Sendable {
         var inviter = PairingInviter()
         /// This computer's subnets when the last offer was opened.
         var subnets: [LinkAddress] = []
+        /// The open codes that only their offers lead to, and whether each has been handed out.
+        var hidden: [NodeID: Bool] = [:]
     }
 
     private let state = Mutex(State())
@@ -41,18 +43,41 @@ public final class PairingDesk: Sendable {
     }
 
     /// Ends the offers that have expired, or whose codes the member list revokes.
-    func follow(_ members: @autoclosure () -> MemberList?, at now: Instant) {
-        guard hasOffers.load(ordering: .relaxed) else { return }
+    ///
+    /// - Returns: A list to publish, if a code that nobody has seen is of no more use.
+    func follow(_ members: @autoclosure () -> MemberList?, at now: Instant) -> MemberList? {
+        guard hasOffers.load(ordering: .relaxed) else { return nil }
         let list = members()
-        state.withLock { state in
+        return state.withLock { state in
             state.inviter.expire(at: now)
             // A code that is not listed yet may be on its way.
             state.inviter.withdraw { id in
                 guard let list else { return true }
                 return list.code(id).map(list.isRevoked) ?? false
             }
-            hasOffers.store(!state.inviter.isEmpty, ordering: .relaxed)
+            defer {
+                hasOffers.store(!state.inviter.isEmpty || !state.hidden.isEmpty, ordering: .relaxed)
+            }
+            return Self.closingSpentCodes(of: list ?? MemberList(), &state)
         }
+    }
+
+    private static func closingSpentCodes(of list: MemberList, _ state: inout State) -> MemberList?
+    {
+        var closed: MemberList?
+        let now = SystemClock.wallSeconds()
+        for (id, wasUsed) in state.hidden {
+            guard let end = state.inviter.end(ofOfferOf: id) else { continue }
+            let isOpen = list.code(id).map { list.isOpen($0, at: now) } == true
+            let isAdmitted = list.members.contains { $0.code == id && $0.sponsorship != nil }
+            // A computer that has the code needs it until a member has admitted it.
+            let isNeeded = isOpen && (wasUsed || end == .used) && !isAdmitted
+            state.hidden[id] = isNeeded ? true : nil
+            guard isOpen, !isNeeded else { continue }
+            closed = closed ?? list
+            closed?.update(code: id) { $0.expiresAt = now }
+        }
+        return closed
     }
 
     /// Carries out a request from the control socket, and returns its result.
@@ -71,12 +96,17 @@ public final class PairingDesk: Sendable {
                 let id = invitation.delegation?.id
             else { throw DataError("Only a fleet from bored invite has short codes.") }
             let subnets = localSubnets()
+            let isHidden =
+                invitation.hints?.expiresAt ?? .max
+                <= SystemClock.wallSeconds() + PairingSettings.hiddenCodeSeconds
             let code = state.withLock { state in
                 state.subnets = subnets
                 hasOffers.store(true, ordering: .relaxed)
-                return state.inviter.offer(
+                let code = state.inviter.offer(
                     invitation.encoded, listedAs: id, in: invitation.swarm.key,
                     seed: Bytes32(SystemEntropy.bytes(32)), at: SystemClock.now())
+                if code != nil, isHidden { state.hidden[id] = false }
+                return code
             }
             guard let code else { throw full }
             return code.description

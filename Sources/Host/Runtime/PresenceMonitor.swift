@@ -21,13 +21,14 @@ struct PresenceMonitor: ~Copyable {
     private let directory: DataDirectory?
     private var energy: EnergySensor
     private let changeSwarm: @Sendable (String) throws -> Void
+    private let serverFaults: @Sendable () -> String
 
     init(
         settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard,
         pairing: PairingDesk, bell: Doorbell
     ) throws(SystemError) {
         (self.board, self.pairing) = (board, pairing)
-        changeSwarm = settings.changeSwarm
+        (changeSwarm, serverFaults) = (settings.changeSwarm, settings.serverFaults)
         sensors = PresenceSensors(settings: settings, directory: directory)
         energy = EnergySensor(
             watts: settings.watts, threadCount: settings.threadCount, root: settings.root)
@@ -91,6 +92,7 @@ struct PresenceMonitor: ~Copyable {
                 do { return Self.object("pairing", try pairing.answer(request)) } catch {
                     return Self.object("error", "\(error)")
                 }
+            case .serverFaults: return serverFaults()
             case .look: return "{}"
             case .pause(let end): return Self.answer { try directory?.pause(until: end) }
             case .resume: return Self.answer { try directory?.resume() }

@@ -23,6 +23,8 @@ public struct PresenceSettings: Sendable {
     public var group: UserGroup?
     /// Handles a request on the control socket to join with an invite code, or to leave.
     public var changeSwarm: @Sendable (String) throws -> Void = { _ in }
+    /// Answers a request on the control socket for the faults of the API server's private files.
+    public var serverFaults: @Sendable () -> String = { "{}" }
     /// The sensor through which idle detection sees other programs' GPU use; nil if the node uses
     /// no GPU.
     public var card: (any GPUSensor)?

@@ -96,6 +96,14 @@ public struct ModelCopy: Hashable, Sendable {
             && !others.contains { $0.name == name && pieces(of: $0.model).count > $0.layerCount }
     }
 
+    /// Whether these copies together have every piece of the model. If not, it is a leftover.
+    public func isComplete(among copies: [ModelCopy]) -> Bool {
+        let own = copies.filter { $0.model == model }
+        return hasPiece.indices.allSatisfy { index in
+            own.contains { $0.hasPiece.indices.contains(index) && $0.hasPiece[index] }
+        }
+    }
+
     /// The numbers in the order of their encoding.
     private static var amounts: [WritableKeyPath<ModelCopy, UInt64>] {
         [

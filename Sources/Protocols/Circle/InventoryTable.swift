@@ -61,6 +61,7 @@ public struct InventoryTable: Hashable, Sendable {
         let all = remaining
         guard all.contains(where: { $0.hasDeparted || hasDeparted($0.node) }) else { return [] }
         let kept = own + all.filter { !hasDeparted($0.node) }.flatMap(\.copies)
+        let before = own + all.flatMap(\.copies)
         for var inventory in all {
             let wasDeparted = exchange(&inventory.hasDeparted, with: hasDeparted(inventory.node))
             guard wasDeparted || inventory.hasDeparted,
@@ -69,7 +70,9 @@ public struct InventoryTable: Hashable, Sendable {
             // A computer that comes back must not be told to delete what the fleet has given up.
             deletions.removeAll { $0.node == inventory.node }
             if inventory.hasDeparted {
-                inventory.copies.removeAll { !$0.isIrreplaceable(by: kept) }
+                inventory.copies.removeAll {
+                    !$0.isIrreplaceable(by: kept) || !wasDeparted && !$0.isComplete(among: before)
+                }
             }
             reported[index] = inventory
             if !wasDeparted, inventory.copies.isEmpty { reported.remove(at: index) }

@@ -106,6 +106,14 @@ public struct PairingInviter: Sendable {
         offers.first { $0.code == code }?.listedCode
     }
 
+    /// Why the offer of a listed code has ended. Nil while it is open.
+    public func end(ofOfferOf listedCode: NodeID) -> PairingRefusal? {
+        guard let offer = offers.first(where: { $0.listedCode == listedCode }) else {
+            return .withdrawn
+        }
+        return offer.refusal
+    }
+
     /// Ends the offers whose listed codes were revoked.
     public mutating func withdraw(where isRevoked: (NodeID) -> Bool) {
         for index in offers.indices where isRevoked(offers[index].listedCode) {

@@ -4,6 +4,9 @@ public import Primitives
 public enum PairingSettings {
     public static let offerMinutes = 10
     public static let offerLifetime = Interval.minutes(offerMinutes)
+    /// The most seconds for which a long code that nobody sees is listed. It outlasts the offer, so
+    /// that a computer that pairs at the last moment can still restart its node and join.
+    public static let hiddenCodeSeconds = UInt64(offerMinutes + 5) * 60
     /// How often a joiner repeats a packet.
     static let repeatInterval = Interval.milliseconds(250)
     /// How long a joiner waits for a first response, and then for a second computer's.

@@ -13,6 +13,8 @@ extension MemberList {
         public var removals: [String]
         /// The members that lack at least one of them.
         public var members: [Member]
+        /// Their names.
+        public var computers: [String]
     }
 
     /// Nil if every member has confirmed every removal.
@@ -22,9 +24,10 @@ extension MemberList {
                 && entry(ofNode: $0.id)?.id == $0.id
         }
         let withdrawn = codes.filter { $0.confirmedWeight < $0.removalWeight }
-        let removals = computers.map(\.label).sorted() + withdrawn.map(\.label).sorted()
-        guard !removals.isEmpty, case let late = uninformed, !late.isEmpty else { return nil }
-        return Pending(removals: removals, members: late.sorted { $0.label < $1.label })
+        let removals = computers.map(distinctLabel).sorted() + withdrawn.map(\.label).sorted()
+        let late = uninformed.sorted { $0.label < $1.label }
+        guard !removals.isEmpty, !late.isEmpty else { return nil }
+        return Pending(removals: removals, members: late, computers: late.map(distinctLabel))
     }
 
     /// Whether a computer or code was removed since all members last had the same removals.

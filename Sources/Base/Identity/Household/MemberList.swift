@@ -106,6 +106,12 @@ public struct MemberList: Hashable, Sendable {
         members.filter { standing(of: $0.id) == .member && entry(ofNode: $0.id)?.id == $0.id }
     }
 
+    /// A member's name, followed by its ID if another computer of the fleet has that name too.
+    public func distinctLabel(of member: Member) -> String {
+        let isShared = current.contains { $0.id != member.id && $0.label == member.label }
+        return isShared ? "\(member.label) (\(member.id.short))" : member.label
+    }
+
     /// The members whose nodes are too old to learn of a change of the list.
     public var outdated: [Member] {
         current.filter { $0.node != nil && !$0.flags.contains(.keepsList) }

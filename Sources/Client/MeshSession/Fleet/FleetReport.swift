@@ -77,7 +77,7 @@ public struct FleetReport: Sendable {
             line.add("closeCommand", command)
         }
         guard let list = snapshot.list else { return line }
-        if let pending = list.pending { line.add("pending", pending.json) }
+        if let pending = list.pending, !snapshot.isRevoked { line.add("pending", pending.json) }
         line.add("lostModels", lost.map(\.json))
         line.add("clients", list.current.filter { $0.node == nil }.map(json))
         line.add("codes", list.openCodes(at: SystemClock.wallSeconds()).map(json))
@@ -190,7 +190,7 @@ extension MemberList.Pending {
     public var json: JSONLine {
         var line = JSONLine()
         line.add("removals", removals)
-        line.add("computers", members.map(\.label))
+        line.add("computers", computers)
         return line
     }
 }

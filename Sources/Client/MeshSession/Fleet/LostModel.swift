@@ -38,7 +38,8 @@ extension FleetSnapshot {
         return Self.models(
             onlyIn: all.filter { nodes.contains($0.node) },
             besides: omittedCount > 0
-                ? nil : all.filter { !nodes.contains($0.node) }.flatMap(\.copies))
+                ? nil : all.filter { !nodes.contains($0.node) }.flatMap(\.copies)
+        ).filter { $0.about.isComplete(among: all.flatMap(\.copies)) }
     }
 
     /// The models that went with former members, and that nobody has brought back.

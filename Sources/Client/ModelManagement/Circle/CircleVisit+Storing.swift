@@ -26,7 +26,8 @@ extension CircleVisit {
         }
         let before = try report().snapshot
         let holders = before.members.filter { !copies(on: $0).isEmpty }
-        for model in models where holders.flatMap(copies).contains(where: \.isDeletable) {
+        let lost = before.departed.flatMap(\.copies).filter { models.contains($0.model) }
+        for model in models where (holders.flatMap(copies) + lost).contains(where: \.isDeletable) {
             // A pin would bring the model back, even one that only an offline node remembers.
             try decide(about: model, isPinned: false, isNews: false)
             session.loop.with { node, now, outbox in node.askToDelete(model, at: now, into: &outbox)

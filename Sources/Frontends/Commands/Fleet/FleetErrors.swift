@@ -22,6 +22,8 @@ extension FleetError {
     /// The cause of the error, and what to do.
     var sentence: String {
         switch self {
+        case .noFleetKey where FleetKeyDirectory.isWithService:
+            "You have no fleet key. For the one that the web UI has created, run this with sudo."
         case .noFleetKey:
             "This computer has no fleet key. Run this where the fleet was created, or create one "
                 + "with bored invite or bored fleet new NAME."

@@ -5,8 +5,9 @@ import Store
 
 /// The data directory that holds a fleet's key, and the user as whom commands open it.
 ///
-/// Under `sudo` it is the invoking user's directory, unless root has a fleet of its own. The key is
-/// never kept in the service's directory, where a process that faces the network could read it.
+/// Under `sudo` it is the invoking user's directory, unless root has a fleet of its own. No command
+/// puts the key in the service's directory, where a process that faces the network could read it.
+/// Only the web UI does, for a home fleet, in which that process can invite and revoke anyway.
 struct FleetKeyDirectory {
     private var user = UserAccount.current
     private var path: String
@@ -21,8 +22,15 @@ struct FleetKeyDirectory {
             path == callers || !ModelFiles.isThere(DataDirectory.rosterPath(in: path))
         else { return }
         let hasKey = try caller.act { ModelFiles.isThere(DataDirectory.rosterPath(in: callers)) }
-        if hasKey || isForService || settings.flag(.service) { (user, path) = (caller, callers) }
+        if hasKey || isForService || settings.flag(.service) {
+            (user, path) = (caller, callers)
+        } else if Self.isWithService, let owner = UserAccount.owner(of: Installation.path) {
+            (user, path) = (owner, Installation.path)
+        }
     }
+
+    /// Whether the installed web UI has created a fleet.
+    static var isWithService: Bool { Files.stamp(Installation.path + "/fleet") != nil }
 
     /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.
     func use<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {

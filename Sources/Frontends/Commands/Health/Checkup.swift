@@ -80,6 +80,9 @@ struct Checkup {
         findings += accessFaults(here) + storeFaults(here, own) + Diagnosis.cpu()
         findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
         findings += server(here)
+        if let command = here.running?.closeCommand {
+            findings.append(.undecided(closing: command))
+        }
         if let store = here.store {
             findings += Diagnosis.damage(in: store, hashes: hashesModels)
             findings.append(Diagnosis.store(store.models()))
@@ -105,7 +108,9 @@ struct Checkup {
     /// Who has the API server's keys, and which of their files are damaged.
     private static func server(_ here: Surroundings) -> [Finding] {
         guard let path = here.node?.path ?? here.directory?.path else { return [] }
-        let faults = ServerFault.all(in: path).map {
+        let isOthers = Files.owner(of: path)?.user != geteuid()
+        let report = isOthers ? here.node?.askServerFaults() : nil
+        let faults = (report.flatMap(ServerFault.all) ?? ServerFault.all(in: path)).map {
             Finding($0.subject, .fault, $0.sentence, $0.remedy)
         }
         let sharing = Finding(

@@ -41,10 +41,6 @@ enum InviteCommand: Command {
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
 
-    /// The seconds for which the long code of `--short` is listed. It outlasts the offer, so that a
-    /// computer that pairs at the last moment can still restart its node and join.
-    private static let shortCodeListing = UInt64(PairingSettings.offerMinutes + 5) * 60
-
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let node = try runningNode(settings, directory)
@@ -73,10 +69,10 @@ enum InviteCommand: Command {
     /// Throws, before anything has changed, if there can be no short code.
     private static func requireShortCodes(isFounding: Bool, _ settings: Settings) throws {
         if settings.flag(.guest) { throw UsageError("--short and --guest do not go together.") }
+        try settings.localNodeControl().requirePairing()
         guard try isFounding || settings.followingLocalNode().mesh.isHome else {
             throw needsHomeFleet
         }
-        try settings.localNodeControl().requirePairing()
     }
 
     private static let needsHomeFleet = CommandError(
@@ -103,7 +99,8 @@ enum InviteCommand: Command {
         }
         let expires = isatty(STDOUT_FILENO) == 1
         let lifetime =
-            given.flag(.short) ? shortCodeListing : expires ? MemberList.codeLifetime : nil
+            given.flag(.short)
+            ? PairingSettings.hiddenCodeSeconds : expires ? MemberList.codeLifetime : nil
         let (code, name) = try HomeFleet.invitation(lifetime: lifetime, in: &visit)
         try visit.finish()
         if given.flag(.short) {

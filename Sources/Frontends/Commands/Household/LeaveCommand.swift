@@ -27,7 +27,13 @@ enum LeaveCommand: Command {
         switch computer.runningNode {
         case let node? where node.isClosed: sentence += " It talks to no other computer."
         case let node? where !node.swarm.isFleet:
-            if !node.address.isLoopback { sentence += " Anyone who can reach it can use it." }
+            guard !node.address.isLoopback else { break }
+            sentence += " Anyone who can reach it can use it."
+            if computer.isInstalled {
+                sentence +=
+                    " To close it, remove BORED_PEERS, BORED_SWARM and BORED_JOIN from "
+                    + "/etc/bored/node.env, and restart bored-node."
+            }
         case _ where isLent: sentence += " To leave its fleet too, run this again."
         default: break
         }
@@ -55,7 +61,7 @@ enum LeaveCommand: Command {
         for model in lost {
             let remedy = model.command.map { "run \($0)" } ?? "import its file"
             Console.note(
-                "(Only this computer has all of \(model.about.name). To get it again on the others, "
+                "(The others lose \(model.about.name) with this computer. To get it again, "
                     + "\(remedy) there.)")
         }
         if visit.isMember, try !visit.announceLeaving(), !visit.list.current.isEmpty {

@@ -48,12 +48,13 @@ struct MemberListing {
             let status = MembershipStatus(until: entry.until, isRevoked: false, at: now)
             rows.append(Row(entry: entry, kind: "key", state: status.listed))
         }
-        let late = list.pending?.members ?? []
+        // A computer that is out gets no receipts.
+        let pending = visit.isMember ? list.pending : nil
         for (index, row) in rows.enumerated() {
-            if late.contains(where: { $0.id == row.entry.id }) {
+            if pending?.members.contains(where: { $0.id == row.entry.id }) == true {
                 rows[index].details.append("has yet to confirm a removal")
             } else if row.entry.isRevoked, list.isUnconfirmed(row.entry.id) {
-                rows[index].awaited = late.map(\.label)
+                rows[index].awaited = pending?.computers ?? []
             }
         }
         func rank(_ row: Row) -> (Int, String, NodeID) {

@@ -82,7 +82,7 @@ enum RevokeCommand: Command {
             say("\(label(id)) (\(id.short)) was already revoked. Still in the fleet: \(names).")
         }
         for model in lost {
-            Console.note("(Only \(model.computer) had all of \(model.about.name). \(model.remedy))")
+            Console.note("(\(model.about.name) went with \(model.computer). \(model.remedy))")
         }
         visit.noteIfAlone()
         return noteConsequences(of: ids, visit)
@@ -136,7 +136,8 @@ enum RevokeCommand: Command {
             list.current.filter { member in
                 guard let code = member.code.flatMap(list.code) else { return false }
                 return ids.contains(code.id) || code.inviter.map(ids.contains) == true
-            }.map(\.label), "These have joined through it, and stay unless you revoke them too")
+            }.map(list.distinctLabel),
+            "These have joined through it, and stay unless you revoke them too")
         note(list.openCodes(at: visit.now).map(\.label), "These codes still admit computers")
         let older = visit.roster == nil || !list.trustsKey ? list.outdated : []
         note(
@@ -145,7 +146,7 @@ enum RevokeCommand: Command {
                     member.flags.contains(.keepsList)
                     ? informed.contains(member.id) : visit.isOnline(member)
                 return !isTold && member.id != own && !older.contains(member)
-            }.map(\.label), "It is pending until these have met one of the others")
+            }.map(list.distinctLabel), "It is pending until these have met one of the others")
         if visit.rendezvousSecret != nil { Console.note(FleetRevokeCommand.rendezvousNote) }
         note(
             older.map(\.label),

@@ -80,9 +80,10 @@ enum ShortCodeJoining {
         case .refused(.withdrawn): reason = "This code was revoked. \(newCode)"
         case .notFound:
             reason =
-                "No computer on this network offers this code. It may be mistyped, or older than "
-                + "\(PairingSettings.offerMinutes) minutes. If the inviting computer is elsewhere "
-                + "or behind a firewall, \(longCode)."
+                "No computer on this network offers this code. It may be mistyped. If it is older "
+                + "than \(PairingSettings.offerMinutes) minutes, or the inviting node has "
+                + "restarted, get a new one. If that computer is elsewhere or behind a firewall, "
+                + "\(longCode)."
         case .contested:
             reason =
                 "More than one computer on this network claims this code, so it was not tried. "

@@ -50,6 +50,7 @@ enum NodeCommand: Command {
             in: directory, fixingOption: fixingOption(settings, directory),
             isLentByOption: settings.mesh.lentTo != nil)
         given.presence?.changeSwarm = { try swarmSwitch.request($0) }
+        given.presence?.serverFaults = { [path = directory.path] in ServerFault.report(on: path) }
         try directory.noteSequence(first)
         var loop = try start(keys: keys, given, store: store)
         swarmSwitch.wake(with: loop.doorbell)
@@ -79,7 +80,7 @@ enum NodeCommand: Command {
             notice.note(curated: curated.report, holding: lock)
             if !swarmSwitch.isDue { access.advance(loop, running) }
             notice.note(access, holding: lock)
-            notice.note(loop.node.isSecluded ? nil : local?.problem, in: log, holding: lock)
+            notice.note(local?.problem, of: loop.node, in: log, holding: lock)
             notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
                 try? directory.keep(peers: records)

@@ -59,8 +59,12 @@ struct NodeNotice {
 
     /// Records and logs a change in what hinders discovery on the local network.
     mutating func note(
-        _ latest: LocalNetwork.Problem?, in log: NodeLog, holding lock: borrowing DataLock
+        _ found: LocalNetwork.Problem?, of node: borrowing Node, in log: NodeLog,
+        holding lock: borrowing DataLock
     ) {
+        // The network is not why such a node meets nobody.
+        let isApart = node.isSecluded ? true : node.memberList?.hasDeparted(node.id) == true
+        let latest = isApart ? nil : found
         guard exchange(&problem, with: latest) != latest else { return }
         log.write(
             "local", latest.map { "\($0.sentence) \($0.remedy)" } ?? "network discovery has resumed"
@@ -117,7 +121,8 @@ struct NodeNotice {
             RunningNode.Warning(
                 Self.cloneSubject,
                 "Two computers have had the ID \($0.short), and only one can work.",
-                "Run bored invite --replace \($0.short) on a third, and bored join on both.")
+                "Run bored invite --replace \($0.short) on a third, and join both with the long "
+                    + "code.")
         }
         replace(Self.cloneSubject, with: warning, holding: lock)
     }

@@ -125,7 +125,11 @@ enum APIKeyListCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let today = KeyDatabase.today
         let month = try settings.billingMonth()
-        let found = try KeyDatabase(settings).changeIfThere { store in
+        let database = try KeyDatabase(settings)
+        if let fault = try database.target.change({ KeyFault(in: $0.path) }) {
+            Console.note("(\(fault.sentence) \(fault.remedy))")
+        }
+        let found = try database.changeIfThere { store in
             (
                 try store.currentUsage(on: today),
                 try store.usage(in: CalendarDay.first...CalendarDay.last),

@@ -18,18 +18,21 @@ extension Finding {
         switch Exposure(of: node, in: folder) {
         case .members: return Finding("access", .good, members(listing) + lent)
         case .open where !node.address.isLoopback:
+            if let command = node.closeCommand { return undecided(closing: command) }
             let who = node.swarm == .public ? "" : " and knows its swarm's name"
-            let sentence = "Anyone who can reach this computer\(who) can use it"
-            guard let command = node.closeCommand else {
-                return Finding("access", .hint, sentence + ".")
-            }
-            return Finding(
-                "access", .hint, sentence + ", although you have not chosen that.",
-                "To close it, run \(command).")
+            return Finding("access", .hint, "Anyone who can reach this computer\(who) can use it.")
         case .local, .open:
             return Finding(
                 "access", .good, "Only this computer's users can use your models." + lent)
         }
+    }
+
+    /// Says that the computer is open without having been told to be.
+    static func undecided(closing command: String) -> Finding {
+        Finding(
+            "access", .hint,
+            "Anyone who can reach this computer can use it, although you have not chosen that.",
+            "To close it, run \(command).")
     }
 
     /// The removals that some computers have yet to confirm, and the models that went with former

@@ -8,7 +8,7 @@ import * as owner from "./owner.js";
 
 /// The IDs of the members that the fleet had when the steps were opened.
 let known = new Set();
-/// The request for a code: `isPending`, then `shortCode` and its `end` on this browser's clock, or an `error`.
+/// The request for a code: `isPending`, then `shortCode`, its `name` and its `end` on this browser's clock, or an `error`.
 let code = {};
 let isServerDown = false, clock;
 
@@ -41,12 +41,14 @@ function open() {
   $("invitation").focus();
 }
 
+/// Gets a code. One that still works is withdrawn, since somebody else may have seen it.
 async function request() {
+  const replace = secondsLeft() > 0 ? code.name : undefined;
   code = { isPending: true };
   draw();
   try {
-    const { shortCode, secondsLeft } = await (await owner.post("invite", {})).json();
-    code = { shortCode, end: Date.now() + secondsLeft * 1000 };
+    const reply = await (await owner.post("invite", { replace })).json();
+    code = { shortCode: reply.shortCode, name: reply.name, end: Date.now() + reply.secondsLeft * 1000 };
   } catch (error) { code = { error: error.message }; }
   draw();
 }
@@ -59,7 +61,7 @@ export function expects(error) {
 }
 
 const step = (...content) => make("li", "", ...content);
-const again = () => pill("New code", "for another computer", () => { request(); $("invitation").focus(); });
+const again = () => pill("New code", "in place of this one", () => { request(); $("invitation").focus(); });
 
 function commandSteps() {
   const local = fleet.computers.find(({ isLocal }) => isLocal)?.name || "this computer";
