@@ -163,7 +163,8 @@ class Street:
         token = until("the web UI is back", lambda: laptop.attempt("bored page --no-browser").stdout)
         invite = package.curl("/mesh/invite", {}) + f" -H 'X-Owner-Token: {token.split('=')[-1].strip()}'"
         until("the web UI creates a fleet", lambda: "shortCode" in laptop.attempt(invite).stdout)
-        expect("with sudo" in laptop.attempt("bored fleet invite --name van").stderr, "no remedy")
+        refusal = laptop.attempt("bored fleet invite --name van").stderr
+        expect("with sudo" in refusal, refusal)
         laptop.run("sudo bored fleet invite --name van")
         expect(not laptop.run("sudo find /var/lib/bored/fleet ! -user bored"), "root owns the key")
         print("The owner's commands reach the service's keys")

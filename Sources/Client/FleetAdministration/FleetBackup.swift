@@ -222,8 +222,8 @@ public struct FleetBackup {
         return (names, replaced)
     }
 
-    /// Keeps in force the revocations that a restore has moved aside, and merges the backup's member
-    /// list into the present one.
+    /// Keeps in force the revocations that a restore has moved aside, and merges the backup's
+    /// member list into the present one.
     private func keepRevocations(
         in aside: String, adding files: [String: Source], to directory: DataDirectory
     ) throws {

@@ -14,7 +14,7 @@ public struct AccessFault: Hashable, Sendable {
         case none
         /// The computer talks to no other until its owner has decided again.
         case closes
-        /// The computer admits only those that it last knew as members, until one has sent the list.
+        /// The computer admits only those that it last knew as members, until one sends the list.
         case awaitsList
         /// The node works only for its owner, until a member has sent the policy again.
         case suspends

@@ -136,7 +136,7 @@ public struct AccessFile: Sendable {
 }
 
 extension [UInt8] {
-    /// The `varbytes` of which a file consists, as far as they can be read, and whether that is all.
+    /// The `varbytes` that make up a file, as far as they can be read, and whether that is all.
     public var blobs: (blobs: [[UInt8]], isWhole: Bool) {
         var (reader, blobs) = (ByteReader(self), [[UInt8]]())
         while !reader.isAtEnd {

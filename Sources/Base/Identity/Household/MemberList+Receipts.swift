@@ -1,6 +1,6 @@
 public import Primitives
 
-/// Who has heard of which removals. A member that has not still admits the removed computer or code.
+/// Who has heard of which removals. Until a member has, it admits the removed computer or code.
 ///
 /// A list's removals add up to a weight that grows with each of them, and a member's receipt is the
 /// weight of the list that it has shown. Receipts travel only in whole lists, so whoever has one

@@ -30,7 +30,7 @@ struct FleetKeyDirectory {
     }
 
     /// Whether the installed web UI has created a fleet.
-    static var isWithService: Bool { Files.stamp(Installation.path + "/fleet") != nil }
+    static var isWithService: Bool { Files.isDirectory(Installation.path + "/fleet") }
 
     /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.
     func use<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {

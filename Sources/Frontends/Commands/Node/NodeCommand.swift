@@ -46,11 +46,7 @@ enum NodeCommand: Command {
         var access = AccessPatrol(settings, in: directory, keys: keys, log: log)
         given.node.awaitsPolicy = access.hasLostPolicy
         given.openLedger = LedgerWriter.open
-        let swarmSwitch = SwarmSwitch(
-            in: directory, fixingOption: fixingOption(settings, directory),
-            isLentByOption: settings.mesh.lentTo != nil)
-        given.presence?.changeSwarm = { try swarmSwitch.request($0) }
-        given.presence?.serverFaults = { [path = directory.path] in ServerFault.report(on: path) }
+        let swarmSwitch = addControlRequests(to: &given, settings, directory)
         try directory.noteSequence(first)
         var loop = try start(keys: keys, given, store: store)
         swarmSwitch.wake(with: loop.doorbell)
@@ -93,6 +89,18 @@ enum NodeCommand: Command {
         loop.finish()
         guard isStopped else { throw Restart() }
         return 0
+    }
+
+    /// Says how the control socket answers the requests that the runtime can't.
+    private static func addControlRequests(
+        to given: inout NodeLoopSettings, _ settings: Settings, _ directory: DataDirectory
+    ) -> SwarmSwitch {
+        let swarmSwitch = SwarmSwitch(
+            in: directory, fixingOption: fixingOption(settings, directory),
+            isLentByOption: settings.mesh.lentTo != nil)
+        given.presence?.changeSwarm = { try swarmSwitch.request($0) }
+        given.presence?.serverFaults = { [path = directory.path] in ServerFault.report(on: path) }
+        return swarmSwitch
     }
 
     private static func repairFetcher(into directory: DataDirectory) -> HubFetcher {

@@ -107,9 +107,10 @@ enum StatusCommand: Command {
                 Finding(
                     "fleet", .hint, "No other computer responds.",
                     "If one is on, check that firewalls allow UDP ports 7777 and 5353. One on "
-                        + "another network needs bored fleet rendezvous on, or --peer. Virtual machines "
-                        + "and containers seem offline until a computer that they can dial is on. "
-                        + "If its address changed, run bored invite there, and bored join on them."
+                        + "another network needs bored fleet rendezvous on, or --peer. Virtual "
+                        + "machines and containers seem offline until a computer that they can "
+                        + "dial is on. If its address changed, run bored invite there, and bored "
+                        + "join on them."
                 ))
         }
         guard !isExplained else { return findings }
