@@ -79,6 +79,26 @@ import Testing
         #expect(try invite("van").hasPrefix("bored"))
     }
 
+    @Test func `a revocation is pending on a node that is off, until that has heard`() throws {
+        func pending() throws -> String {
+            let output = try run(0, "fleet", "status", "--json").output
+            return String(try #require(output.firstMatch(of: /"pendingOn":\[(.*?)\]/)).1)
+        }
+        let code = try invite("van")
+        let van = try join(1, code)
+        _ = try invite("stolen")
+        try eventually(showing: mesh.logs) {
+            try run(0, "fleet", "status").output.contains("2 nodes online")
+        }
+        #expect(try pending().isEmpty)
+        mesh.kill(1)
+        #expect(try run(0, "fleet", "revoke", "stolen").code == 0)
+        #expect(try pending() == "\"\(van)\"")
+        #expect(try run(0, "fleet", "status").output.contains("pending on van."))
+        _ = try join(1, code)
+        try eventually(showing: mesh.logs) { try pending().isEmpty }
+    }
+
     @Test func `the log, the doctor and the list warn before a membership expires`() throws {
         let day = String(Date(timeIntervalSinceNow: 10 * 86_400).ISO8601Format().prefix(10))
         _ = try join(1, invite("van", "--until", day))

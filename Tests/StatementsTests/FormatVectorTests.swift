@@ -55,6 +55,14 @@ struct FormatVectorTests {
         #expect(message.encoded == bytes)
     }
 
+    @Test func `a status with revocations has the bytes of another implementation`() throws {
+        let bytes = try ByteVectors("policies-2.json")["statusWithRevocations"]
+        let message = try PolicyMessage(decoding: bytes)
+        var sequence: UInt64 = 0
+        if case .status(let status) = message { sequence = status.revocationSequence }
+        #expect(sequence == 1_800_000_000 && message.encoded == bytes)
+    }
+
     @Test func `an export with usage has the bytes of another implementation`() throws {
         let bytes = try ByteVectors("collection-2.json")["export"]
         let key = UsageRow.Key(

@@ -50,5 +50,6 @@ SIGNATURE = FLEET.sign(blake(b"bored policy" + DETAILED, "bored signature"))
 LATER = {
     "policy": (b"\x92" + DETAILED + SIGNATURE).hex(),
     "status": (b"\x94" + BODIES["status"] + varint(1) + bytes([4]) * 32).hex(),
+    "statusWithRevocations": (b"\x94" + BODIES["status"] + varint(0) + varint(1_800_000_000)).hex(),
 }
 Path(__file__).with_name("policies-2.json").write_text(json.dumps(LATER, indent=1) + "\n")

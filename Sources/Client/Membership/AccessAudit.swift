@@ -45,13 +45,16 @@ public struct AccessFault: Hashable, Sendable {
         case .closes where name == "key":
             "On another computer of the fleet, run bored invite --replace with this one's name, "
                 + "and then bored join here. Or run bored leave."
+        case .closes where name.hasPrefix("revoked"):
+            "Copy the file from another member and restart the node, or join again with a new "
+                + "code. Or run bored leave."
         case .closes:
             "Run bored invite on another computer of the fleet, and bored join here. Or run bored "
                 + "leave."
         case .awaitsList:
             "Turn on another computer of the fleet, which sends it again. If that does not help, "
                 + "run bored invite there and bored join here. Or run bored leave."
-        case .suspends: "Turn on another member, which sends it again, or apply the policy again."
+        case .suspends: "Any member that is on sends it again. Or apply the policy again."
         case .endsLending: "Run bored join with the code again, or bored leave."
         }
     }
@@ -68,6 +71,7 @@ public struct AccessAudit: Hashable, Sendable {
     /// The fault that keeps the computer from its swarm, if any.
     public var closure: AccessFault? { faults.first { $0.effect == .closes } }
     var hasLostList: Bool { faults.contains { $0.effect == .awaitsList } }
+    public var hasEndedLending: Bool { faults.contains { $0.effect == .endsLending } }
     public var hasLostPolicy: Bool { faults.contains { $0.effect == .suspends } }
 
     /// The same for a node or server that is given a code. A new one is a new decision, but a

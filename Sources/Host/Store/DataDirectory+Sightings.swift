@@ -12,19 +12,24 @@ public struct Sighting: Hashable, Sendable {
     public var version: String
     /// The sequence number of the fleet policy that a node last obeyed, or 0 if it had none.
     public var policySequence: UInt64
+    /// The same for the newest revocation list that it has confirmed.
+    public var revocationSequence: UInt64
 
     public init(
-        node: NodeID, member: NodeID, seconds: UInt64, version: String, policySequence: UInt64
+        node: NodeID, member: NodeID, seconds: UInt64, version: String, policySequence: UInt64,
+        revocationSequence: UInt64
     ) {
         (self.node, self.member, self.seconds) = (node, member, seconds)
         (self.version, self.policySequence) = (version, policySequence)
+        self.revocationSequence = revocationSequence
     }
 }
 
 /// The file `fleet/seen` beside a fleet's key, in which `bored fleet status` remembers the nodes
 /// that it has reached.
 extension DataDirectory {
-    private static let sightingsFormat: UInt8 = 1
+    /// Format 1 lacks the revocation lists' sequence numbers.
+    private static let sightingsFormat: UInt8 = 2
     /// The number of a fleet's nodes whose last response is remembered. The oldest are dropped.
     private static let sightingCount = 250_000
 
@@ -34,14 +39,16 @@ extension DataDirectory {
         var reader = ByteReader(bytes ?? [])
         var sightings: [Sighting] = []
         do throws(WireError) {
-            guard try reader.readUInt8() == Self.sightingsFormat else { return [] }
+            let format = try reader.readUInt8()
+            guard (1...Self.sightingsFormat).contains(format) else { return [] }
             while !reader.isAtEnd {
                 sightings.append(
                     Sighting(
                         node: try reader.read32(NodeID.self),
                         member: try reader.read32(NodeID.self), seconds: try reader.readUInt64(),
                         version: try reader.readString(limit: 64),
-                        policySequence: try reader.readVarint()))
+                        policySequence: try reader.readVarint(),
+                        revocationSequence: format > 1 ? try reader.readVarint() : 0))
             }
         } catch { return [] }
         return sightings
@@ -57,6 +64,7 @@ extension DataDirectory {
             writer.write(sighting.seconds)
             writer.writeString(sighting.version)
             writer.writeVarint(sighting.policySequence)
+            writer.writeVarint(sighting.revocationSequence)
         }
         do { try Files.write(writer.bytes, to: file("fleet/seen"), mode: 0o600) } catch {
             throw DataError(error)

@@ -74,6 +74,7 @@ extension Node {
         var status = duties.status(of: catalog, aliases: sharing.aliases)
         (status.name, status.presence) = (settings.circle.name, presence)
         status.clonedNodes = findings.clonedPeers
+        status.revocationSequence = revocations.sequence
         let work = accounting.journal.counters
         (status.milliunits, status.tokenCount) = (work.milliunits, work.tokens)
         let counters = pipelines.counters

@@ -32,6 +32,8 @@ public struct MemberStatus: Hashable, Sendable {
     public var models: [Model] = []
     /// The peers whose keys the node has seen in use on two computers at once.
     public var clonedNodes: [NodeID] = []
+    /// The sequence number of the newest revocation list that the node has, or 0 if it names none.
+    public var revocationSequence: UInt64 = 0
 
     public init() {}
 
@@ -52,9 +54,12 @@ public struct MemberStatus: Hashable, Sendable {
             guard lower <= upper, upper <= Limits.layerCount else { throw .invalid }
             models.append(Model(digest, name: name, layers: LayerRange(lower, upper)))
         }
-        for _ in 0..<((try? reader.readCount(limit: Limits.clonedNodeCount)) ?? 0) {
-            if let node = try? reader.read32(NodeID.self) { clonedNodes.append(node) }
+        guard let count = try? reader.readCount(limit: Limits.clonedNodeCount) else { return }
+        for _ in 0..<count {
+            guard let node = try? reader.read32(NodeID.self) else { return }
+            clonedNodes.append(node)
         }
+        revocationSequence = (try? reader.readVarint()) ?? 0
     }
 
     var encoded: [UInt8] {
@@ -74,8 +79,9 @@ public struct MemberStatus: Hashable, Sendable {
             writer.write(UInt16(model.layers.lower))
             writer.write(UInt16(model.layers.upper))
         }
-        if !clonedNodes.isEmpty { writer.writeVarint(clonedNodes.count) }
+        if !clonedNodes.isEmpty || revocationSequence > 0 { writer.writeVarint(clonedNodes.count) }
         for node in clonedNodes { writer.write(node) }
+        if revocationSequence > 0 { writer.writeVarint(revocationSequence) }
         return writer.bytes
     }
 }

@@ -24,6 +24,8 @@ public struct FleetStatus {
     public let isSample: Bool
     public let estimate: Estimate?
     public let now: UInt64
+    /// That of the newest revocation list. It is 0 in a home fleet, whose member list has receipts.
+    private let revocationSequence: UInt64
 
     public init(
         _ roster: Roster, reports: [MemberReport], earlier: [Sighting], policy: SignedPolicy?,
@@ -32,6 +34,7 @@ public struct FleetStatus {
         let rollout = policy.flatMap { try? Rollout(decoding: $0.rules) }
         self.policy = (policy?.sequence ?? 0, rollout?.percent ?? 100)
         (self.isSample, self.estimate, self.now) = (isSample, estimate, now)
+        revocationSequence = roster.isHome ? 0 : roster.sequence
         let online = Dictionary(reports.map { ($0.node, $0) }) { first, _ in first }
         sightings =
             earlier.filter { online[$0.node] == nil }
@@ -39,7 +42,8 @@ public struct FleetStatus {
                 Sighting(
                     node: report.node, member: report.certificate.member, seconds: now,
                     version: report.software?.description ?? "",
-                    policySequence: report.status?.policySequence ?? 0)
+                    policySequence: report.status?.policySequence ?? 0,
+                    revocationSequence: report.status?.revocationSequence ?? 0)
             }
         let members = Dictionary(roster.members.map { ($0.id, $0) }) { first, _ in first }
         for sighting in sightings where members[sighting.member]?.isRevoked != true {
@@ -60,6 +64,11 @@ public struct FleetStatus {
         rows.sort {
             ($0.name, $0.sighting?.node ?? $0.member) < ($1.name, $1.sighting?.node ?? $1.member)
         }
+    }
+
+    /// The nodes that have been seen, but not with the newest revocation list.
+    public var uninformed: [Row] {
+        rows.filter { $0.sighting?.revocationSequence ?? .max < revocationSequence }
     }
 
     public var onlineCount: Int { rows.count { $0.report != nil } }

@@ -68,6 +68,9 @@ enum FleetRevokeCommand: Command {
                 throw error
             }
             FleetListCommand.show(roster, settings)
+            Console.note(
+                "(A node that is off admits it until it has heard. bored fleet status names the "
+                    + "nodes that have yet to confirm.)")
             if access.rendezvousSecret != nil { Console.note(rendezvousNote) }
             let tokens = try directory.delegations().filter { $0.role == .enrollment }.map(\.id)
             if !roster.isHome,

@@ -46,6 +46,18 @@ extension FleetStatus {
         return ([title, ""] + table + clones).joined(separator: "\n") + "\n"
     }
 
+    /// Names the nodes that may still admit a revoked member. Nil if there are none.
+    var pendingNote: String? {
+        let names = uninformed.map { TerminalText.shown(Self.label($0)) }
+        guard !names.isEmpty else { return nil }
+        return "(A revocation is pending on \(Finding.abridged(names)). A node admits the revoked "
+            + "member until it has heard, and one from before 0.3.0 can't confirm.)"
+    }
+
+    private static func label(_ row: Row) -> String {
+        row.name.isEmpty ? row.member.short : row.name
+    }
+
     /// The names that stand for several versions of a model, as during an update.
     private var ambiguousNames: Set<String> {
         let models = rows.flatMap { $0.report?.status?.models ?? [] }
@@ -72,7 +84,7 @@ extension FleetStatus {
             policy = report.followsPolicies ? "no reply" : "needs an update"
         }
         let cells: [String?] = [
-            row.name.isEmpty ? row.member.short : row.name, row.sighting?.node.short, state,
+            Self.label(row), row.sighting?.node.short, state,
             row.sighting?.version, policy,
             status.map { Self.words(for: $0.overrides).joined(separator: ", ") },
             status?.models.compactMap { Self.layers($0, ambiguous) }.joined(separator: ", "),
@@ -99,6 +111,7 @@ extension FleetStatus {
         line.add("sampled", isSample)
         if let estimate { line.add("onlineEstimate", estimate.value) }
         line.add("clonedNodes", clonedNodes.map(\.description))
+        line.add("pendingOn", uninformed.compactMap(\.sighting?.node.description))
         line.add("members", rows.map(Self.json))
         return line
     }

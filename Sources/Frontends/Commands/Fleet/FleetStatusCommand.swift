@@ -51,6 +51,7 @@ enum FleetStatusCommand: Command {
             return (status, failure)
         }
         if settings.wantsJSON { Console.line(status.json.text) } else { Console.out(status.text) }
+        if let note = status.pendingNote, !settings.wantsJSON { Console.note(note) }
         if let failure { throw CommandError(failure.description) }
         return 0
     }

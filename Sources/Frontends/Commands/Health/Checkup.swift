@@ -71,12 +71,14 @@ struct Checkup {
         if settings.isBesideService, here.directory?.runningNode() == nil {
             findings += ["bored-node", "bored-serve"].compactMap(Diagnosis.service)
             if let swarm = RunningNode.ofInstalledService()?.swarm, !swarm.isFleet,
-                settings.swarm.isFleet
+                settings.swarm.isFleet,
+                here.running?.warnings.contains(where: AccessPatrol.isFault) != true
             {
                 findings.append(Diagnosis.servicesOutsideFleet)
             }
         }
-        findings += warnings(here).filter { !isDelisted || $0.subject != "local network" }
+        let isOut = isDelisted || fleet?.isShutOut == true && !settings.isGuest
+        findings += warnings(here).filter { !isOut || $0.subject != "local network" }
         findings += accessFaults(here) + storeFaults(here, own) + Diagnosis.cpu()
         findings.append(Diagnosis.gateway(gateway, isInstalled: Installation.isPresent))
         findings += server(here)

@@ -85,10 +85,12 @@ struct AccessPatrol {
         let left = audit.faults.isEmpty ? [] : AccessAudit(of: directory.path).faults
         if let fault = settings.mesh.closure ?? left.first(where: { $0.effect != .none }) {
             warning = RunningNode.Warning(AccessFault.subject, fault.sentence, fault.remedy)
-        } else if !logged.isEmpty {
-            let names = Set(logged.map(\.name)).sorted().joined(separator: ", ")
-            warning = RunningNode.Warning(
-                AccessFault.subject, "Repaired after damage or loss: \(names).", Self.diskAdvice)
+        } else {
+            // A file that the owner has given up, as by leaving, was not repaired.
+            let names = Set(logged.map(\.name)).filter { Files.stamp(directory.file($0)) != nil }
+            let sentence =
+                "Repaired after damage or loss: \(names.sorted().joined(separator: ", "))."
+            warning = names.isEmpty ? nil : .init(AccessFault.subject, sentence, Self.diskAdvice)
         }
     }
 

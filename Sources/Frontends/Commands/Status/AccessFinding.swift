@@ -12,8 +12,9 @@ extension Finding {
             let node = settings.askedNode(directory)
         else { return nil }
         let folder = directory.runningNode() == nil ? Installation.path : directory.path
+        let files = CuratedSwarmFiles(in: folder)
         let lent =
-            !CuratedSwarmFiles(in: folder).hasJoined
+            !files.hasJoined || AccessAudit(of: folder).hasEndedLending
             ? "" : " Strangers can run the curated swarm's models."
         switch Exposure(of: node, in: folder) {
         case .members: return Finding("access", .good, members(listing) + lent)
@@ -53,11 +54,13 @@ extension Finding {
         return (pending.map { [$0] } ?? []) + lost.prefix(8)
     }
 
+    static func abridged(_ names: [String]) -> String {
+        names.prefix(8).joined(separator: ", ")
+            + (names.count > 8 ? " and \(names.count - 8) more" : "")
+    }
+
     init(pending removals: [String], on computers: [String]) {
-        func list(_ names: [String]) -> String {
-            names.prefix(8).joined(separator: ", ")
-                + (names.count > 8 ? " and \(names.count - 8) more" : "")
-        }
+        let list = Self.abridged
         let (has, admits, it) =
             computers.count == 1 ? ("has", "admits", "it") : ("have", "admit", "them")
         self.init(
