@@ -322,10 +322,18 @@ def check_restart_and_leave(swarm: Swarm) -> None:
     seen = lab.health("home", "--join", "curated")
     check("the owner still reaches the swarm", swarm.node("curator")["id"] in str(seen))
     Path(lab.data("home"), "curated").write_text("bored")
-    wait_for("the damage to be reported",
-             lambda: "code is damaged" in lab.run("home", "status", "--data", lab.data("home")).stdout)
-    check("a damaged code deletes nothing", (swarm.folder("home") / "key").exists())
+
+    def status() -> str:
+        return " ".join(lab.run("home", "status", "--data", lab.data("home")).stdout.split())
+
+    wait_for("the repair", lambda: "Repaired after damage or loss: curated" in status())
+    for name in ("curated", "spare-curated"):
+        Path(lab.data("home"), name).write_text("bored")
+    wait_for("the loss to be reported", lambda: "is not lent to its curated swarm" in status())
+    check("a lost code lends nothing", "Strangers can run" not in status())
+    check("a lost code deletes nothing", (swarm.folder("home") / "key").exists())
     command(lab, "home", "leave")
+    wait_for("the fault to go", lambda: "access files" not in status())
     check("leaving frees the disk, and keeps the fleet",
           not swarm.folder("home").exists() and "Your fleet" in command(lab, "home", "status"))
     check("the day's traffic stays counted",

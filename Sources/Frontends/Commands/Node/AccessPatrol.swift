@@ -53,6 +53,12 @@ struct AccessPatrol {
             && !node.address.isLoopback && !settings.hasInvited(directory)
         let isLeftOpen = DataDirectory.wasLeftOpen(in: directory.path)
         closeCommand = !isUndecided ? nil : isLeftOpen ? "bored leave" : "bored invite"
+        // The owner who has applied a remedy should see the fault go at once.
+        if warning.map(Self.isFault) == true, settings.mesh.closure == nil,
+            case let audit = AccessAudit(of: directory.path), audit.faults.isEmpty
+        {
+            repair(audit)
+        }
         guard nextAudit <= now else { return }
         nextAudit = now + Self.auditInterval
         // What two audits in a row find is not a change that another process is making.
