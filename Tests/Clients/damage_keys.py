@@ -10,6 +10,7 @@ import json
 import random
 import shutil
 import sqlite3
+import subprocess
 import sys
 from pathlib import Path
 
@@ -149,6 +150,12 @@ def the_remedies_work(program, history):
     Path(server.data, "api-keys.db").unlink()
     with server:
         assert "delete both api-keys.db and api-keys.seal" in server.output()
+    for words in [["list"], ["list", "--json"], ["revoke", "acme"], ["rotate", "acme"]]:
+        done = subprocess.run(
+            [program, "api-key", *words], env=server.variables, capture_output=True, text=True,
+            check=False,
+        )  # fmt: skip
+        assert done.returncode == 1 and "api-keys.db is missing" in done.stderr, done
     Path(server.data, "api-keys.seal").unlink()
     with server:
         server.complete({})

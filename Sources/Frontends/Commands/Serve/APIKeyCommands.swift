@@ -125,11 +125,7 @@ enum APIKeyListCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let today = KeyDatabase.today
         let month = try settings.billingMonth()
-        let database = try KeyDatabase(settings)
-        if let fault = try database.target.change({ KeyFault(in: $0.path) }) {
-            Console.note("(\(fault.sentence) \(fault.remedy))")
-        }
-        let found = try database.changeIfThere { store in
+        let found = try KeyDatabase(settings).changeIfThere { store in
             (
                 try store.currentUsage(on: today),
                 try store.usage(in: CalendarDay.first...CalendarDay.last),
@@ -211,9 +207,18 @@ private struct KeyDatabase {
         try target.change { try body(try CustomerStore(in: $0.path)) }
     }
 
-    /// Runs `body` on the API key database, or returns nil without creating one if there is none.
+    /// Runs `body` on the API key database, or returns nil without creating one if there has never
+    /// been one. Throws if it is lost.
     func changeIfThere<Value>(_ body: (CustomerStore) throws -> Value) throws -> Value? {
-        try target.change { try CustomerStore.existing(in: $0.path).map(body) }
+        try target.change { directory in
+            let fault = KeyFault(in: directory.path).map { "\($0.sentence) \($0.remedy)" }
+            let store = try CustomerStore.existing(in: directory.path)
+            if let fault {
+                guard store != nil else { throw CommandError(fault) }
+                Console.note("(\(fault))")
+            }
+            return try store.map(body)
+        }
     }
 
     /// Runs `body` with the customer's name that is a command's operand.
