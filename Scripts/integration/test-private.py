@@ -151,6 +151,10 @@ class Street:
             sudo bored service set --threads 1; bored model load diary""")
         until("a named swarm is served", lambda: "run" in self.can(desk, seconds=20))
         expect("have not chosen" not in desk.run("bored status"), "a named swarm counts as no choice")
+        desk.run("""set -e; sudo sed -i 's/^BORED_SWARM=.*/BORED_PEERS=127.0.0.1:9/' /etc/bored/node.env
+            sudo bored service set --threads 2""")
+        left = " ".join(desk.run("bored leave").split())
+        expect("node.env names" in left, f"a named peer keeps it open, but leave says: {left}")
         print("A new installation talks to nobody until it is told to")
 
     def keys_of_the_service(self) -> None:

@@ -31,8 +31,8 @@ enum LeaveCommand: Command {
             sentence += " Anyone who can reach it can use it."
             if computer.isInstalled {
                 sentence +=
-                    " To close it, remove BORED_PEERS, BORED_SWARM and BORED_JOIN from "
-                    + "/etc/bored/node.env, and restart bored-node."
+                    " To close it, remove the swarm, peers or trusted nodes that "
+                    + "/etc/bored/node.env names, and restart bored-node."
             }
         case _ where isLent: sentence += " To leave its fleet too, run this again."
         default: break
