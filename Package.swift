@@ -276,6 +276,13 @@ let package = Package(
                 "TextInput", "MeshSession", "Circle", "Database", "Customers",
             ]),
         module(
+            "Client/Diagnosing",
+            [
+                "Primitives", "Identity", "Wire", "Presence", "Circle", "Tensors", "Platform",
+                "Networking", "Store", "Sensors", "Workloads", "Runtime", "MeshSession",
+                "Membership",
+            ]),
+        module(
             "Client/ModelMeasurement",
             ["Primitives", "JSON", "Tensors", "Tokenizers", "Transformers", "Platform", "Store"]),
         module(
@@ -315,7 +322,7 @@ let package = Package(
                 "Images", "Adapters", "Training", "Datasets", "Accounting", "Chats", "MeshSession",
                 "Generating", "TaskRunning", "TextInput", "FleetAdministration",
                 "ModelMeasurement", "ModelManagement", "Groups", "Tables", "Placement",
-                "Membership", "Pairing",
+                "Membership", "Pairing", "Diagnosing",
             ]),
 
         // MARK: Libraries: the API for other Swift packages

@@ -67,7 +67,7 @@ import Wire
     @Test func `a partial copy is not called lost while no node responds`() {
         var part = big
         part.hasPiece[3] = false
-        #expect(FleetReport(own: [part]).models[0].obstacle == .unknown)
+        #expect(FleetReport(here: .init(copies: [part])).models[0].obstacle == .unknown)
     }
 
     @Test mutating func `the reason names the computer that is away`() {
@@ -76,7 +76,7 @@ import Wire
         fleet.members[0].state = nil
         #expect(states[0] == "stored on desk, which is offline")
         #expect(
-            FleetReport(fleet, own: [big], ownMemoryByteCount: 6 << 20).models[0].state
+            FleetReport(fleet, here: .init(copies: [big], memoryByteCount: 6 << 20)).models[0].state
                 == .notLoaded)
     }
 

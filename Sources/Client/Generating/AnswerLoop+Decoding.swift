@@ -162,7 +162,7 @@ extension AnswerLoop {
             note(chain, of: place, request)
             request.reportRepair(of: place.answer, chain)
         case .requestWaiting(let id, let missing):
-            fleetWatch.waiting[request.id] = (id, nil, nil)
+            fleetWatch.nextLook = .origin
             request.answers[place.answer].lacksChain = true
             guard let obstacle = session.loop.node.obstacle(to: id, at: SystemClock.now()) else {
                 return

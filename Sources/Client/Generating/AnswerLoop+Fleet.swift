@@ -1,6 +1,7 @@
 import Chats
 import Circle
 import Identity
+import Mailboxes
 import MeshNode
 import MeshSession
 import Pipelines
@@ -11,23 +12,28 @@ import Store
 import TextGeneration
 import Wire
 
-/// The requests that wait for the user's computers to download layers.
+/// The requests that wait for the user's computers.
 struct FleetWatch {
-    /// How often such requests get a line of progress, and open models are checked for deletion.
+    /// How often such requests are looked after, and open models are checked for deletion.
     fileprivate static let interval = Interval.seconds(2)
 
-    /// The last line that each request has shown, and when it gives up on a missing piece.
-    var waiting: [ClientRequestID: (request: RequestID, shown: String?, givesUpAt: Instant?)] = [:]
-    fileprivate var nextLook = Instant.origin
-
-    var deadline: Instant { waiting.isEmpty ? .never : nextLook }
+    var waits: [ClientRequestID: FleetWait] = [:]
+    var nextLook = Instant.origin
+    /// Whether another thread is making a report on the fleet.
+    fileprivate var isReporting = false
 }
 
 extension AnswerLoop {
-    /// Keeps the inventories of the user's computers fresh while anybody needs them, and tells
-    /// waiting requests how far each computer is.
+    /// A request that has no chain, or has yet to download what the client needs of its model.
+    private struct Stall {
+        let model: Digest
+        var isLoading = false
+    }
+
+    /// Keeps the inventories of the user's computers fresh while anybody needs them, and looks
+    /// after the requests that wait for those computers.
     mutating func followFleet(isObserved: Bool) {
-        if isObserved || models.isAskingPeers || !fleetWatch.waiting.isEmpty {
+        if isObserved || models.isAskingPeers || !fleetWatch.waits.isEmpty {
             session.loop.with { node, now, outbox in node.askInventories(at: now, into: &outbox) }
         }
         let now = SystemClock.now()
@@ -35,49 +41,62 @@ extension AnswerLoop {
         fleetWatch.nextLook = now + FleetWatch.interval
         let used = Set(requests.values.compactMap { $0.model?.digest })
         models.closeDeleted(used.contains, &session.loop)
-        for (id, notice) in models.explainStalls(session.loop.node) {
-            requests[id]?.reportNotice(notice)
-        }
-        guard !fleetWatch.waiting.isEmpty else { return }
+        let stalled = stalls(at: now)
+        fleetWatch.waits = fleetWatch.waits.filter { stalled[$0.key] != nil }
+        guard !stalled.isEmpty, !exchange(&fleetWatch.isReporting, with: true) else { return }
         let fleet = FleetSnapshot(session.loop.node, at: now)
-        for (id, (routed, shown, givesUpAt)) in fleetWatch.waiting {
-            guard let request = requests[id], let model = request.model,
-                session.loop.node.obstacle(to: routed, at: now) != nil
-            else {
-                fleetWatch.waiting[id] = nil
-                continue
-            }
-            guard let progress = request.copyForecast.progress(of: model.digest, in: fleet, at: now)
+        session.reader.require { [settings, messages] in
+            let report = settings.report(on: fleet)
+            messages.require { $0.explainWaits(report) }
+        }
+    }
+
+    private func stalls(at now: Instant) -> [ClientRequestID: Stall] {
+        var stalls: [ClientRequestID: Stall] = [:]
+        for (id, model) in models.downloads where requests[id] != nil {
+            stalls[id] = Stall(model: model.digest)
+        }
+        for (routed, place) in scheduler.running {
+            guard let obstacle = session.loop.node.obstacle(to: routed, at: now),
+                let model = requests[place.request]?.model?.digest
             else { continue }
-            let line = "copying \(model.traits.name): \(progress)"
-            let gap = fleet.missingSource(of: model)
-            let notice = gap.map { "\(line); \($0.reason)" } ?? line
-            // A source that goes away in the middle of a request may only be restarting.
-            let hasBegun = shown != nil || request.answers.contains(where: \.hasBegun)
-            let patience =
-                hasBegun && gap?.isLasting != true
-                ? NodeSettings.rebootTime : settings.session.timeout
-            fleetWatch.waiting[id] = (
-                routed, notice, gap == nil ? nil : givesUpAt ?? now + patience
-            )
-            if notice != shown {
-                request.reportNotice(notice)
-            } else if let gap, givesUpAt ?? .never <= now {
-                fail(id, .download("Can't load \(model.traits.name): \(gap.reason). \(gap.remedy)"))
+            switch obstacle {
+            case .loadingHere, .layersLoading:
+                stalls[place.request] = Stall(model: model, isLoading: true)
+            default: stalls[place.request] = Stall(model: model)
+            }
+        }
+        return stalls
+    }
+
+    private mutating func explainWaits(_ fleet: FleetReport) {
+        fleetWatch.isReporting = false
+        let now = SystemClock.now()
+        for (id, stall) in stalls(at: now) {
+            guard let request = requests[id] else { continue }
+            let hasTimeout = settings.session.loop.node.outagePatience == .zero
+            var wait =
+                fleetWatch.waits[id]
+                ?? FleetWait(isPatient: hasTimeout || request.asked.isBackground)
+            let step = wait.look(
+                at: fleet, for: stall.model,
+                hasResponded: request.answers.contains(where: \.hasBegun),
+                isLoading: stall.isLoading, at: now)
+            fleetWatch.waits[id] = wait
+            switch step {
+            case .wait: break
+            case .say(let line): request.reportNotice(line)
+            case .fail:
+                let name = fleet.models.first { $0.about.model == stall.model }?.about.name
+                if let error = blockage(of: id, named: name ?? "") { fail(id, error) }
             }
         }
     }
-}
 
-extension FleetSnapshot {
-    /// Why nobody can supply some piece of a model now. Nil if a stranger or an older release may.
-    fileprivate func missingSource(of model: OpenedModel) -> FleetModel.Obstacle? {
-        guard isPrivate, members.allSatisfy({ $0.inventory.takenAt > 0 }) else { return nil }
-        let own = ModelCopy(model.text.manifest, isComplete: model.pieces.map { $0 == .complete })
-        let listed = FleetReport(self, own: [own]).models.first { $0.about.model == model.digest }
-        return switch listed?.obstacle {
-        case .incomplete, .lost, .storedOffline: listed?.obstacle
-        default: nil
-        }
+    /// The error that names what keeps a request's model from running, if that is known.
+    func blockage(of id: ClientRequestID, named model: String) -> RequestError? {
+        // A batch decides from the chain's own error whether to try again.
+        guard requests[id]?.asked.isBackground == false else { return nil }
+        return fleetWatch.waits[id]?.obstacle.map { .unavailable($0.failure(of: model)) }
     }
 }

@@ -102,7 +102,8 @@ struct AnswerLoop: ~Copyable {
     private var nextDeadline: Instant {
         var deadline = min(
             models.nextDeadline, observers.deadline, defaults.deadline, encoders.nextDeadline,
-            fleetWatch.deadline, draftDeadline, names.deadline, scheduler.readmissionTime)
+            draftDeadline, names.deadline, scheduler.readmissionTime,
+            requests.isEmpty ? .never : fleetWatch.nextLook)
         for answer in closing { deadline = min(deadline, answer.deadline) }
         for place in scheduler.polled {
             let generation = requests[place.request]?.answers[place.answer].generation
@@ -184,7 +185,7 @@ struct AnswerLoop: ~Copyable {
         encoders.forget(id)
         images?.remove(id)
         scheduler.remove(id)
-        fleetWatch.waiting[id] = nil
+        fleetWatch.waits[id] = nil
         for index in request.answers.indices where request.answers[index].isUnderWay {
             scheduler.release(request.answers[index].generation.request)
             request.answers[index].generation.cancel(on: &session.loop)
@@ -194,6 +195,9 @@ struct AnswerLoop: ~Copyable {
 
     mutating func fail(_ id: ClientRequestID, _ error: AnswerError) {
         let model = requests[id]?.model?.traits.name ?? ""
+        if case .request = error, let known = blockage(of: id, named: model) {
+            return fail(id, known)
+        }
         let (hasPeers, names) = (session.loop.node.peerCount > 0, session.loop.node.names)
         fail(id, .generation(error, model: model, hasPeers: hasPeers, names: names))
     }

@@ -1,7 +1,9 @@
 import MeshNode
 public import MeshSession
+import Platform
 public import Primitives
 import Runtime
+import Store
 
 /// The configuration of `AnswerService`.
 public struct AnswerSettings: Sendable {
@@ -36,6 +38,14 @@ public struct AnswerSettings: Sendable {
 
     /// Whether this process can generate text with models from its own store.
     var computesText: Bool { session.isAlone || session.loop.node.runsOwnLayers }
+
+    /// The user's computers and models, with those in this client's store. It reads files.
+    func report(on fleet: FleetSnapshot) -> FleetReport {
+        let here = FleetReport.Client(
+            session.store, node: session.findNode(),
+            memoryByteCount: computesText ? MachineMemory.byteCount : 0)
+        return FleetReport(fleet, here: here)
+    }
 
     var searchTimeouts: ModelSearch.Timeouts {
         .init(

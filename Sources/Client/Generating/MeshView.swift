@@ -1,9 +1,11 @@
 public import Chats
 public import MeshSession
+public import Wire
 
 /// A snapshot of the mesh's health and of the models that a service can use.
 public struct MeshView: Sendable {
     public var health: HealthReport
+    public var states: [SignedState]
     /// The models that a client can use now, on the mesh, from its own store or from its fleet's.
     public var models: [ModelTraits]
     /// The names of the models that this computer can run by itself.

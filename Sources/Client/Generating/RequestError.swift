@@ -22,8 +22,8 @@ public enum RequestError: Error, CustomStringConvertible {
     case unknownModel(String, available: [String], isAlone: Bool)
     /// The requested model is not on this computer, and no peer responds.
     case noPeers
-    /// A download of model pieces from peers failed, or has not finished in time.
-    case download(String)
+    /// The model can't run now, or the pieces of it that the client needs can't be had.
+    case unavailable(String)
     /// The requested model only produces embeddings, so it can't generate text.
     case encoder(model: String)
     /// The requested model only reranks documents, so it can't generate text.
@@ -58,7 +58,7 @@ public enum RequestError: Error, CustomStringConvertible {
                     : "Available: \(shown)\(rest). Download others with bored pull.")
         case .noPeers:
             return "No node in the mesh is responding. Start one with \(Installation.startCommand)."
-        case .download(let sentence), .unusable(let sentence): return sentence
+        case .unavailable(let sentence), .unusable(let sentence): return sentence
         case .encoder(let model):
             return "\(model) is an embedding model and cannot generate text. Use bored embed "
                 + "\(model)."

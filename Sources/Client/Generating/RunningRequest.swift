@@ -36,7 +36,6 @@ final class RunningRequest: @unchecked Sendable {
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.
     var localNode: NodeID?
-    var copyForecast = CopyForecast()
     var readingForecast: ReadingForecast?
     /// A request's prompts while their images are being encoded, and the positions of each image's
     /// tokens, which are the same in all of them.

@@ -22,8 +22,6 @@ public struct AccessFault: Hashable, Sendable {
         case endsLending
     }
 
-    public static let subject = "access files"
-
     /// The file's name in the data directory.
     public let name: String
     public let effect: Effect

@@ -24,7 +24,7 @@ extension GatewayError {
                 "No node in the mesh is responding. Start one with \(Installation.startCommand), "
                     + "or run this server "
                     + "with --peer ADDR:PORT or --alone.")
-        case .download: self.init(.unavailable, error.description)
+        case .unavailable: self.init(.unavailable, error.description)
         case .encoder(let model): self.init(InvalidRequest.embeddingModel(model))
         case .reranker(let model): self.init(InvalidRequest.reranker(model))
         case .unusable, .connectionFailed, .generation(.privateCacheFull, _, _, _),

@@ -27,6 +27,8 @@ public struct GatewaySettings: Sendable {
     public var isOutdated: @Sendable () -> Bool = { false }
     /// Copies the named model from the user's other computers, if they have it. It blocks.
     public var copyModel: @Sendable (String) throws -> Void = { _ in }
+    /// Returns the summary of the diagnosis. It reads files.
+    public var diagnose: @Sendable (MeshView) -> [Finding] = { _ in [] }
     /// Encodes text as the rows of a QR code, with `1` for a dark module. Nil if it can't.
     public var encodeQRCode: @Sendable (String) -> [String]? = { _ in nil }
     let phones: PhoneAccess

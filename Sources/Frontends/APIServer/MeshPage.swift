@@ -22,6 +22,7 @@ extension MeshView {
         line.add("isAlone", settings.isAlone)
         line.add("ownModels", ownModels)
         line.add("fleet", fleet.json)
+        line.add("findings", gateway.diagnose(self).map(\.json))
         if let name = gateway.service.settledDefaultModel { line.add("defaultModel", name) }
         line.add("memoryMebibytes", Int(clamping: MachineMemory.byteCount >> 20))
         line.add("isShared", gateway.phones.sharing.key != nil)

@@ -27,7 +27,7 @@ final class PhoneAccess: Sendable {
             try open(&http, key: key)
         case .faulty:
             current.withLock { $0 = .closed }
-            throw DataError("\(ServerFault.phoneKey.sentence) \(ServerFault.phoneKey.remedy)")
+            throw DataError(ServerFault.phoneKey.text)
         }
     }
 

@@ -8,6 +8,7 @@ import CPage
 ///
 /// - `nodeCount`, `idleCount`, `nodes` and `models`, as in `bored health --json`.
 /// - `fleet`: the user's computers and their models, and `defaultModel`.
+/// - `findings`: as in `bored status --json`.
 /// - `isAlone`: whether the server runs without a mesh.
 /// - `ownModels`: the names of the models that this computer can run when no other node can.
 /// - `memoryMebibytes`: this machine's memory for models.

@@ -24,18 +24,8 @@ public struct RunningNode: Hashable, Sendable {
     public var fixingOption: String?
     /// The model for prompts that name none, if the node was configured with none.
     public var defaultModel: String?
-    public var warnings: [Warning] = []
-
-    /// Something wrong that a node has noticed about its computer. It names no path or address.
-    public struct Warning: Hashable, Sendable {
-        public var subject: String
-        public var sentence: String
-        public var remedy: String
-
-        public init(_ subject: String, _ sentence: String, _ remedy: String) {
-            (self.subject, self.sentence, self.remedy) = (subject, sentence, remedy)
-        }
-    }
+    /// What the node has noticed about its computer.
+    public var warnings: [Finding] = []
 
     public init(
         address: PeerAddress, processID: Int, swarm: Swarm, id: NodeID, models: [String] = []
@@ -65,14 +55,7 @@ public struct RunningNode: Hashable, Sendable {
         if let closeCommand { line.add("closeCommand", closeCommand) }
         if let fixingOption { line.add("fixingOption", fixingOption) }
         if let defaultModel { line.add("defaultModel", defaultModel) }
-        let objects = warnings.map { warning in
-            var object = JSONLine()
-            object.add("subject", warning.subject)
-            object.add("sentence", warning.sentence)
-            object.add("remedy", warning.remedy)
-            return object
-        }
-        if !objects.isEmpty { line.add("warnings", objects) }
+        if !warnings.isEmpty { line.add("warnings", warnings.map(\.json)) }
         return line.text + "\n"
     }
 
@@ -94,10 +77,7 @@ public struct RunningNode: Hashable, Sendable {
         closeCommand = value["closeCommand"]?.string
         fixingOption = value["fixingOption"]?.string
         defaultModel = value["defaultModel"]?.string
-        warnings = (value["warnings"]?.array ?? []).map { warning in
-            func text(_ key: String) -> String { warning[key]?.string ?? "" }
-            return Warning(text("subject"), text("sentence"), text("remedy"))
-        }
+        warnings = (value["warnings"]?.array ?? []).map(Finding.init(json:))
     }
 
     /// The symbolic link whose target identifies this process's network namespace (namespaces(7)).

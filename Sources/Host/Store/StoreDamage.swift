@@ -65,6 +65,15 @@ extension ModelStore {
         }
     }
 
+    /// The models that lack a piece because it was found damaged.
+    public func damagedModels() -> [Digest] {
+        let roots = Set(damage().map(\.root))
+        guard !roots.isEmpty else { return [] }
+        return models().filter { model in
+            lostPieces(of: model).contains { roots.contains(model.manifest.pieces[$0].root) }
+        }.map(\.manifest.digest)
+    }
+
     /// The models whose manifests don't match their digests, with their records if they have any.
     public func damagedManifests() -> [(model: Digest, record: ModelRecord?)] {
         Files.list(manifestsPath).compactMap { name in

@@ -111,7 +111,7 @@ struct EncoderCache {
             guard let entry = pending[model], entry.waitDeadline <= SystemClock.now(),
                 let (manifest, summary) = search.fetched
             else { continue }
-            let error = RequestError.download(
+            let error = RequestError.unavailable(
                 "Still downloading the vision encoder of \(manifest.name) from peers (\(summary)). "
                     + "Try again shortly.")
             outcomes += entry.waiting.map { ($0, .failure(error)) }
@@ -157,11 +157,11 @@ struct EncoderCache {
         switch failure {
         case .unusable(let sentence): .unusable(sentence)
         case .stalled(_, let summary):
-            .download(
+            .unavailable(
                 "The download of the vision encoder of \(model) stalled at \(summary). Try again "
                     + "to resume.")
         default:
-            .download(
+            .unavailable(
                 "Can't download the vision encoder of \(model): no peer that has it is "
                     + "responding. Start the node that imported the model, or import it here.")
         }

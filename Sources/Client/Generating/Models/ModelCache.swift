@@ -54,7 +54,6 @@ struct ModelCache {
         var usedAt: Instant
         /// Whether a search for a model has already waited once for the names of the peers' models.
         var hasAwaitedNames = false
-        var isStallExplained = false
         var hasWantedMTPLayer = false
         /// How many of the model's pieces the node last heard are on disk; nil if that is unchanged
         /// since the model was opened.
@@ -101,18 +100,14 @@ struct ModelCache {
         }
     }
 
-    /// Tells the requests whose download waits for a computer that is off, once. They keep waiting,
-    /// because that computer may only be busy.
-    mutating func explainStalls(_ node: borrowing Node) -> [(ClientRequestID, String)] {
-        var notices: [(ClientRequestID, String)] = []
-        for (name, entry) in entries where !entry.isStallExplained {
-            guard case .searching(let search) = entry.state, search.fetched != nil else { continue }
-            let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
-            guard let sentence = fleet.absence(of: name) else { continue }
-            entries[name]?.isStallExplained = true
-            notices += entry.waiting.map { ($0, sentence) }
+    /// The requests that wait for a download from peers, each with its model.
+    var downloads: [(request: ClientRequestID, model: ModelManifest)] {
+        entries.values.flatMap { entry -> [(ClientRequestID, ModelManifest)] in
+            guard case .searching(let search) = entry.state, !search.isFromHub,
+                let model = search.fetched?.model
+            else { return [] }
+            return entry.waiting.map { ($0, model) }
         }
-        return notices
     }
 
     /// Returns a model if it is already open. Otherwise starts searching the store and the mesh for
@@ -160,10 +155,7 @@ struct ModelCache {
 
     /// A revoked computer would otherwise wait for its former fleet.
     private static func cutOff(from name: String) -> Outcome {
-        .failure(
-            .download(
-                "This computer was revoked, and \(name) is stored on the others. Run bored join "
-                    + "with a new code."))
+        .failure(.unavailable(FleetModel.Obstacle.revoked.failure(of: name)))
     }
 
     mutating func close(_ digest: Digest, _ loop: inout NodeLoop) {
@@ -368,7 +360,7 @@ struct ModelCache {
             outcomes += take(step, of: search, for: name, &loop)
             guard entry.waitDeadline <= SystemClock.now(), let (model, summary) = search.fetched
             else { continue }
-            let error = RequestError.download(
+            let error = RequestError.unavailable(
                 "Still downloading \(search.subject) of \(model.name) from \(search.source) "
                     + "(\(summary)). Try again shortly.")
             outcomes += takeWaiting(name).map { ($0, .failure(error)) }
@@ -466,20 +458,25 @@ struct ModelCache {
         _ node: borrowing Node
     ) -> RequestError {
         if search.fetched != nil, let problem = settings.session.store.writeProblem {
-            return .download("Can't download \(search.subject) of \(name). \(problem)")
+            return .unavailable("Can't download \(search.subject) of \(name). \(problem)")
         }
         let path = settings.session.store.path
         if case .noSource = failure, let free = Files.diskRoom(at: path)?.free,
             free < search.byteCount
         {
-            return .download(
+            return .unavailable(
                 "Can't download \(search.subject) of \(name): the model store's disk is full. "
                     + "Free up \(FailureText.size(search.byteCount - free)), and try again.")
         }
         // The fleet remembers the models of computers that are off.
-        let fleet = FleetReport(FleetSnapshot(node, at: SystemClock.now()))
-        if failure.concernsPeers, let sentence = fleet.absence(of: name) {
-            return .download(sentence)
+        let fleet = settings.report(on: FleetSnapshot(node, at: SystemClock.now()))
+        if failure.concernsPeers, let model = fleet.models(meantBy: name).first,
+            let obstacle = model.obstacle, obstacle.isLasting || !obstacle.offlineComputers.isEmpty
+        {
+            return .unavailable(obstacle.failure(of: model.about.name))
+        }
+        if failure.concernsPeers, let lost = fleet.lost.first(where: { $0.about.name == name }) {
+            return .unavailable(FleetModel.Obstacle.lost(lost).failure(of: name))
         }
         switch failure {
         case .unknown(let stored):
@@ -490,11 +487,11 @@ struct ModelCache {
             return .unknownModel(name, available: others, isAlone: settings.session.isAlone)
         case .noPeers: return .noPeers
         case .noSource(let model):
-            return .download(
+            return .unavailable(
                 "Can't download \(search.subject) of \(model): no peer that has them is "
                     + "responding.")
         case .stalled(let model, let summary):
-            return .download(
+            return .unavailable(
                 "The download of \(search.subject) of \(model) stalled at \(summary). Try again "
                     + "to resume.")
         case .encoder(let model): return .encoder(model: model)
@@ -511,17 +508,17 @@ struct ModelCache {
     func look(_ loop: inout NodeLoop, _ completion: @escaping @Sendable (MeshView) -> Void) {
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
+            states: loop.node.workingStates,
             models: loop.node.askableModels(format: settings.precision.cache))
         let fleet = FleetSnapshot(loop.node, at: SystemClock.now())
         let (format, offered) = (settings.precision.cache, loop.node.policyModels)
         let loaded =
             fleet.held.map(\.model) + ready.map(\.digest).filter { loop.node.hasLoaded($0) }
-        reader.require { [session = settings.session, computesText = settings.computesText] in
+        reader.require { [settings] in
+            let (session, computesText) = (settings.session, settings.computesText)
             let store = session.store
             var view = view
-            view.fleet = FleetReport(
-                fleet, localNode: session.findNode(), own: store.copies(),
-                ownMemoryByteCount: computesText ? MachineMemory.byteCount : 0)
+            view.fleet = settings.report(on: fleet)
             for stored in store.models() where stored.hasAllPieces && stored.isReadable {
                 guard computesText && stored.generatesText || stored.sequencePurpose != nil else {
                     continue
@@ -555,15 +552,6 @@ struct ModelCache {
             view.models[..<builtIn].sort { $0.name < $1.name }
             completion(view)
         }
-    }
-}
-
-extension FleetReport {
-    /// Says which computers to turn on for a model that only offline ones store.
-    fileprivate func absence(of name: String) -> String? {
-        guard let obstacle = models(meantBy: name).first?.obstacle, case .storedOffline = obstacle
-        else { return nil }
-        return "\(name) is \(obstacle.reason). \(obstacle.remedy)"
     }
 }
 

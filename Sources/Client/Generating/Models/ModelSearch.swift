@@ -90,7 +90,7 @@ public struct ModelSearch: Sendable {
     /// The indices of the model pieces whose download has not finished yet.
     private(set) var awaitedPieces: [Int] = []
     /// Whether the download is a hub's, which has timeouts of its own.
-    private var isFromHub = false
+    private(set) var isFromHub = false
     private let isAlone: Bool
     private let timeouts: Timeouts
     private var wantedAt: Instant

@@ -1,4 +1,5 @@
 public import Circle
+import Identity
 import Presence
 import Primitives
 import Store
@@ -14,21 +15,6 @@ public struct FleetModel: Sendable {
         /// An embedding model or reranker, which needs no loading.
         case ready
         case unavailable
-    }
-
-    /// Why a model can't run.
-    public enum Obstacle: Hashable, Sendable {
-        /// Some pieces are only on these computers, which are offline.
-        case storedOffline([String], isOneEnough: Bool)
-        case incomplete
-        /// Some pieces went with a computer that is out of the fleet.
-        case lost(LostModel)
-        /// This computer has only some pieces, and no node could be asked about the rest.
-        case unknown
-        /// The available computers lack this many bytes. The clauses say which others are away.
-        case memory(missing: UInt64, absences: [String])
-        /// These pinned models take the memory.
-        case pins([String])
     }
 
     /// The model's description, from any computer that has it.
@@ -49,18 +35,16 @@ public struct FleetModel: Sendable {
     /// False if the model can run, only waits for a choice of the user's, or is a leftover.
     public var isFault: Bool {
         switch obstacle {
-        case .storedOffline, .memory, .lost: true
+        case .storedOffline, .memory, .disk, .lost, .damaged: true
         case .incomplete: isOwn || isPinned
-        case .unknown, .pins, nil: false
+        // The revocation is the fault.
+        case .unknown, .pins, .revoked, nil: false
         }
     }
 
-    /// - Parameter own: The copy in the client's store, which runs there if it is whole and fits.
-    init(
-        _ about: ModelCopy, in fleet: FleetSnapshot, own: ModelCopy?, ownMemoryByteCount: UInt64,
-        loss: LostModel?
-    ) {
+    init(_ about: ModelCopy, in fleet: FleetSnapshot, here: FleetReport.Client, loss: LostModel?) {
         let model = about.model
+        let own = here.copies.first { $0.model == model }
         isLatest = fleet.records.contains { $0.model == model }
         (self.about, isPinned) = (about, fleet.pinned.contains(model))
         let copies = fleet.members.map(\.inventory).compactMap { inventory in
@@ -73,13 +57,20 @@ public struct FleetModel: Sendable {
         wholeOn = copies.filter(\.copy.isWhole).map(\.computer)
         origin = copies.map(\.copy.origin).first { !$0.isEmpty } ?? about.origin
         let isHeld = fleet.held.contains { $0.model == model }
-        let runsHere = own?.isWhole == true && about.layersByteCount <= ownMemoryByteCount
+        let runsHere = own?.isWhole == true && about.layersByteCount <= here.memoryByteCount
         obstacle = missingPieces(in: fleet, own: own)
+        switch obstacle {
         // Strangers may hold what the user's computers lack.
-        if isHeld, obstacle == .incomplete || obstacle == .unknown { obstacle = nil }
-        if obstacle == .incomplete, let loss { obstacle = .lost(loss) }
+        case .incomplete where isHeld, .unknown where isHeld: obstacle = nil
+        case .some where fleet.isRevoked: obstacle = .revoked
+        case .incomplete where here.damaged.contains(model),
+            .unknown where here.damaged.contains(model):
+            obstacle = .damaged(pull: ModelCopy.pullCommand(of: origin, as: about.name))
+        case .incomplete: obstacle = loss.map(Obstacle.lost) ?? obstacle
+        default: break
+        }
         if about.kind == .chat, !isHeld, !runsHere {
-            obstacle = obstacle ?? missingMemory(in: fleet)
+            obstacle = obstacle ?? missingRoom(in: fleet, localNode: here.node?.id)
         }
         let isLoading = fleet.members.contains { member in
             member.state?.pending.contains { $0.model == model && !$0.layers.isEmpty } == true
@@ -104,13 +95,15 @@ public struct FleetModel: Sendable {
         guard !missing.isEmpty, fleet.omittedCount == 0 else { return nil }
         guard !fleet.members.isEmpty else { return .unknown }
         let holders = fleet.members.filter { !missing.isDisjoint(with: indices(on: $0)) }
-        guard missing.isSubset(of: holders.flatMap(indices(on:))) else { return .incomplete }
+        guard missing.isSubset(of: holders.flatMap(indices(on:))) else {
+            return .incomplete(pull: ModelCopy.pullCommand(of: origin, as: about.name))
+        }
         let sufficient = holders.filter { missing.isSubset(of: indices(on: $0)) }
         let names = (sufficient.isEmpty ? holders : sufficient).map(\.inventory.name)
         return .storedOffline(names, isOneEnough: !sufficient.isEmpty)
     }
 
-    private func missingMemory(in fleet: FleetSnapshot) -> Obstacle? {
+    private func missingRoom(in fleet: FleetSnapshot, localNode: NodeID?) -> Obstacle? {
         guard fleet.omittedCount == 0, !fleet.members.contains(where: \.readsExperts) else {
             return nil
         }
@@ -118,66 +111,52 @@ public struct FleetModel: Sendable {
         func offer(_ state: NodeState) -> UInt64 {
             UInt64(min(state.memoryMebibytes, 1 << 30)) << 20
         }
-        func missing(on states: [NodeState]) -> UInt64 {
-            // A node holds only whole layers.
-            let room = states.reduce(0) { $0 + offer($1) / layer }
+        func missing(of layerCounts: [UInt64]) -> UInt64 {
+            let room = layerCounts.reduce(0, +)
             return (max(room, UInt64(about.layerCount)) - room) * layer
         }
-        let online = fleet.members.compactMap(\.state)
-        let working = online.filter(\.isWorking)
-        if online.count == fleet.members.count, missing(on: online) > 0 {
-            return .memory(missing: missing(on: online), absences: [])
+        // A node holds only whole layers.
+        func fitting(on member: FleetSnapshot.Member) -> UInt64 {
+            (member.state.map(offer) ?? 0) / layer
         }
-        guard missing(on: working) == 0 else {
-            let absences = fleet.members.filter { $0.state?.isWorking != true }
-                .map { "\($0.inventory.name) is \($0.condition)" }
-            return .memory(missing: missing(on: working), absences: absences)
+        let lack = missing(of: fleet.members.map(fitting))
+        if lack > 0, fleet.members.allSatisfy({ $0.state != nil }) {
+            return .memory(missing: lack, absences: [])
+        }
+        // The local node serves its own user at any time.
+        let working = fleet.members.filter { member in
+            member.state.map { $0.isWorking || $0.id == localNode } ?? false
+        }
+        if case let lack = missing(of: working.map(fitting)), lack > 0 {
+            let absent = fleet.members.filter { member in
+                !working.contains { $0.inventory.node == member.inventory.node }
+            }
+            return .memory(missing: lack, absences: absent.map(Obstacle.Absence.init))
+        }
+        let storable = working.map { min(fitting(on: $0), $0.room(for: about, layer: layer)) }
+        if missing(of: storable) > 0,
+            let (member, _) = zip(working, storable).first(where: { fitting(on: $0) > $1 })
+        {
+            return .disk(member.inventory.name, isFull: member.inventory.isWritable)
         }
         let pins = fleet.held.filter { fleet.pinned.contains($0.model) }
         let needed = pins.reduce(about.layersByteCount) { $0 + $1.layersByteCount }
-        return !isPinned && !pins.isEmpty && needed > working.map(offer).reduce(0, +)
+        return !isPinned && !pins.isEmpty
+            && needed > working.compactMap(\.state).map(offer).reduce(0, +)
             ? .pins(pins.map(\.name)) : nil
     }
 }
 
-extension FleetModel.Obstacle {
-    /// Whether no computer of the fleet has the missing pieces, so that waiting is of no use.
-    public var isLasting: Bool {
-        switch self {
-        case .incomplete, .lost: true
-        case .storedOffline, .unknown, .memory, .pins: false
-        }
-    }
-
-    /// A clause that follows the model's name or state.
-    public var reason: String {
-        switch self {
-        case .storedOffline(let names, _):
-            "stored on \(names.joined(separator: " and ")), which "
-                + "\(names.count == 1 ? "is" : "are") offline"
-        case .unknown: "only part of it is here, and none of your nodes responds"
-        case .incomplete: "parts of it are on none of your computers"
-        case .lost(let model): "parts of it went with \(model.computer)"
-        case .memory(let missing, let absences):
-            (absences.prefix(3) + ["needs \(sizeText(Int(missing))) more memory"]).joined(
-                separator: "; ")
-        case .pins(let names): "the memory is pinned for \(names.joined(separator: " and "))"
-        }
-    }
-
-    public var remedy: String {
-        switch self {
-        case .storedOffline(let names, let isOneEnough):
-            "Turn on \(names.joined(separator: isOneEnough ? " or " : " and "))."
-        case .unknown: "It needs the computers that have the rest."
-        case .incomplete: "Repeat the pull or import where it was made, or delete it with bored rm."
-        case .lost(let model): model.remedy
-        case .memory(_, let absences) where !absences.isEmpty:
-            "Turn on or resume \(absences.count == 1 ? "that computer" : "those computers")."
-        case .memory:
-            "Add a computer with bored invite, close other programs, or offer more with "
-                + "\(Installation.command(setting: "--memory SIZE"))."
-        case .pins(let names): "Free it with bored stop \(names[0])."
-        }
+extension FleetSnapshot.Member {
+    /// How many layers of a model its disk has or can take, at most.
+    fileprivate func room(for model: ModelCopy, layer layerByteCount: UInt64) -> UInt64 {
+        guard inventory.takenAt > 0 else { return .max }
+        let stored = inventory.copy(of: model.model)?.hasPiece.dropFirst().count { $0 } ?? 0
+        guard inventory.isWritable else { return UInt64(stored) }
+        // A node evicts other models' pieces when it needs their space.
+        let evictable = inventory.copies.filter { $0.model != model.model && !$0.isImported }
+            .reduce(0) { $0 + min($1.storedByteCount, 1 << 48) }
+        let free = min(inventory.freeByteCount, 1 << 56) + evictable
+        return UInt64(stored) + free / layerByteCount
     }
 }

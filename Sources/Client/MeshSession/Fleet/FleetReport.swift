@@ -3,7 +3,7 @@ public import Identity
 public import JSON
 import Platform
 import Presence
-import Primitives
+public import Primitives
 public import Store
 import Wire
 
@@ -17,17 +17,31 @@ public struct FleetReport: Sendable {
     public let earlier: [ModelCopy]
     public let lost: [LostModel]
     /// Nil if no node runs on this computer.
-    private let localNode: RunningNode?
+    public let localNode: RunningNode?
 
-    /// - Parameters:
-    ///   - own: The models in the client's store.
-    ///   - ownMemoryByteCount: The memory in which the client runs a model if no node does.
-    public init(
-        _ snapshot: FleetSnapshot = FleetSnapshot(), localNode: RunningNode? = nil,
-        own: [ModelCopy] = [],
-        ownMemoryByteCount: UInt64 = 0
-    ) {
-        (self.snapshot, self.localNode) = (snapshot, localNode)
+    /// What the computer that makes the report has by itself.
+    public struct Client: Sendable {
+        public var node: RunningNode?
+        /// The models in its store, and those of them that are damaged.
+        public var copies: [ModelCopy]
+        public var damaged: [Digest] = []
+        /// The memory in which it runs a whole model if no node does.
+        public var memoryByteCount: UInt64
+
+        public init(copies: [ModelCopy] = [], memoryByteCount: UInt64 = 0) {
+            (self.copies, self.memoryByteCount) = (copies, memoryByteCount)
+        }
+
+        /// Reads a store.
+        public init(_ store: ModelStore?, node: RunningNode? = nil, memoryByteCount: UInt64 = 0) {
+            self.init(copies: store?.copies() ?? [], memoryByteCount: memoryByteCount)
+            (self.node, damaged) = (node, store?.damagedModels() ?? [])
+        }
+    }
+
+    public init(_ snapshot: FleetSnapshot = FleetSnapshot(), here: Client = Client()) {
+        (self.snapshot, localNode) = (snapshot, here.node)
+        let own = here.copies
         let lost = snapshot.lostModels(own: own)
         self.lost = lost
         // A request that failed may have left a manifest, and nothing else.
@@ -49,8 +63,7 @@ public struct FleetReport: Sendable {
             .sorted { rank($0) < rank($1) }
             .map { about in
                 FleetModel(
-                    about, in: snapshot, own: own.first { $0.model == about.model },
-                    ownMemoryByteCount: ownMemoryByteCount,
+                    about, in: snapshot, here: here,
                     loss: lost.first { $0.about.model == about.model })
             }
     }
@@ -197,13 +210,13 @@ extension MemberList.Pending {
 
 extension FleetSnapshot.Member {
     /// One word for whether the computer serves its fleet now.
-    var condition: String {
+    public var condition: String {
         guard let state else { return "offline" }
         guard state.isWorking else { return state.presence == .paused ? "paused" : "busy" }
         return state.activeRequestCount > 0 ? "working" : "ready"
     }
 
-    fileprivate var problem: String? {
+    public var problem: String? {
         guard state != nil else { return nil }
         return !inventory.isWritable
             ? "Its model store can't be written." : isDiskFull ? "Its disk is full." : nil
@@ -221,7 +234,7 @@ extension Limits {
 
 extension Presence {
     /// Why a computer is busy, in words that also suit another computer than the reader's.
-    fileprivate var reason: String? {
+    var reason: String? {
         switch self {
         case .idle, .paused, .leaving: nil
         case .userActive, .foreignLoad: "in use"

@@ -35,6 +35,8 @@ public struct FleetSnapshot: Sendable {
     public var members: [Member] = []
     /// Whether this computer was revoked from its household.
     public var isRevoked = false
+    /// Whether the household has no other computer to look for.
+    public var isLastMember = false
     /// What the household's former members stored, as far as that may be lost.
     public var departed: [Inventory] = []
     /// The number of further members, in a fleet that is too large to list.
@@ -58,6 +60,8 @@ public struct FleetSnapshot: Sendable {
         (records, offered) = (node.heardRecords.decisive, node.policyModels)
         list = node.admission?.isMember(node.id) == true ? node.memberList : nil
         isRevoked = ownMember.flatMap { node.memberList?.member($0) }?.isRevoked == true
+        isLastMember =
+            node.admission?.members?.current.count == 1 && node.admission?.isNewcomer == false
         departed = list == nil ? [] : node.departedInventories
         for id in node.circleMembers.map(\.id) where names[id] != nil {
             let signed = states.first { $0.state.id == id }

@@ -11,18 +11,18 @@ public struct LostModel: Hashable, Sendable {
     /// The name of that computer.
     public let computer: String
 
-    /// The command that downloads the model again. Nil if it came from a file.
-    public var command: String? { about.pullCommand }
+    public var command: String? { ModelCopy.pullCommand(of: about.origin, as: about.name) }
 
-    public var remedy: String {
-        command.map { "To get it again, run \($0)." } ?? "To get it again, import its file."
+    public func remedy(_ naming: Naming = .real) -> String {
+        command.map { "To get it again, run \(naming.command($0))." }
+            ?? "To get it again, import its file."
     }
 
     public var json: JSONLine {
         var line = JSONLine()
         line.add("name", about.name)
         line.add("computer", computer)
-        line.add("remedy", remedy)
+        line.add("remedy", remedy())
         if let command {
             line.add("source", about.origin)
             line.add("command", command)
@@ -70,7 +70,8 @@ extension FleetSnapshot {
 }
 
 extension ModelCopy {
-    fileprivate var pullCommand: String? {
+    /// The command that downloads a model again. Nil if it came from a file.
+    static func pullCommand(of origin: String, as name: String) -> String? {
         origin.contains("/")
             ? "bored pull \(shellQuoted(origin)) --name \(shellQuoted(name))" : nil
     }

@@ -45,7 +45,7 @@ public struct CircleVisit: ~Copyable {
     public mutating func report() throws -> FleetReport {
         let snapshot = try session.takeStock()
         try checkInterruption()
-        return FleetReport(snapshot, own: store.copies())
+        return FleetReport(snapshot, here: .init(store))
     }
 
     /// Ends the visit in a process that goes on without it.

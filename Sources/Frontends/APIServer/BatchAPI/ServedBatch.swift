@@ -4,6 +4,7 @@ import JSON
 import MeshSession
 import Platform
 import Primitives
+import Store
 import Tables
 import TaskRunning
 import Wire

@@ -55,7 +55,7 @@ extension Settings {
     /// The user's computers and models, as `FleetReport` words them in JSON.
     func fleetListing() throws -> FleetListing {
         if curatedSwarm != nil { return try curatedListing() }
-        if isGuest, let listing = LocalServer().fleetListing() { return listing }
+        if isGuest, let listing = LocalServer().mesh()?.listing { return listing }
         let client = try followingLocalNode()
         var snapshot = FleetSnapshot()
         if let peers = try client.ownComputers() {
@@ -72,9 +72,10 @@ extension Settings {
     }
 
     func report(on snapshot: FleetSnapshot) -> FleetReport {
-        FleetReport(
-            snapshot, localNode: (try? dataDirectory()).flatMap(askedNode),
-            own: (try? askedStore())?.copies() ?? [], ownMemoryByteCount: MachineMemory.byteCount)
+        let here = FleetReport.Client(
+            try? askedStore(), node: (try? dataDirectory()).flatMap(askedNode),
+            memoryByteCount: MachineMemory.byteCount)
+        return FleetReport(snapshot, here: here)
     }
 
     /// Whether a word can only stand for a repository of which this computer has no model.

@@ -52,8 +52,12 @@ struct LocalServer {
             : reply["error"]?["message"]?.string
     }
 
-    func fleetListing() -> FleetListing? {
-        (try? call("/mesh"))?["fleet"].map(FleetListing.init(json:))
+    /// The user's computers and models, and the summary of their diagnosis.
+    func mesh() -> (listing: FleetListing, findings: [Finding])? {
+        guard let reply = try? call("/mesh"), let fleet = reply["fleet"] else { return nil }
+        return (
+            FleetListing(json: fleet), (reply["findings"]?.array ?? []).map(Finding.init(json:))
+        )
     }
 }
 

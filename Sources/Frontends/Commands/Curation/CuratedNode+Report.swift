@@ -11,23 +11,23 @@ import Wire
 extension CuratedNode {
     /// How the report starts while the supervisor has paused the node. Only that knows why.
     static let pausedText = "Not serving for now"
-    static let closure = RunningNode.Warning(
-        subject, "Its curator has closed it.", "Run bored leave.")
+    static let closure = Finding(
+        .curatedSwarm, .hint, "Its curator has closed it.", "Run bored leave.")
 
     /// What `bored status` says about the swarm.
     static func report(
         on loop: borrowing NodeLoop, usage: String, lookup: ResolveError?, _ settings: Settings
     ) throws
-        -> RunningNode.Warning
+        -> Finding
     {
         if let lookup, loop.node.curatedCatalog == nil {
             return .init(
-                subject, "Cannot find the node in its code: \(lookup).",
+                .curatedSwarm, .hint, "Cannot find the node in its code: \(lookup).",
                 "Check this computer's network, or ask the curator.")
         }
         guard let catalog = loop.node.curatedCatalog else {
             return .init(
-                subject, "None of its nodes has sent the catalog yet.",
+                .curatedSwarm, .hint, "None of its nodes has sent the catalog yet.",
                 loop.node.isMainlineReachable == false
                     ? "The BitTorrent DHT does not respond. Ask the curator for a code with an "
                         + "address."
@@ -38,12 +38,12 @@ extension CuratedNode {
             return isReadable
                 ? closure
                 : .init(
-                    subject, "This version can't read its catalog.",
+                    .curatedSwarm, .hint, "This version can't read its catalog.",
                     "Update BoredMesh, or run bored leave.")
         }
         guard catalog.admits(settings.software) else {
             return .init(
-                subject,
+                .curatedSwarm, .hint,
                 "It needs version \(catalog.minimumVersion) or later, so nothing is served.",
                 "Update BoredMesh, or run bored leave.")
         }
@@ -65,7 +65,8 @@ extension CuratedNode {
                 + "port \(loop.address.port) would help."
         }
         let others = counted(loop.node.knownStates.count, "other node")
-        return .init(subject, "\(activity(of: loop, catalog)); \(others) in sight.", remedy)
+        return .init(
+            .curatedSwarm, .hint, "\(activity(of: loop, catalog)); \(others) in sight.", remedy)
     }
 
     static func usage(of loop: borrowing NodeLoop) -> String {

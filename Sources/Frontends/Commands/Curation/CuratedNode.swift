@@ -16,7 +16,6 @@ import Wire
 /// The process that serves a curated swarm. `CuratedNodeSupervisor` starts it with a data directory
 /// of its own, so it has none of the household's keys, peers or models.
 enum CuratedNode {
-    static let subject = "curated swarm"
 
     static func run(_ settings: Settings) throws -> Int32 {
         let parent = getppid()

@@ -18,11 +18,11 @@ final class CuratedNodeSupervisor {
     private static let restartWaits = Interval.seconds(2)...Interval.minutes(5)
     private static let stopTime = Interval.seconds(10)
 
-    static let failure = RunningNode.Warning(
-        CuratedNode.subject, "Its node has failed, and will restart.", "See the node's log.")
+    static let failure = Finding(
+        .curatedSwarm, .fault, "Its node has failed, and will restart.", "See the node's log.")
 
     /// What `bored status` says about the swarm.
-    private(set) var report: RunningNode.Warning?
+    private(set) var report: Finding?
     private let files: CuratedSwarmFiles
     private let arguments: [String]
     private let log: NodeLog

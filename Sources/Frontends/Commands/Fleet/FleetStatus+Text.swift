@@ -1,3 +1,4 @@
+import Diagnosing
 import FleetAdministration
 import Identity
 import JSON

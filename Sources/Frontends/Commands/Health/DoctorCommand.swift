@@ -1,4 +1,7 @@
+import Diagnosing
+import HTTP
 import JSON
+import MeshSession
 import Platform
 import Primitives
 import Store
@@ -21,9 +24,46 @@ enum DoctorCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let checkup = try Checkup.run(settings, hashesModels: true)
-        Console.out(settings.wantsJSON ? json(checkup.findings) : text(checkup.findings))
-        return checkup.isUnanswered ? 2 : checkup.findings.contains { $0.outcome == .fault } ? 1 : 0
+        let checkup = try Checkup(settings, hashesModels: true)
+        let naming = Naming(hidingNamesIn: checkup.sight.fleet)
+        var diagnosis = Diagnosis(of: checkup.computer, seeing: checkup.sight, naming: naming)
+        if settings.isGuest, let served = LocalServer().mesh()?.findings {
+            diagnosis.adopt(served.compactMap(\.withoutNames))
+        }
+        let findings = diagnosis.findings.filter { $0.subject != .next } + [gateway] + environment
+        Console.out(settings.wantsJSON ? json(findings) : text(findings))
+        let legend = naming.legend(for: findings.map { $0.title + $0.text }.joined())
+        if !legend.isEmpty, !settings.wantsJSON, Console.isScreen {
+            let names = TerminalText.shown(legend.joined(separator: ", "))
+            Console.note("(The report has no names, so that you can share it: \(names).)")
+        }
+        return diagnosis.isUnanswered ? 2 : diagnosis.faults.isEmpty ? 0 : 1
+    }
+
+    /// Says what is listening on the API server's default port.
+    private static var gateway: Finding {
+        let answer = HTTPProbe.get("/health", at: LocalServer().address, patience: .seconds(1))
+        guard let answer else {
+            return Finding(
+                .gateway, .hint, "No response on the default port.",
+                Installation.isPresent
+                    ? "Check systemctl status bored-serve."
+                    : "For API clients and the web UI, start it with bored serve.")
+        }
+        return answer.contains(#""status":"ok""#)
+            ? Finding(.gateway, .good, "Serving local API clients and browsers.")
+            : Finding(
+                .gateway, .hint, "Another program is using the default port.",
+                "Use another port: bored serve --listen 127.0.0.1:7778")
+    }
+
+    /// Lists the options that are set through environment variables, typically by a service manager
+    /// or a container.
+    private static var environment: [Finding] {
+        let names = Set(Program.specifications.flatMap(\.options).map(\.environmentName)).sorted()
+            .filter { environmentValue($0)?.isEmpty == false }
+        return names.isEmpty
+            ? [] : [Finding(.environment, .hint, "Sets \(names.joined(separator: ", ")).")]
     }
 
     private static var system: String {
@@ -37,13 +77,13 @@ enum DoctorCommand: Command {
         let width = Terminal.columnCount() ?? .max
         var lines = TextLines.wrap(system, width: width) + [""]
         for (line, finding) in zip(
-            columns(findings.map { [marks[$0.outcome] ?? "", $0.subject, $0.sentence] }), findings)
+            columns(findings.map { [marks[$0.outcome] ?? "", $0.title, $0.sentence] }), findings)
         {
             lines.append(line)
             guard !finding.remedy.isEmpty else { continue }
             lines += TextLines.wrap("       " + finding.remedy, width: width)
         }
-        let count = findings.count { $0.outcome == .fault }
+        let count = findings.count(where: \.isFault)
         let sum = count == 1 ? "1 problem found." : "\(count) problems found."
         lines += ["", count == 0 ? "No problems found." : sum]
         return lines.joined(separator: "\n") + "\n"
@@ -52,10 +92,18 @@ enum DoctorCommand: Command {
     static func json(_ findings: [Finding]) -> String {
         var line = JSONLine()
         line.add("system", system)
-        line.add("faultCount", findings.count { $0.outcome == .fault })
+        line.add("faultCount", findings.count(where: \.isFault))
         line.add(
             "findings",
             findings.map(\.json))
         return line.text + "\n"
+    }
+}
+
+extension Finding {
+    /// What a report without names can keep of a finding that has them.
+    fileprivate var withoutNames: Finding? {
+        guard name != nil || subject == .access || subject == .pending else { return self }
+        return isFault ? Finding(subject, .fault, "Has a problem.", "Run bored status.") : nil
     }
 }

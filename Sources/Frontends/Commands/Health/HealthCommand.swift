@@ -1,4 +1,5 @@
 import Circle
+import Diagnosing
 import Generating
 import Identity
 import JSON
@@ -45,19 +46,23 @@ enum HealthCommand: Command {
             through: contacts.addresses,
             stateLimit: isSurvey ? Limits.surveyNodeCount : nil, isObserver: true)
         let timeout = try settings.seconds(.wait)
+        let computer = given.isAboutThisComputer(in: settings.swarm) ? RecentCondition(given) : nil
         repeat {
             guard let report = try session.health(within: timeout, isSurvey: isSurvey) else {
                 if session.isInterrupted { break }
+                let sight = MeshSight(fleet: given.report(on: FleetSnapshot()))
+                Diagnosis(of: computer?.current, seeing: sight).noteFaults()
                 throw CommandError(noResponseFrom: contacts, exitCode: 2)
             }
+            let sight = try session.sight(report, given)
+            let diagnosis = Diagnosis(of: computer?.current, seeing: sight, isObserver: true)
             if settings.wantsJSON {
                 Console.line(report.json.text)
             } else {
                 let table = report.table(
                     names: memberNames(session.loop.node, directory),
                     answeredHere: report.modelsAnsweredHere(given),
-                    fleet: session.loop.node.isInFleet
-                        ? given.report(on: try session.takeStock()) : nil)
+                    fleet: session.loop.node.isInFleet ? sight.fleet : nil)
                 // Clear the screen and home the cursor so that the table redraws in place.
                 let isStill = settings.flag(.watch) && Console.isScreen
                 Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + table)
@@ -68,7 +73,8 @@ enum HealthCommand: Command {
                     try settings.curatedSwarm == nil
                     || isCatalogServed(report, &session, within: timeout)
                 try session.leave()
-                return report.isComplete && isServed ? 0 : 1
+                diagnosis.noteFaults()
+                return diagnosis.faults.isEmpty && isServed ? 0 : 1
             }
             try session.wait(for: .seconds(2))
         } while !session.isInterrupted

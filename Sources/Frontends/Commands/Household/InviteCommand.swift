@@ -1,3 +1,4 @@
+import Diagnosing
 import Discovery
 import Glibc
 import Identity

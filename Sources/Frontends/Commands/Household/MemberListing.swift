@@ -1,3 +1,4 @@
+import Diagnosing
 import FleetAdministration
 import Identity
 import JSON
@@ -41,7 +42,7 @@ struct MemberListing {
             if let inviter = code.inviter.flatMap(list.member) {
                 row.details.append("made on " + inviter.label)
             }
-            row.details.append(Self.expiry(code.expiresAt, at: now))
+            row.details.append(expiryText(code.expiresAt, at: now))
             rows.append(row)
         }
         for entry in roster where list.member(entry.id) == nil && list.code(entry.id) == nil {
@@ -92,11 +93,6 @@ struct MemberListing {
             row.details.append("older version")
         }
         return row
-    }
-
-    static func expiry(_ end: UInt64, at now: UInt64) -> String {
-        Delegation.isLasting(until: end, at: now)
-            ? "does not expire" : "expires in " + durationText(seconds: Int(end.less(now)))
     }
 
     /// The rows with these IDs, or all.

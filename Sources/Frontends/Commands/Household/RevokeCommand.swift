@@ -82,7 +82,7 @@ enum RevokeCommand: Command {
             say("\(label(id)) (\(id.short)) was already revoked. Still in the fleet: \(names).")
         }
         for model in lost {
-            Console.note("(\(model.about.name) went with \(model.computer). \(model.remedy))")
+            Console.note("(\(model.about.name) went with \(model.computer). \(model.remedy()))")
         }
         visit.noteIfAlone()
         return noteConsequences(of: ids, visit)

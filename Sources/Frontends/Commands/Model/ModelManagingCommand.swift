@@ -68,8 +68,7 @@ extension CommandError {
         case .unconfirmed: "None of your computers confirmed the change. Try again."
         case .loadFailed(let end, let model, let names):
             FailureText.sentence(for: end, model: model, names: names)
-        case .unavailable(let model, let obstacle):
-            "\(model) is \(obstacle.reason). \(obstacle.remedy)"
+        case .unavailable(let model, let obstacle): obstacle.failure(of: model)
         case .copyStalled(let model):
             "The copy of \(model) from your other computers has stalled. See bored status, and try "
                 + "again."

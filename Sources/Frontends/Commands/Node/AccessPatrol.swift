@@ -15,7 +15,7 @@ struct AccessPatrol {
     private static let lookInterval = Interval.milliseconds(500)
 
     /// What `bored status` says about the files. A repair stays there until the node restarts.
-    private(set) var warning: RunningNode.Warning?
+    private(set) var warning: Finding?
     /// The value for `RunningNode.closeCommand`.
     private(set) var closeCommand: String?
     private(set) var hasLostPolicy = false
@@ -54,7 +54,7 @@ struct AccessPatrol {
         let isLeftOpen = DataDirectory.wasLeftOpen(in: directory.path)
         closeCommand = !isUndecided ? nil : isLeftOpen ? "bored leave" : "bored invite"
         // The owner who has applied a remedy should see the fault go at once.
-        if warning.map(Self.isFault) == true, settings.mesh.closure == nil,
+        if warning.map(\.isFault) == true, settings.mesh.closure == nil,
             case let audit = AccessAudit(of: directory.path), audit.faults.isEmpty
         {
             repair(audit)
@@ -90,19 +90,14 @@ struct AccessPatrol {
         }
         let left = audit.faults.isEmpty ? [] : AccessAudit(of: directory.path).faults
         if let fault = settings.mesh.closure ?? left.first(where: { $0.effect != .none }) {
-            warning = RunningNode.Warning(AccessFault.subject, fault.sentence, fault.remedy)
+            warning = Finding(.accessFiles, .fault, fault.sentence, fault.remedy)
         } else {
             // A file that the owner has given up, as by leaving, was not repaired.
             let names = Set(logged.map(\.name)).filter { Files.stamp(directory.file($0)) != nil }
             let sentence =
                 "Repaired after damage or loss: \(names.sorted().joined(separator: ", "))."
-            warning = names.isEmpty ? nil : .init(AccessFault.subject, sentence, Self.diskAdvice)
+            let remedy = "If that happens again, check the disk."
+            warning = names.isEmpty ? nil : Finding(.accessFiles, .hint, sentence, remedy)
         }
-    }
-
-    private static let diskAdvice = "If that happens again, check the disk."
-
-    static func isFault(_ warning: RunningNode.Warning) -> Bool {
-        warning.subject == AccessFault.subject && warning.remedy != diskAdvice
     }
 }

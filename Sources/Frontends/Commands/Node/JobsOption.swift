@@ -31,9 +31,9 @@ extension Settings {
     }
 
     /// A warning if `--jobs` allows jobs that this computer can't run.
-    func jobWarnings() throws(UsageError) -> [RunningNode.Warning] {
+    func jobWarnings() throws(UsageError) -> [Finding] {
         guard try jobPermission() != .nobody, let advice = WebAssemblyWorkload.missingRuntime
         else { return [] }
-        return [RunningNode.Warning("jobs", "No job can run.", "--jobs is set, but \(advice).")]
+        return [Finding(.jobs, .hint, "No job can run.", "--jobs is set, but \(advice).")]
     }
 }

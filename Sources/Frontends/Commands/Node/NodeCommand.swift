@@ -184,9 +184,8 @@ enum NodeCommand: Command {
         if let warning = metrics.warning { log.write("metrics", warning) }
     }
 
-    private static func announce(_ warning: RunningNode.Warning, in log: NodeLog) {
-        let kind = warning.subject == "jobs" ? "jobs" : "warning"
-        log.write(kind, warning.sentence + " " + warning.remedy)
+    private static func announce(_ warning: Finding, in log: NodeLog) {
+        log.write(warning.subject == .jobs ? "jobs" : "warning", warning.text)
     }
 
     /// Creates a node's event loop. If its port is taken, the error says by what, and what to do.

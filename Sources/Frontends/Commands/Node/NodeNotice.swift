@@ -8,8 +8,6 @@ import Store
 
 /// Keeps `node.json` current, from which this computer's commands learn about the running node.
 struct NodeNotice {
-    static let cloneSubject = "cloned disk"
-
     private var running: RunningNode
     private var written: RunningNode?
     private var problem: LocalNetwork.Problem?
@@ -69,9 +67,9 @@ struct NodeNotice {
         log.write(
             "local", latest.map { "\($0.sentence) \($0.remedy)" } ?? "network discovery has resumed"
         )
-        running.warnings.removeAll { $0.subject == "local network" }
+        running.warnings.removeAll { $0.subject == .localNetwork }
         if let latest {
-            running.warnings.append(.init("local network", latest.sentence, latest.remedy))
+            running.warnings.append(Finding(.localNetwork, .hint, latest.sentence, latest.remedy))
         }
         write(holding: lock)
     }
@@ -81,33 +79,33 @@ struct NodeNotice {
         isMainlineReachable latest: Bool?, in log: NodeLog, holding lock: borrowing DataLock
     ) {
         guard exchange(&isMainlineReachable, with: latest) != latest else { return }
-        let warning = RunningNode.Warning(
-            "rendezvous",
+        let warning = Finding(
+            .rendezvous, .hint,
             "The BitTorrent DHT does not respond, so distant computers may be missing.",
             "Check that this network has IPv4 and allows BitTorrent, or use --peer."
         )
         running.warnings.removeAll { $0.subject == warning.subject }
         switch latest {
         case true:
-            log.write(warning.subject, "announced on the BitTorrent DHT")
+            log.write(warning.title, "announced on the BitTorrent DHT")
             running.warnings.append(
-                .init(
-                    warning.subject, "On.",
+                Finding(
+                    .rendezvous, .hint, "On.",
                     "If a distant computer stays missing, give it a new code, or forward a port."))
-        case nil: log.write(warning.subject, "no longer uses the BitTorrent DHT")
+        case nil: log.write(warning.title, "no longer uses the BitTorrent DHT")
         case false:
-            log.write(warning.subject, warning.sentence + " " + warning.remedy)
+            log.write(warning.title, warning.text)
             running.warnings.append(warning)
         }
         write(holding: lock)
     }
 
-    mutating func note(curated latest: RunningNode.Warning?, holding lock: borrowing DataLock) {
-        replace(CuratedNode.subject, with: latest, holding: lock)
+    mutating func note(curated latest: Finding?, holding lock: borrowing DataLock) {
+        replace(.curatedSwarm, with: latest, holding: lock)
     }
 
     mutating func note(_ access: AccessPatrol, holding lock: borrowing DataLock) {
-        replace(AccessFault.subject, with: access.warning, holding: lock)
+        replace(.accessFiles, with: access.warning, holding: lock)
         if exchange(&running.closeCommand, with: access.closeCommand) != access.closeCommand {
             write(holding: lock)
         }
@@ -118,17 +116,17 @@ struct NodeNotice {
         guard isHome else { return }
         let ids = node.findings.clonedPeers + (node.findings.isKeyUsedElsewhere ? [node.id] : [])
         let warning = ids.first { node.memberList?.hasDeparted($0) == false }.map {
-            RunningNode.Warning(
-                Self.cloneSubject,
+            Finding(
+                .clonedDisk, .hint,
                 "Two computers have had the ID \($0.short), and only one can work.",
                 "Run bored invite --replace \($0.short) on a third, and join both with the long "
                     + "code.")
         }
-        replace(Self.cloneSubject, with: warning, holding: lock)
+        replace(.clonedDisk, with: warning, holding: lock)
     }
 
     private mutating func replace(
-        _ subject: String, with latest: RunningNode.Warning?, holding lock: borrowing DataLock
+        _ subject: Finding.Subject, with latest: Finding?, holding lock: borrowing DataLock
     ) {
         guard running.warnings.first(where: { $0.subject == subject }) != latest else { return }
         running.warnings.removeAll { $0.subject == subject }

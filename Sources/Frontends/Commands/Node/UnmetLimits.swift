@@ -4,7 +4,7 @@ import Store
 
 extension Settings {
     /// The options of `bored node` that offer more than this computer has.
-    func unmetLimits(store: ModelStore) throws -> [RunningNode.Warning] {
+    func unmetLimits(store: ModelStore) throws -> [Finding] {
         let resources = [
             (OptionName.memory, "memory", MachineMemory.byteCount),
             (.cache, "memory", MachineMemory.byteCount),
@@ -20,8 +20,8 @@ extension Settings {
             excesses.append(("--threads N", "\(count)", counted(MachineCPUs.count, "CPU")))
         }
         return excesses.map { option, offered, available in
-            RunningNode.Warning(
-                "limits",
+            Finding(
+                .limits, .hint,
                 "\(option.prefix { $0 != " " }) is \(offered), but only \(available) can be used.",
                 "Lower it with \(Installation.command(setting: option)).")
         }

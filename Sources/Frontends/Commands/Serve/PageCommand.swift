@@ -1,4 +1,5 @@
 import APIServer
+import Diagnosing
 import Glibc
 import HTTP
 import JSON

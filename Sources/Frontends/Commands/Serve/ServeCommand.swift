@@ -1,7 +1,9 @@
 import APIServer
 import Circle
+import Diagnosing
 import Discovery
 import Gateway
+import Generating
 import Glibc
 import HTTP
 import Identity
@@ -74,6 +76,13 @@ enum ServeCommand: Command {
         gateway.commandOptions = commandOptions(settings, data: data.path)
         gateway.isOutdated = { isOutdated(settings, data) }
         gateway.copyModel = { try settings.copyFromFleet($0) { $0.kind != .chat } }
+        if !settings.flag(.alone) {
+            gateway.diagnose = { [computer = RecentCondition(settings)] view in
+                var sight = MeshSight(view.health, states: view.states, fleet: view.fleet)
+                sight.hasProbed = false
+                return Diagnosis(of: computer.current, seeing: sight).summary
+            }
+        }
         let token = OwnerToken(continuing: environmentValue(tokenVariable))
         gateway.access.ownerToken = token.text
         let server = try open(gateway, isChosen: !settings.list(.listen).isEmpty)

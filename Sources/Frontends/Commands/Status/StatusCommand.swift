@@ -1,3 +1,4 @@
+import Diagnosing
 import JSON
 import Membership
 import MeshSession
@@ -16,37 +17,14 @@ enum StatusCommand: Command {
     private static let modelCount = 8
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let checkup = try Checkup.run(settings)
-        let served = settings.isGuest ? LocalServer().fleetListing() : nil
-        var listing = served ?? FleetListing(settings.report(on: checkup.fleet))
-        // The other computers of a fleet also serve one whose node is stopped.
-        if listing.computers.isEmpty, !checkup.isUnanswered, checkup.isInFleet {
-            listing = (try? settings.fleetListing()) ?? listing
-        }
+        let checkup = try Checkup(settings)
+        var diagnosis = Diagnosis(of: checkup.computer, seeing: checkup.sight)
+        let served = settings.isGuest ? LocalServer().mesh() : nil
         // Another user needs the API server, and no membership.
-        let needsServer =
-            settings.isGuest
-            && checkup.findings.contains { $0.subject == "service" && $0.outcome == .fault }
-        // What the listing says by name replaces these findings.
-        let replaced =
-            ["models in the mesh"] + (served != nil || needsServer ? ["fleet"] : [])
-            + (listing.computers.count > 1 ? ["other nodes"] : [])
-        let warnings = [
-            "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
-            NodeNotice.cloneSubject, CuratedNode.subject, PresenceReport.cacheSignal,
-            Diagnosis.diskSubject, Diagnosis.cpuSubject, AccessFault.subject,
-        ]
-        var findings = checkup.findings.filter { finding in
-            let isWarning = warnings.contains(finding.subject)
-            return (finding.outcome == .fault || isWarning) && !replaced.contains(finding.subject)
-        }
-        if !checkup.isDelisted, let access = Finding.access(settings, listing) {
-            findings.append(access)
-        }
-        findings += Finding.departures(listing)
-        findings += self.findings(
-            in: listing, isExplained: findings.contains { $0.outcome == .fault })
-        let faultCount = findings.count { $0.outcome == .fault }
+        let needsServer = settings.isGuest && diagnosis.faults.contains { $0.subject == .service }
+        if served != nil || needsServer { diagnosis.adopt(served?.findings ?? []) }
+        let listing = served?.listing ?? FleetListing(checkup.sight.fleet)
+        let (findings, faultCount) = (diagnosis.summary, diagnosis.faults.count)
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("isWorking", faultCount == 0)
@@ -59,71 +37,11 @@ enum StatusCommand: Command {
                 ? Terminal.styled("Working.", .good)
                 : Terminal.styled(counted(faultCount, "problem") + ".", .fault)
             let summary = summary(
-                of: listing, isOut: checkup.isDelisted, isGuest: settings.isGuest && served == nil)
+                of: listing, isOut: checkup.computer.membership.isDelisted,
+                isGuest: settings.isGuest && served == nil)
             Console.line(text("\(verdict) \(summary)", listing, findings).joined(separator: "\n"))
         }
         return faultCount == 0 ? 0 : 1
-    }
-
-    /// - Parameter isExplained: Whether a fault is already known, so that first steps can wait.
-    private static func findings(in listing: FleetListing, isExplained: Bool) -> [Finding] {
-        var findings: [Finding] = []
-        for computer in listing.computers {
-            if !computer.isLocal, !computer.text("problem").isEmpty {
-                findings.append(
-                    Finding(
-                        computer.name, .fault, computer.text("problem"), "Run bored status there."))
-            }
-            // A closed computer serves only its owner anyway.
-            if computer.isLocal,
-                computer.state == "paused" || computer.state == "busy" && !listing.isClosed
-            {
-                findings.append(
-                    Finding(
-                        computer.name, .hint, "It serves only you now.",
-                        computer.state == "paused"
-                            ? "To end the pause, run bored resume."
-                            : "For details, run bored presence."))
-            }
-        }
-        let models = listing.models.filter { !$0.isBuiltIn }
-        for model in models.filter({ $0.state == "unavailable" }).prefix(modelCount) {
-            let outcome: Finding.Outcome = model.json["isFault"] == .bool(true) ? .fault : .hint
-            findings.append(
-                Finding(
-                    model.name, outcome, "Can't run: \(model.text("reason")).", model.text("remedy")
-                ))
-        }
-        let others = listing.computers.filter { !$0.isLocal }
-        for model in models
-        where model.isPinned && model.state == "not loaded" && others.contains(where: \.isOffline) {
-            findings.append(
-                Finding(
-                    model.name, .hint, "Pinned, but not loaded while a computer is offline.",
-                    "It may run only where it is stored whole."))
-        }
-        if !others.isEmpty, others.allSatisfy(\.isOffline) {
-            findings.append(
-                Finding(
-                    "fleet", .hint, "No other computer responds.",
-                    "If one is on, check that firewalls allow UDP ports 7777 and 5353. One on "
-                        + "another network needs bored fleet rendezvous on, or --peer. Virtual "
-                        + "machines and containers seem offline until a computer that they can "
-                        + "dial is on. If its address changed, run bored invite there, and bored "
-                        + "join on them."
-                ))
-        }
-        guard !isExplained else { return findings }
-        if models.isEmpty {
-            findings.append(Finding("next", .hint, "Get a model with bored pull OWNER/REPOSITORY."))
-        } else if listing.computers.isEmpty {
-            findings.append(
-                Finding(
-                    "next", .hint, "To pool computers, start with \(Installation.startCommand)."))
-        } else if others.isEmpty {
-            findings.append(Finding("next", .hint, "To add another computer, run bored invite."))
-        }
-        return findings
     }
 
     /// - Parameter isGuest: Whether this user needs the API server to see a node, and has none.
@@ -153,15 +71,7 @@ enum StatusCommand: Command {
             parts.append(
                 FleetListing.table(of: Array(models.prefix(modelCount)), explains: false) + rest)
         }
-        parts.append(
-            findings.flatMap { finding in
-                let subject =
-                    finding.outcome == .fault
-                    ? Terminal.styled(finding.subject, .fault) : finding.subject
-                let line = "\(subject): \(finding.sentence) \(finding.remedy)"
-                    .trimmingTrailingSpaces
-                return TextLines.wrap(line, width: width, indent: 2)
-            })
+        parts.append(findings.flatMap { $0.lines(width: width) })
         return Array(parts.filter { !$0.isEmpty }.joined(separator: [""]))
     }
 }

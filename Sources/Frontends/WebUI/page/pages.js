@@ -6,7 +6,7 @@ import * as invitation from "./invitation.js";
 import * as joining from "./joining.js";
 import * as models from "./models.js";
 import { fleet, mesh } from "./mesh.js";
-import { $, command, make, patch } from "./nodes.js";
+import { $, command, isolated, make, patch } from "./nodes.js";
 import { token } from "./owner.js";
 import * as phone from "./phone.js";
 
@@ -37,6 +37,14 @@ function drawExposure() {
     command(fleet.closeCommand));
 }
 
+/// Shows, above the chat and every page, the faults that `bored status` shows.
+function drawFaults() {
+  const faults = (mesh.findings || []).filter(({ outcome }) => outcome === "fault");
+  $("faults").hidden = !faults.length;
+  patch($("faults"), ...faults.map(({ subject, sentence, remedy }) =>
+    make("p", "", make("strong", "", `${isolated(subject)}:`), ` ${sentence} ${remedy}`)));
+}
+
 /// `needsKey` brings back the chat, which asks for the API key.
 export function draw(needsKey) {
   const isAllowed = !!mesh.fleet && !needsKey;
@@ -49,5 +57,6 @@ export function draw(needsKey) {
     Object.assign($(`show-${name}`), { hidden: !isAllowed, ariaCurrent: name === shown ? "page" : null });
   }
   for (const part of [action, computers, invitation, joining, models, phone]) part.draw();
+  drawFaults();
   drawExposure();
 }

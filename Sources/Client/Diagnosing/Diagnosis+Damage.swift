@@ -5,26 +5,20 @@ import Store
 import Wire
 
 extension Diagnosis {
-    static let diskSubject = "disk errors"
     /// How long repaired damage is still mentioned, since a disk that has failed tends to again.
     private static let damageSeconds: UInt64 = 30 * 86_400
 
     /// Reports the stored models that are damaged, or that an earlier release imported wrongly.
     ///
-    /// - Parameter hashes: Whether to hash every piece first, or to report what is known.
-    static func damage(in store: ModelStore, hashes: Bool) -> [Finding] {
-        let pieces =
-            hashes ? store.models().flatMap(\.manifest.pieces).filter(store.isComplete) : []
-        let byteCount = Set(pieces).reduce(0) { $0 + $1.byteCount }
-        if byteCount > 1 << 30 { Console.note("(checking \(size(byteCount)) of stored models)") }
-        let found = store.verify(pieces)
+    /// - Parameter found: The pieces that have just been hashed, and are damaged.
+    static func damage(in store: ModelStore, found: [PieceEntry]) -> [(Digest?, Finding)] {
         let log = store.damage()
         // A user who can't write to the store can't take a piece out of use.
         let unmarked = Set(found.map(\.root)).subtracting(log.map(\.root))
-        var findings: [Finding] = []
+        var findings: [(Digest?, Finding)] = []
         func fault(_ model: Digest, _ sentence: String, _ remedy: String) {
-            findings.append(
-                Finding("stored models", .fault, "Model \(model.short) \(sentence)", remedy))
+            let sentence = "Model \(model.short) \(sentence)"
+            findings.append((model, Finding(.storedModels, .fault, sentence, remedy)))
         }
         for model in store.models() where !model.isOutdated {
             let (manifest, digest) = (model.manifest, model.manifest.digest)
@@ -48,12 +42,11 @@ extension Diagnosis {
         }
         let count = log.count { $0.unixSeconds + damageSeconds > SystemClock.wallSeconds() }
         guard count > 0 else { return findings }
-        return findings + [
-            Finding(
-                diskSubject, .hint,
-                "In the last 30 days, \(store.diskName) has damaged \(counted(count, "piece")) of "
-                    + "models.",
-                "Check it with smartctl, or move the models with bored model move DIR.")
-        ]
+        let hint = Finding(
+            .diskErrors, .hint,
+            "In the last 30 days, \(store.diskName) has damaged \(count) "
+                + "\(count == 1 ? "piece" : "pieces") of models.",
+            "Check it with smartctl, or move the models with bored model move DIR.")
+        return findings + [(nil, hint)]
     }
 }

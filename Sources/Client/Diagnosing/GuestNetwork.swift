@@ -1,12 +1,12 @@
 import Networking
 import Platform
-import Primitives
+public import Primitives
 import Store
 
 /// A network that exists only inside this computer, between a virtual machine or container and its
 /// host. Until a peer connects, only its customary addresses give it away, so this is just for
 /// advice.
-enum GuestNetwork {
+public enum GuestNetwork: Sendable {
     case container, wsl, virtualMachine
 
     /// The default NATs of QEMU and VirtualBox, Lima, macOS, Docker Desktop, libvirt and Podman.
@@ -15,7 +15,7 @@ enum GuestNetwork {
         "10.88.", "10.89.",
     ]
 
-    static var current: GuestNetwork? {
+    public static var current: GuestNetwork? {
         guard let address = localNetworkAddresses(port: 1).first, address.isPrivate else {
             return nil
         }
@@ -34,7 +34,7 @@ enum GuestNetwork {
     }
 
     /// The guest network, if none of the addresses leads into it from outside.
-    static func confining(_ addresses: [PeerAddress]) -> GuestNetwork? {
+    public static func confining(_ addresses: [PeerAddress]) -> GuestNetwork? {
         let own = localNetworkAddresses(port: 1)
         let areInside = addresses.allSatisfy { address in
             address.isPrivate && (!address.isIPv4 || own.contains(where: address.hasSameHost))
@@ -42,7 +42,7 @@ enum GuestNetwork {
         return areInside ? current : nil
     }
 
-    var sentence: String {
+    public var sentence: String {
         let place =
             switch self {
             case .container: "a container"
@@ -52,7 +52,7 @@ enum GuestNetwork {
         return "The node seems to run in \(place), behind a NAT that other computers can't dial."
     }
 
-    var remedy: String {
+    public var remedy: String {
         let option = "--advertise HOST:7777"
         let opening =
             switch self {

@@ -2,8 +2,6 @@ import Store
 import Tensors
 
 extension Diagnosis {
-    static let cpuSubject = "CPU"
-
     /// Reports an x86 CPU without AVX2, which a virtual machine may only be hiding.
     static func cpu() -> [Finding] {
         let level = KernelLevel.detected
@@ -17,6 +15,6 @@ extension Diagnosis {
             ? "This virtual machine may hide it. Set its CPU type to host (Proxmox, QEMU) or "
                 + "host-passthrough (libvirt), or turn off processor compatibility (Hyper-V). Then "
                 + "shut it down and start it again." : ""
-        return [Finding(cpuSubject, .hint, sentence, remedy)]
+        return [Finding(.cpu, .hint, sentence, remedy)]
     }
 }

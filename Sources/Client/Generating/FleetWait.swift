@@ -1,0 +1,80 @@
+import Circle
+import MeshNode
+public import MeshSession
+public import Primitives
+import Store
+
+/// Decides what a request that has no chain is told, and when it fails, from successive reports on
+/// the user's computers.
+public struct FleetWait: Sendable {
+    /// How long an obstacle must last before a request fails. A computer that has just started
+    /// looks offline for a moment.
+    public static let patience = Interval.seconds(5)
+
+    public enum Step: Hashable, Sendable {
+        case wait
+        case say(String)
+        case fail
+    }
+
+    /// Why the request's model can't run. Nil if waiting may help.
+    public private(set) var obstacle: FleetModel.Obstacle?
+    private var blockedSince: Instant?
+    private var shown: String?
+    private var forecast = CopyForecast()
+    private var storedByteCount: UInt64?
+    /// Whether work has been done that failing would waste.
+    private var hasBegun = false
+    private let isPatient: Bool
+
+    /// - Parameter isPatient: Whether the request has a timeout of its own.
+    public init(isPatient: Bool) { self.isPatient = isPatient }
+
+    /// - Parameters:
+    ///   - hasResponded: Whether the request has had a chain.
+    ///   - isLoading: Whether some computer is loading the layers that the request lacks.
+    public mutating func look(
+        at fleet: FleetReport, for digest: Digest, hasResponded: Bool, isLoading: Bool,
+        at now: Instant
+    ) -> Step {
+        let model = fleet.models.first { $0.about.model == digest }
+        let stored = fleet.snapshot.members.reduce(UInt64(0)) { sum, member in
+            sum &+ (member.inventory.copy(of: digest)?.storedByteCount ?? 0)
+                &+ (member.inventory.copy(of: digest)?.fetchedByteCount ?? 0)
+        }
+        let isCopying = exchange(&storedByteCount, with: stored).map { $0 < stored } ?? false
+        obstacle = fleet.isConclusive ? model?.obstacle : nil
+        // Memory that is being filled is on offer again once the layers are loaded.
+        if case .memory = obstacle, isLoading, obstacle?.offlineComputers == [] { obstacle = nil }
+        hasBegun = hasBegun || hasResponded || isCopying && obstacle == nil
+        let progress = forecast.progress(of: digest, in: fleet.snapshot, at: now)
+        guard let obstacle, let name = model?.about.name else {
+            blockedSince = nil
+            return progress.map { say("copying \(model?.about.name ?? digest.short): \($0)") }
+                ?? .wait
+        }
+        let since = blockedSince ?? now
+        blockedSince = since
+        let mayRestart = hasBegun && !obstacle.isLasting
+        if !isPatient, since + (mayRestart ? NodeSettings.rebootTime : Self.patience) <= now {
+            return .fail
+        }
+        let awaited = obstacle.offlineComputers
+        return say(
+            mayRestart && !awaited.isEmpty
+                ? "waiting for \(awaited.prefix(3).joined(separator: " and ")) to come back"
+                : "waiting, because \(name) can't run: \(obstacle.reason)")
+    }
+
+    private mutating func say(_ line: String) -> Step {
+        exchange(&shown, with: line) == line ? .wait : .say(line)
+    }
+}
+
+extension FleetReport {
+    /// Whether only the listed computers can serve a request, and all have said what they store.
+    fileprivate var isConclusive: Bool {
+        (snapshot.isPrivate || localNode?.isClosed == true) && !snapshot.members.isEmpty
+            && snapshot.members.allSatisfy { $0.inventory.takenAt > 0 }
+    }
+}
