@@ -470,13 +470,13 @@ let package = Package(
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests(
             "MeshSession",
-            ["Primitives", "Identity", "Wire", "Circle", "Networking", "MeshSession"]),
+            ["Primitives", "Identity", "Wire", "Circle", "Networking", "Store", "MeshSession"]),
         tests(
             "Generating",
             [
                 "Primitives", "Identity", "Wire", "Pieces", "MeshNode", "Tensors", "Tokenizers",
                 "Transformers", "Chats", "Platform", "Store", "MeshSession", "TextGeneration",
-                "Generating", "TestProcesses",
+                "Generating", "TestProcesses", "Circle",
             ]),
         tests(
             "TaskRunning",

@@ -163,7 +163,7 @@ def a_computer_that_no_model_needs_is_off(home: Home) -> None:
 
 @state()
 def this_computer_is_paused(home: Home) -> None:
-    home.start(desk=HALF, laptop=HALF)
+    home.start(stored_on="laptop", desk=NONE, laptop=())
     home.run("laptop", "pause")
 
 
@@ -212,6 +212,12 @@ def a_computer_whose_memory_is_needed_is_off(home: Home) -> None:
 def a_computer_whose_memory_is_needed_is_paused(home: Home) -> None:
     home.start_split()
     home.run("attic", "pause")
+
+
+@state("Run bored resume on laptop.", "fails")
+def this_computer_is_paused_while_its_memory_is_needed(home: Home) -> None:
+    home.start(desk=HALF, laptop=HALF)
+    home.run("laptop", "pause")
 
 
 @state("notes: Can't run: it needs attic, whose disk is full. Free up disk space on attic.", "fails")
@@ -335,12 +341,12 @@ def faults(findings: list[JSON]) -> list[str]:
 
 def with_names(line: str, fleet: JSON) -> str:
     """Puts back the names that `bored doctor` leaves out."""
-    for computer in fleet["computers"]:
-        line = line.replace(f"computer {computer['id'][:8]}", computer["name"])
+    for number, computer in enumerate(fleet["computers"], 1):
+        line = line.replace(f"computer {number}", computer["name"])
     for model in fleet["models"]:
         line = line.replace(f"model {model['digest'][:8]}", model["name"])
     # A computer that is out of the fleet is not listed.
-    return re.sub(r"computer [0-9a-f]{8}", "desk", line)
+    return re.sub(r"computer \d", "desk", line)
 
 
 def disagreement(home: Home, expected: State, banner: Callable[[], list[str]]) -> str:

@@ -1,6 +1,7 @@
 import Circle
 import MeshSession
 import Primitives
+import Store
 import Testing
 import Wire
 
@@ -98,6 +99,33 @@ import Wire
         fleet.members[1].state?.presence = .paused
         fleet.members[1].state?.memoryMebibytes = 2
         #expect(states[0] == "needs 1.0 MiB more memory")
+    }
+
+    @Test mutating func `a computer that has memory but can't store its layers is named`() {
+        fleet.members[1].inventory.takenAt = 1
+        fleet.members[1].inventory.freeByteCount = 2 << 20
+        #expect(states[0] == "it needs laptop, whose disk is full")
+        // It would evict that copy.
+        var spare = other
+        spare.storedByteCount = 1 << 20
+        fleet.members[1].inventory.copies = [spare]
+        #expect(states[0] == "not loaded")
+        fleet.members[1].inventory.isWritable = false
+        #expect(states == ["it needs laptop, whose model store can't be written", "not loaded"])
+    }
+
+    @Test mutating func `a finding that is meant to be shared has no names`() throws {
+        fleet.members[0].inventory.copies[0].origin = "owner/big"
+        fleet.members[0].inventory.copies[0].hasPiece[3] = false
+        fleet.members[1].state = nil
+        let report = FleetReport(fleet)
+        let naming = Naming(hidingNamesIn: report)
+        let lines = report.models.compactMap { $0.finding(naming) }.map {
+            "\($0.title): \($0.text)"
+        }
+        #expect(lines.count == 2 && lines[1].contains("Turn on computer 2."), "\(lines)")
+        #expect(!lines.joined().contains(#/desk|laptop|big|other|owner/#), "\(lines)")
+        #expect(naming.legend(for: "Turn on computer 1.") == ["computer 1 is desk"])
     }
 
     @Test mutating func `a lost piece is a fault, unless the model is a leftover`() {

@@ -77,19 +77,33 @@ extension Diagnosis {
             return snapshot.offered.contains(model.digest)
                 || isObserver && model.holderCounts.contains { $0 > 0 }
         }
+        let ownCount = lacking.count { model in
+            sight.fleet.models.contains { $0.about.model == model.digest && $0.runsHere }
+        }
+        let clauses = [
+            (lacking.count - ownCount, "have layers that no idle node holds."),
+            (ownCount, "answered by this computer, for your prompts only."),
+        ].filter { $0.0 > 0 }.map { "\($0) of \(count) \($1)" }
         let overview =
-            lacking.isEmpty
+            clauses.isEmpty
             ? Finding(.meshModels, .good, "\(count), all complete.")
-            : Finding(
-                .meshModels, .hint,
-                "\(lacking.count) of \(count) have layers that no idle node holds.")
-        return [overview]
-            + faulty.prefix(listedCount).map { model in
-                Finding(
-                    .model, named: naming.isAnonymous ? "model \(model.digest.short)" : model.name,
-                    .fault, "No idle node holds layers \(layerList(model.missing)).",
-                    "Start more nodes, or raise their --memory or --layers.")
-            }
+            : Finding(.meshModels, .hint, clauses.joined(separator: " "))
+        return [overview] + faulty.prefix(listedCount).map { gap(in: $0, sight.health, naming) }
+    }
+
+    private static func gap(
+        in model: HealthReport.ModelLine, _ mesh: HealthReport, _ naming: Naming
+    )
+        -> Finding
+    {
+        let held = mesh.nodes.compactMap { $0.state.holding(of: model.digest)?.layers }
+        let areHeld = model.missing.allSatisfy { layer in held.contains { $0.contains(layer) } }
+        return Finding(
+            .model, named: naming.isAnonymous ? "model \(model.digest.short)" : model.name, .fault,
+            "No idle node holds layers \(layerList(model.missing)).",
+            areHeld
+                ? "Wait until their nodes are idle, or start more nodes."
+                : "Start more nodes, or raise their --memory or --layers.")
     }
 
     /// What a user whose computers work would do next.

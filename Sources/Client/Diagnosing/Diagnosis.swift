@@ -28,7 +28,7 @@ public struct Diagnosis: Sendable {
         naming: Naming = .real
     ) {
         if let computer { judge(computer, sight, naming) }
-        let isObserver = isObserver || computer?.node == nil
+        let isObserver = isObserver || computer?.node == nil && sight.health.idleCount > 0
         let own = Self.models(in: sight.fleet, naming)
         findings += Self.computers(in: sight.fleet, naming) + own
         findings += Self.gaps(in: sight, isObserver: isObserver, naming).filter { gap in
@@ -66,8 +66,10 @@ public struct Diagnosis: Sendable {
             findings += Self.presence(
                 report, isRunning: mesh.place != .none, servesFleet: own?.state?.isWorking == true)
         }
+        // No membership can be read with a key that is refused.
+        let hasBadKey = findings.contains { $0.subject == .key && $0.isFault }
         findings += [
-            Self.membership(computer.membership),
+            isShutOut && hasBadKey ? nil : Self.membership(computer.membership),
             Self.modelStore(at: computer.modelsPath, own: own),
         ].compactMap { $0 }
         if !isShutOut, !isDelisted { findings += Self.mesh(mesh) }

@@ -57,9 +57,12 @@ extension AnswerLoop {
             stalls[id] = Stall(model: model.digest)
         }
         for (routed, place) in scheduler.running {
-            guard let obstacle = session.loop.node.obstacle(to: routed, at: now),
-                let model = requests[place.request]?.model?.digest
+            guard let request = requests[place.request], let model = request.model?.digest
             else { continue }
+            // Between two attempts at its first chain, a request has no obstacle.
+            let answer = request.answers[place.answer]
+            let obstacle = session.loop.node.obstacle(to: routed, at: now)
+            guard obstacle != nil || answer.lacksChain && !answer.hasBegun else { continue }
             switch obstacle {
             case .loadingHere, .layersLoading:
                 stalls[place.request] = Stall(model: model, isLoading: true)

@@ -1,5 +1,4 @@
 public import Circle
-import Identity
 import Presence
 import Primitives
 import Store
@@ -27,6 +26,8 @@ public struct FleetModel: Sendable {
     /// The computers that store some of it, and those that store all of it.
     public let computers: [String]
     public let wholeOn: [String]
+    /// Whether the client's own store has all of it, and it fits in the client's memory.
+    public let runsHere: Bool
     public private(set) var state = State.notLoaded
     public private(set) var obstacle: Obstacle?
     /// Whether the user has brought it here, and not just used or served a stranger's model.
@@ -57,7 +58,7 @@ public struct FleetModel: Sendable {
         wholeOn = copies.filter(\.copy.isWhole).map(\.computer)
         origin = copies.map(\.copy.origin).first { !$0.isEmpty } ?? about.origin
         let isHeld = fleet.held.contains { $0.model == model }
-        let runsHere = own?.isWhole == true && about.layersByteCount <= here.memoryByteCount
+        runsHere = own?.isWhole == true && about.layersByteCount <= here.memoryByteCount
         obstacle = missingPieces(in: fleet, own: own)
         switch obstacle {
         // Strangers may hold what the user's computers lack.
@@ -70,7 +71,7 @@ public struct FleetModel: Sendable {
         default: break
         }
         if about.kind == .chat, !isHeld, !runsHere {
-            obstacle = obstacle ?? missingRoom(in: fleet, localNode: here.node?.id)
+            obstacle = obstacle ?? missingRoom(in: fleet)
         }
         let isLoading = fleet.members.contains { member in
             member.state?.pending.contains { $0.model == model && !$0.layers.isEmpty } == true
@@ -103,7 +104,7 @@ public struct FleetModel: Sendable {
         return .storedOffline(names, isOneEnough: !sufficient.isEmpty)
     }
 
-    private func missingRoom(in fleet: FleetSnapshot, localNode: NodeID?) -> Obstacle? {
+    private func missingRoom(in fleet: FleetSnapshot) -> Obstacle? {
         guard fleet.omittedCount == 0, !fleet.members.contains(where: \.readsExperts) else {
             return nil
         }
@@ -123,14 +124,9 @@ public struct FleetModel: Sendable {
         if lack > 0, fleet.members.allSatisfy({ $0.state != nil }) {
             return .memory(missing: lack, absences: [])
         }
-        // The local node serves its own user at any time.
-        let working = fleet.members.filter { member in
-            member.state.map { $0.isWorking || $0.id == localNode } ?? false
-        }
+        let working = fleet.members.filter { $0.state?.isWorking == true }
         if case let lack = missing(of: working.map(fitting)), lack > 0 {
-            let absent = fleet.members.filter { member in
-                !working.contains { $0.inventory.node == member.inventory.node }
-            }
+            let absent = fleet.members.filter { $0.state?.isWorking != true }
             return .memory(missing: lack, absences: absent.map(Obstacle.Absence.init))
         }
         let storable = working.map { min(fitting(on: $0), $0.room(for: about, layer: layer)) }

@@ -1,9 +1,8 @@
 public import Circle
-import Identity
 import Primitives
 
-/// What findings call the user's computers and models. A report that is meant to be shared uses
-/// their IDs.
+/// What findings call the user's computers and models. A report that is meant to be shared
+/// numbers the computers, and gives the models' digests.
 public struct Naming: Sendable {
     public static let real = Naming()
 
@@ -16,8 +15,8 @@ public struct Naming: Sendable {
     public init(hidingNamesIn fleet: FleetReport) {
         isAnonymous = true
         let snapshot = fleet.snapshot
-        computers = (snapshot.members.map(\.inventory) + snapshot.departed).map {
-            ($0.name, $0.node.short)
+        computers = (snapshot.members.map(\.inventory) + snapshot.departed).enumerated().map {
+            ($1.name, "computer \($0 + 1)")
         }
         models = (fleet.models.map(\.about) + fleet.lost.map(\.about)).map {
             ($0.name, $0.model.short)
@@ -27,7 +26,7 @@ public struct Naming: Sendable {
     /// What to call a computer, a client or an invite code.
     public func label(_ name: String) -> String {
         guard isAnonymous else { return name }
-        return computers.first { $0.name == name }.map { "computer \($0.id)" } ?? "a member"
+        return computers.first { $0.name == name }?.id ?? "a member"
     }
 
     public func model(_ copy: ModelCopy) -> String {
@@ -44,7 +43,7 @@ public struct Naming: Sendable {
         isAnonymous ? "the command that bored status shows" : words
     }
 
-    /// The names behind the IDs in a text, as in `eefe4e45 is desk`.
+    /// The names behind the IDs in a text, as in `computer 1 is desk`.
     public func legend(for text: String) -> [String] {
         var seen: Set<String> = []
         return (computers + models).filter { text.contains($0.id) && seen.insert($0.id).inserted }

@@ -113,8 +113,11 @@ struct HouseholdVisit: ~Copyable {
     /// Saves the list, and sends it to the running computers.
     mutating func publish() throws {
         session.loop.with { [list] in $0.publish(list, at: $1, into: &$2) }
+        // A local node that is slow to respond has not been met yet.
+        let hasNode = (try? client.dataDirectory()).flatMap(client.askedNode) != nil
         try session.wait(atMost: Self.firstConfirmationTime) {
-            $0.isMemberListSettled || !$0.memberListHolders.isEmpty
+            $0.isMemberListSettled && ($0.peerCount > 0 || !hasNode)
+                || !$0.memberListHolders.isEmpty
         }
         try settle()
         try client.dataDirectory().keep(list, of: own.fleet, as: own.member.id)
