@@ -27,7 +27,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
 .PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
-.PHONY: test-large-model ci-large-model ci-private ci-arm64 ci-gpu test-ollama test-agents
+.PHONY: test-large-model ci-large-model ci-private ci-diagnosis ci-arm64 ci-gpu test-ollama test-agents
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -305,7 +305,7 @@ ci-reference:
 # These run side by side, and the one that measures time gets the CPU first.
 ci-labs: python program jobs
 	$(MAKE) -j 5 $(BESIDE_LABS) ci-links ci-household ci-curated ci-install ci-large-model \
-		ci-private ci-tools
+		ci-private ci-tools ci-diagnosis
 ci-links:
 	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
 ci-household:
@@ -329,6 +329,8 @@ ci-install:
 ci-private:
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-private.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-damage.py $(BIN)/bored
+ci-diagnosis:
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-diagnosis.py $(BIN)/bored
 ci-tools:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored
 	nice python3 -B Tests/Scripts/test_incremental.py

@@ -105,7 +105,7 @@ def check_lost_source(home: Home) -> None:
 
     plan = said("model", "plan", "big")
     check("a plan says what is missing", "not counted: desk" in plan and "no running node" in plan)
-    check("and so does a prompt", "desk has left" in said(*PROMPT).splitlines()[-1])
+    check("and so does a prompt", "Turn on desk" in said(*PROMPT).splitlines()[-1])
     check("the layers that stay loaded are shown", "Parts of big" in said("ps"))
 
 

@@ -49,11 +49,14 @@ extension Node {
     /// Says whose matmuls this node shares and why, or nil if no other computer was considered.
     var groupSentence: String? {
         let (status, leaders) = group
-        guard !status.helpers.isEmpty || !leaders.isEmpty else { return nil }
+        // The computers of a chain have other layers, so they could never share these.
+        let isChain =
+            ownState.holdings.contains { (1..<max(1, $0.layerCount)).contains($0.layers.count) }
+            && status.helpers.allSatisfy { [.lacksWeights, .lacksMemory].contains($0.state) }
+        let isLeading = !status.helpers.isEmpty && !isChain
+        guard isLeading || !leaders.isEmpty else { return nil }
         let names = names
-        var parts =
-            status.helpers.isEmpty
-            ? [] : ["Its layers are \(status.sentence(naming: names.label))."]
+        var parts = !isLeading ? [] : ["Its layers are \(status.sentence(naming: names.label))."]
         if !leaders.isEmpty {
             parts.append("It helps \(leaders.map(names.label).joined(separator: ", ")).")
         }

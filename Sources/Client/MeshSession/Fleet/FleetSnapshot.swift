@@ -53,8 +53,11 @@ public struct FleetSnapshot: Sendable {
 
     public init(_ node: borrowing Node, at now: Instant) {
         let (inventories, names) = (node.inventories, node.names)
+        // A revoked computer's state lingers, but only its own users can still use it.
+        let localID = node.ownCertificate.flatMap { node.memberList?.member($0.member)?.node }
         let states = node.knownStates.filter {
             $0.state.presence != .leaving && !node.isSilent($0.state.id, at: now)
+                && ($0.state.id == localID || node.memberList?.hasDeparted($0.state.id) != true)
         }.map { $0.adding(node.ownerLayers(on: $0.state.id)) }
         ownMember = node.ownCertificate?.member
         (records, offered) = (node.heardRecords.decisive, node.policyModels)

@@ -146,6 +146,7 @@ extension ModelRecord {
 
 extension ImportedModel {
     init(unchanged model: StoredModel) {
-        self.init(manifest: model.manifest, origin: .store, start: SystemClock.now())
+        let origin = Origin.store(wasWhole: model.hasOptionalPiecesToo)
+        self.init(manifest: model.manifest, origin: origin, start: SystemClock.now())
     }
 }

@@ -9,8 +9,8 @@ public import Wire
 public struct ImportedModel {
     /// What an imported model was made from.
     public enum Origin {
-        /// The stored model was up to date.
-        case store
+        /// The stored model was up to date, apart from any pieces that it lacked.
+        case store(wasWhole: Bool)
         indirect case files(Checkpoint)
         /// An adapter and a base model. `baseFiles` is nil if the base was stored or built in.
         indirect case merge(MergedModel, AdapterFile, baseFiles: Checkpoint?)

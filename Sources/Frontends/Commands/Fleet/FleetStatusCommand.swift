@@ -33,6 +33,11 @@ enum FleetStatusCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let (status, failure) = try FleetKeyDirectory(settings).use { directory in
             let roster = try directory.currentRoster(at: WallTime.now().seconds)
+            if roster.isHome, (try? settings.followingLocalNode())?.swarm.fleet != roster.fleet {
+                Console.note(
+                    "(This computer has the key of \(roster.name), but is not in that fleet. See "
+                        + "bored status.)")
+            }
             let access = try FleetAccess(to: roster, from: directory, settings, looksAround: true)
             let samples =
                 settings.flag(.sample)

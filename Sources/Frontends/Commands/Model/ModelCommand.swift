@@ -50,14 +50,15 @@ enum ImportCommand: ModelManagingCommand {
         _ model: ImportedModel, in target: TargetDirectory, _ settings: Settings
     ) throws {
         switch model.origin {
-        case .store:
+        case .store(let wasWhole):
             var line = JSONLine(model.manifest)
             line.add("conversions", [JSONLine]())
             line.add("acceptsImages", model.manifest.visionIndex != nil)
             line.add("upToDate", true)
+            let state = wasWhole ? "up to date" : "downloaded what was missing"
             Console.line(
                 settings.wantsJSON
-                    ? line.text : "\(model.manifest.name) \(model.manifest.digest): up to date")
+                    ? line.text : "\(model.manifest.name) \(model.manifest.digest): \(state)")
             if settings.flag(.service) { try target.serve(model.manifest, replacing: []) }
         case .files(let checkpoint):
             report(model.manifest, from: checkpoint, since: model.start, settings)

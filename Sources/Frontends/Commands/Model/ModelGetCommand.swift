@@ -50,7 +50,11 @@ enum GetCommand: ModelManagingCommand {
             advise("get the latest revision", source.name(at: nil), as: record.name)
         }
         let isOllamas = try ollamaModel(name, target) != nil && source.name.hasPrefix("ollama-")
+        let damageCount = store.damage().count
         if isPlain, !isOllamas, let model = try copy(name, settings) {
+            if stored?.hasAllPieces == false || store.damage().count > damageCount {
+                Console.note("(Copied what was missing from your other computers.)")
+            }
             // A model that was here already is updated, as in Ollama.
             if stored != nil, let source = store.model(model.digest)?.record?.source,
                 source.isPlain,
