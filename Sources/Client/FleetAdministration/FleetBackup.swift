@@ -16,14 +16,10 @@ public struct FleetBackup {
     /// Runs a step on the data directory, as the user who owns it. Another user may own the backup.
     public typealias Access = ((DataDirectory) throws -> Void) throws -> Void
 
-    private static let databases = ["fleet/books.db", "ledger.db", "api-keys.db"]
-    private static let names =
-        databases + [
-            "fleet/roster", "fleet/delegations", "fleet/owners", "fleet/seen", "policy",
-            "policy-earlier", "revoked",
-            "revoked-earlier", "key", "key.pub", "sequence", "joined", "certificate", "circle",
-            "member", "swarm",
-        ]
+    private static let databases = DataFile.all.filter { $0.backup == .database }.map(\.name)
+    private static let names = DataFile.all.filter { $0.backup != .omitted }.map(\.name)
+        .filter { !isMemberList($0) }
+
     /// The fixed names, and those of the member lists in a directory.
     private static func names(in folder: String) -> [String] {
         names + Files.list(folder).filter(isMemberList).sorted()
@@ -34,10 +30,7 @@ public struct FleetBackup {
     }
 
     /// The files that other users on the computer may read.
-    private static let publicNames = [
-        "policy", "policy-earlier", "revoked", "revoked-earlier", "key.pub", "certificate",
-        "circle", "member", "swarm",
-    ]
+    private static let publicNames = DataFile.all.filter { $0.backup == .readable }.map(\.name)
 
     /// An open file, which stays readable whichever user the process acts as.
     private final class Source {

@@ -1,31 +1,7 @@
 import Glibc
 public import Platform
 
-/// The directory with everything that a node keeps between runs.
-///
-///     key            secret keys, mode 0600, generated on the first start
-///     sequence       an upper bound on the sequence numbers that earlier runs signed
-///     peers          peer records, for rejoining the mesh
-///     joined         the invite code that the node used to join its swarm
-///     members-KEY    the member list of a household's fleet
-///     spare-NAME     a second copy of a file that decides about access: see AccessFile
-///     open           present if an upgrade has left the services open to anyone
-///     fleet-nodes    the addresses at which an API server has reached its fleet
-///     circle         the secret of the node's circle, outside a fleet
-///     shared-models  the models that the circle has asked for, pinned or released
-///     inventories    the models of the circle's other nodes, and deletions that await them
-///     curated        with curated-node/ and curated-ledger/: see CuratedSwarmFiles
-///     curator/       the keys and catalog of `bored curate`
-///     phone-key      the API key of `bored page --share`, with phone-key.seal
-///     node.json      how to reach the running node; absent if none runs
-///     lock           locked by the running node
-///     presence.sock  the running node's socket: see ControlSocket
-///     pause          `until resumed`, or `until SECONDS` since 1970; absent if not paused
-///     traffic        `DAY BYTES`: the local day since 1970, and the bytes sent and received in it
-///     kv-cache/      see DiskCache
-///     cache-key      the secret that encrypts this user's KV caches on all computers
-///     models/        see ModelStore
-///     prompters/     a directory with a key for each `bored prompt --as NAME`
+/// The directory with everything that a node keeps between runs. `DataFile` lists its contents.
 public struct DataDirectory: Sendable {
     public let path: String
     let reservation: NumberedFolder.Reservation?
