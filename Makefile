@@ -34,7 +34,7 @@ help:
 	@echo "make test     build and run the quick tests; with RELEASE=1, all of them"
 	@echo "make check    build and test one module, as in: make check MODULE=Gossip [TEST=NAME]"
 	@echo "make build    build the optimized programs in .build/release, for real models"
-	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
+	@echo "make install  install the program, its manual and completions in PREFIX=/usr/local"
 	@echo "make package  build a .deb for Debian and Ubuntu in PACKAGES=.build/packages"
 	@echo "make release  build the installer, archives, packages and wheels in .build/dist"
 	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
@@ -142,6 +142,7 @@ install-files:
 	$(HOST_BORED) help --completions zsh > $(word 2,$(COMPLETIONS))
 	$(HOST_BORED) help --completions fish > $(word 3,$(COMPLETIONS))
 	chmod 644 $(MANUAL)/bored.1 $(MANUAL)/bored-*.1 $(COMPLETIONS)
+	Packaging/manual.sh $(ROOT)/share/doc/bored/manual
 
 # Copies files of Packaging to a directory, and adapts the paths in them to PREFIX.
 copy = umask 022; for file in $(1); do \

@@ -24,6 +24,7 @@ fi
 grep -v '/uninstall\.sh$' installed | while IFS= read -r file; do rm -f "$prefix/$file"; done
 rm -f installed uninstall.sh
 cd /
+find "$prefix/share/doc/bored/manual" -depth -type d -exec rmdir {} \; 2> /dev/null || true
 rmdir "$prefix/share/doc/bored/licenses" "$prefix/share/doc/bored/examples" \
     "$prefix/share/doc/bored" "$prefix/share/bored" 2> /dev/null || true
 

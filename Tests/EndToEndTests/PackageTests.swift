@@ -64,7 +64,7 @@ struct PackageTests {
         for name in [
             "man/man1/bored.1.gz", "bash-completion/completions/bored",
             "zsh/vendor-completions/_bored", "fish/vendor_completions.d/bored.fish",
-            "doc/bored/copyright",
+            "doc/bored/copyright", "doc/bored/manual/docs/README.md",
         ] {
             #expect(modes["./usr/share/" + name] != nil, "\(name)")
         }

@@ -4,6 +4,7 @@
 """
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -114,7 +115,20 @@ class InstallerTests(unittest.TestCase):
         self.assertEqual([p.name for p in self.home.rglob("library-*")], ["library-2"])
         self.install("--uninstall")
         self.assertEqual(files(self.home), {Path(".local/bin/other"): b"mine"})
+        self.assertFalse((self.home / ".local/share/doc/bored").exists())
         self.refuse("installed nothing", "--uninstall")
+
+    def test_the_manual_is_installed_with_working_links(self):
+        self.install(self.serve(self.first))
+        manual = self.home / ".local/share/doc/bored/manual"
+        targets = set()
+        for page in manual.rglob("*.md"):
+            text = re.sub(r"```.*?```|`[^`]*`", "", page.read_text(), flags=re.DOTALL)
+            links = re.findall(r"\]\(([^)#:\s]+)[)#]", text)
+            targets |= {(page.parent / link).resolve() for link in links}
+        self.assertIn(manual.resolve() / "docs/README.md", targets)
+        self.assertIn(".png", {target.suffix for target in targets})
+        self.assertEqual([target for target in targets if not target.exists()], [])
 
     def test_picks_the_build_for_the_computer(self):
         for computer, name in (
