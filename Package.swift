@@ -348,7 +348,7 @@ let package = Package(
                 "Store", "Statements", "Tasks", "Workloads", "Sandbox", "Images", "ImageDecoding",
                 "Tables", "Pairing",
             ]),
-        program("bored-tidy", []),
+        program("bored-tidy", ["Commands", "Store"]),
         // The example package's program, built here too so that the tests can run it.
         .executableTarget(
             name: "bored-example", dependencies: ["BoredInference", "BoredClient"],

@@ -37,14 +37,17 @@ struct DocumentCheck {
     private func check(_ path: String) -> [Finding] {
         var findings: [Finding] = []
         var isShell = false
+        var isTranscript = false
         var isFenced = false
         for (index, line) in lines(of: path).enumerated() {
             var messages: [String] = []
             if line.hasPrefix("```") {
                 isFenced.toggle()
                 isShell = isFenced && ["```sh", "```bash", "```console"].contains(line)
+                isTranscript = line == "```console"
             } else if isShell {
-                messages = checkCommand(String(line))
+                let isOutput = isTranscript && line.prefix { $0 != " " }.last != "$"
+                messages = isOutput ? [] : checkCommand(String(line))
             } else if !isFenced {
                 messages = checkLinks(String(line), in: path)
             }
@@ -128,7 +131,10 @@ struct DocumentCheck {
         let bare = line.prefix { $0 != "#" }
         return bare.split(whereSeparator: { "|;&".contains($0) }).flatMap { part in
             var words = part.split(separator: " ").map(String.init)
-            while let first = words.first, first.contains("=") || ["$", "sudo"].contains(first) {
+            // A transcript's prompt may name a computer, as in `laptop$`.
+            while let first = words.first,
+                first.contains("=") || first.hasSuffix("$") || first == "sudo"
+            {
                 words.removeFirst()
             }
             guard let command = words.first, let program = command.split(separator: "/").last

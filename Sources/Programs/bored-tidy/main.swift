@@ -1,13 +1,18 @@
 // Checks what a compiler doesn't: sizes, words, order, documents, and the purity of the cores.
 //
-//     bored-tidy [--root DIR] [--binary PATH] [--objects DIR]
+//     bored-tidy [--root DIR] [--binary PATH] [--objects DIR] [--write]
 //
+// --write only rewrites the manual's generated pages.
 // Prints `file:line: message` for each finding. Ends with 1 when there are any but warnings.
 import Foundation
 
 let options = Options(Array(CommandLine.arguments.dropFirst()))
 let tree = Tree(root: options.root)
-var findings: [Finding] = []
+var findings = GeneratedPages(tree: tree).check(rewriting: options.writes)
+if options.writes {
+    for finding in findings { print(finding) }
+    exit(findings.isEmpty ? 0 : 1)
+}
 for path in tree.sources {
     let source = Source(path: path, text: tree.text(path))
     findings += checkSizes(source)
@@ -18,6 +23,7 @@ for path in tree.sources {
 }
 for path in tree.texts { findings += checkLeftovers(path, tree.text(path)) }
 findings += DocumentCheck(tree: tree, binary: options.binary).run()
+findings += WordBudgets(tree: tree).check()
 if let objects = options.objects { findings += checkPurity(objects) }
 for finding in findings.sorted() { print(finding) }
 let errorCount = findings.count { !$0.isWarning }
@@ -35,9 +41,11 @@ struct Options {
     var binary: String?
     /// A release build directory, whose object files are checked for I/O in the cores.
     var objects: String?
+    var writes = false
 
     init(_ arguments: [String]) {
-        var rest = arguments[...]
+        writes = arguments.contains("--write")
+        var rest = arguments.filter { $0 != "--write" }[...]
         while let name = rest.popFirst() {
             guard let value = rest.popFirst() else { Self.refuse(name) }
             switch name {
@@ -50,7 +58,8 @@ struct Options {
     }
 
     private static func refuse(_ name: String) -> Never {
-        print("usage: bored-tidy [--root DIR] [--binary PATH] [--objects DIR]; not '\(name)'")
+        print("usage: bored-tidy [--root DIR] [--binary PATH] [--objects DIR] [--write]")
+        print("It has no option '\(name)', or that lacks its value.")
         exit(64)
     }
 }
