@@ -28,6 +28,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
 .PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
 .PHONY: test-large-model ci-large-model ci-private ci-arm64 ci-gpu test-ollama test-agents
+.PHONY: manual transcripts
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -40,11 +41,12 @@ help:
 	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
 	@echo "make ci       run everything that a change has to pass"
 	@echo "make format   format the Swift code"
+	@echo "make manual   regenerate the manual's pages on commands, limits and the data directory"
 	@echo "make clean    delete what was compiled, but no download, package or key"
 	@echo "also          deps reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint tidy"
 	@echo "              test-large-model test-release compare-builds docs containers kubernetes"
-	@echo "              test-ollama test-agents"
+	@echo "              test-ollama test-agents transcripts"
 
 deps:
 	@Scripts/setup/deps.sh
@@ -62,7 +64,7 @@ build: archives
 build-tests: archives
 	BORED_TESTS=all $(BUILD_RELEASE) --explicit-target-dependency-import-check error
 
-demo check test: timestamps $(if $(filter 1,$(RELEASE)),archives,deps)
+demo check test manual: timestamps $(if $(filter 1,$(RELEASE)),archives,deps)
 
 demo:
 	@$(BUILD) --product bored
@@ -255,6 +257,14 @@ tidy: build-tests
 
 docs: build-tests
 	$(BIN)/bored-tidy --binary $(BIN)/bored
+
+manual:
+	@$(BUILD) --product bored-tidy
+	$(BUILT)/bored-tidy --write
+
+# Runs the manual's console blocks. UPDATE=1 rewrites the output that differs. Needs root.
+transcripts: program
+	Scripts/integration/test-transcripts.py $(BORED) $(if $(UPDATE),--update)
 
 containers:
 	Scripts/integration/test-containers.sh

@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import wide_model
+from lab import data_files, wide_model
 from lab.commands import Result, output
 from lab.core import Lab, command
 from lab.errors import expect
@@ -189,6 +189,9 @@ class Trial:
 
 def try_all(fleet: Fleet, seed: int, tries_all: bool) -> None:
     lab, numbers = fleet.lab, random.Random(seed)
+    office = Path(lab.data("office"))
+    data_files.expect_listed(fleet.files() + [
+        str(path.relative_to(office)) for path in office.rglob("*") if path.is_file()])
     # With the whole directory rolled back, a computer can't know better. So the outsiders do work.
     control = Trial(fleet, "worker0", fleet.before)
     control.start()
