@@ -152,11 +152,32 @@ struct SettingsTests {
     }
 
     @Test(arguments: [
-        ("512", 512), ("1k", 1_024), ("300M", 300 << 20), ("2G", 2 << 30), ("1.5GiB", 3 << 29),
-        ("4kb", 4_096),
+        ("512B", 512), ("1k", 1_024), ("300M", 300 << 20), ("2G", 2 << 30), ("1.5GiB", 3 << 29),
+        ("4kb", 4_096), ("0", 0), ("8000000000", 8_000_000_000),
     ])
     func `sizes have units`(text: String, byteCount: Int) throws {
         #expect(try settings(["--memory", text]).byteCount(.memory) == byteCount)
+    }
+
+    @Test(arguments: [
+        ("node", "memory", "8", "8G"), ("node", "memory", "0.5", "0.5G"),
+        ("node", "memory", "16384", "16384M"), ("node", "disk", "500", "500G"),
+        ("job run", "max-memory", "64", "64M"), ("job run", "max-output", "64", nil),
+    ])
+    func `a size that lacks its unit is refused with the likely one`(
+        name: String, option: String, text: String, likely: String?
+    ) throws {
+        let command = try Help.command(name, among: Program.specifications)
+        let option = try #require(command.options.first { $0.name.rawValue == option })
+        let settings = try Settings(
+            command, arguments: name == "node" ? [] : ["a.wasm"],
+            environment: { $0 == option.environmentName ? text : nil }, readFile: { _ in nil })
+        guard let likely else { return #expect(try settings.byteCount(option.name) == Int(text)) }
+        let error = #expect(throws: UsageError.self) { try settings.byteCount(option.name) }
+        #expect(
+            error?.description
+                == "--\(option.name) \(text) (\(option.environmentName)) has no unit, so it would "
+                + "mean \(text) bytes. Did you mean \(likely)?")
     }
 
     @Test(arguments: ["", "G", "-1G", "1.2.3M", "5X", "99999999T"])

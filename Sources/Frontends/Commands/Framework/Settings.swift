@@ -147,13 +147,33 @@ public struct Settings: Sendable {
     }
 
     /// Parses a command-line option's value as a size in bytes, such as `512`, `300M`, `2G` or
-    /// `1.5GiB`. Units are powers of 1024.
+    /// `1.5GiB`. Units are powers of 1024. A bare number that is too small to mean bytes is refused.
     public func byteCount(_ name: OptionName) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let count = parseByteCount(text) else {
             throw wrong(name, text, "a size such as 512M or 2G")
         }
-        return count
+        guard let amount = Double(text), let unit = Self.forgottenUnit(of: amount, for: name) else {
+            return count
+        }
+        let variable = typedNames.contains(name) ? nil : command.option(name)?.environmentName
+        throw UsageError(
+            "--\(name) \(text)\(variable.map { " (\($0))" } ?? "") has no unit, so it would mean "
+                + "\(text) bytes. Did you mean \(text)\(unit)?")
+    }
+
+    /// The unit that the user probably had in mind, or nil if the number can be meant as bytes.
+    private static func forgottenUnit(of amount: Double, for name: OptionName) -> String? {
+        let bounds: (gibibytes: Double, mebibytes: Double) =
+            switch name {
+            // A task may print only a few bytes, and may need only one page of WebAssembly memory.
+            case .maxOutput: (0, 1)
+            case .maxMemory: (5, 65_536)
+            case .disk, .curatedDisk: (5_000, 100_000)
+            default: (256, 100_000)
+            }
+        guard amount > 0, amount < bounds.mebibytes else { return nil }
+        return amount < bounds.gibibytes ? "G" : "M"
     }
 
     /// Parses a command-line option's value as an `ADDR:PORT` to bind a socket to. A bare port
