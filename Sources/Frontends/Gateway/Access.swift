@@ -18,6 +18,8 @@ public struct AccessRules: Hashable, Sendable {
     /// The secret that requests must carry in `X-Owner-Token` to manage models. If nil, none may.
     public var ownerToken: String?
     public var sharing = Sharing.off
+    /// Whether the server is the installed service, whose options `bored service set` changes.
+    public var isInstalled = false
 
     /// Whether `bored page --share` has opened a server that is otherwise for this computer alone.
     public enum Sharing: Hashable, Sendable {
@@ -278,17 +280,29 @@ private let notOwner = GatewayError(
     "This route requires the server's owner token. Open the web UI with `bored page`, or "
         + "send the token as `X-Owner-Token`.", code: "invalid_owner_token")
 
-private let otherSite = GatewayError(
-    .forbidden,
-    "Only the server's own web UI may manage models. Behind a proxy, start the server with "
-        + "`bored serve --host NAME`.", code: "unknown_origin")
+extension AccessRules {
+    /// How to allow a host name. The option's list replaces the old one, which is not disclosed.
+    private func advice(toAllow name: String) -> String {
+        let others = hosts.isEmpty ? "" : ", and repeat `--host` for each name that it has now"
+        return isInstalled
+            ? "run `sudo bored service set --host \(name)` on the server's computer\(others)."
+            : "start the server with `bored serve --host \(name)`\(others)."
+    }
 
-private func unknown(_ host: String) -> GatewayError {
-    let name = hostName(host)
-    return GatewayError(
-        .forbidden,
-        "The host name '\(name)' is not allowed. To allow it, start the server with `bored serve "
-            + "--host \(name)`.", code: "unknown_host")
+    fileprivate var otherSite: GatewayError {
+        GatewayError(
+            .forbidden,
+            "Only the server's own web UI may manage models. Behind a proxy, "
+                + advice(toAllow: "NAME"), code: "unknown_origin")
+    }
+
+    fileprivate func unknown(_ host: String) -> GatewayError {
+        let name = hostName(host)
+        return GatewayError(
+            .forbidden,
+            "The host name '\(name)' is not allowed. To allow it, " + advice(toAllow: name),
+            code: "unknown_host")
+    }
 }
 
 private func foreign(_ origin: String) -> GatewayError {

@@ -14,7 +14,7 @@ import Primitives
 public enum ServiceSwarm {
     public static let namePath = ServedModels.folder + "/swarm"
     public static let memberPath = ServedModels.folder + "/member"
-    public static let nodeSettingsPath = ServedModels.folder + "/node.env"
+    public static let nodeSettingsPath = SystemService.node.settingsPath
     /// The environment variables that override the swarm that the installed service has joined.
     public static let variables = ["BORED_JOIN", "BORED_FLEET", "BORED_SWARM"]
 
@@ -84,7 +84,7 @@ public enum ServiceSwarm {
     /// override the one that the service joins. Returns the paths of the files that changed.
     public static func disableOverrides() throws(DataError) -> [String] {
         var changed: [String] = []
-        for path in [nodeSettingsPath, ServedModels.folder + "/serve.env"] {
+        for path in SystemService.allCases.map(\.settingsPath) {
             guard let mode = Files.permissions(path)?.mode, let owner = Files.owner(of: path) else {
                 continue
             }

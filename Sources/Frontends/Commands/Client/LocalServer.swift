@@ -66,12 +66,16 @@ extension OptionSpecification {
 extension LocalServer {
     /// The server at the first address of `--listen`, with a wildcard replaced by loopback.
     init(_ settings: Settings) throws(UsageError) {
-        self.init()
-        guard let text = settings.list(.listen).first else { return }
+        let text = settings.list(.listen).first ?? "\(LocalServer().address)"
         guard let named = PeerAddress(text) else {
             throw UsageError(
                 "--listen takes an address and a port, such as 127.0.0.1:7777, not '\(text)'.")
         }
+        self.init(listeningOn: named)
+    }
+
+    init(listeningOn named: PeerAddress) {
+        self.init()
         if named.high == 0, named.low == 0 {
             address = PeerAddress(high: 0, low: 1, port: named.port)
         } else {

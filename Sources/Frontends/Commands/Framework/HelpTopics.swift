@@ -29,7 +29,7 @@ struct HelpTopic {
             name: "computer", summary: "this computer's limits, and finding faults",
             commands: [
                 "service set", "service unset", "service show", "node", "leave", "fleet list",
-                "doctor", "health",
+                "doctor", "health", "logs",
                 "presence", "counters", "devices", "key", "clear-cache",
             ]),
         HelpTopic(

@@ -9,6 +9,9 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case allowDeniedMemory = "allow-denied-memory"
     case alone
     case alpha
+    case apiCache = "api-cache"
+    case apiListen = "api-listen"
+    case apiModel = "api-model"
     case `as`
     case atOnce = "at-once"
     case batchSize = "batch-size"
@@ -29,6 +32,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case completions
     case concurrent
     case config
+    case `continue`
     case credit
     case csv
     case curatedDisk = "curated-disk"
@@ -56,6 +60,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case explain
     case file
     case fleet
+    case follow
     case `for`
     case force
     case foreignLoad = "foreign-load"
@@ -89,6 +94,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case liars
     case like
     case line
+    case lines
     case listen
     case literal
     case load
@@ -118,6 +124,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case name
     case noBrowser = "no-browser"
     case noGenerationPrompt = "no-generation-prompt"
+    case noHistory = "no-history"
     case noKey = "no-key"
     case noLocalDiscovery = "no-local-discovery"
     case noPin = "no-pin"

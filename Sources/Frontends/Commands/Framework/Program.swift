@@ -53,7 +53,7 @@ public enum Program {
         FleetCollectCommand.self, FleetExportCommand.self, FleetImportCommand.self,
         FleetStatementCommand.self, FleetAdjustCommand.self, FleetVerifyCommand.self,
         FleetBackupCommand.self, FleetRestoreCommand.self,
-        ServiceSetCommand.self, ServiceUnsetCommand.self, ServiceShowCommand.self,
+        ServiceSetCommand.self, ServiceUnsetCommand.self, ServiceShowCommand.self, LogsCommand.self,
         PresenceCommand.self, EarningsCommand.self,
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,
         DoctorCommand.self, ClearCacheCommand.self, DevicesCommand.self, ImportCommand.self,

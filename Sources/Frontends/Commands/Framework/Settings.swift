@@ -447,9 +447,6 @@ public struct ParsedArguments: Hashable, Sendable {
     private func unknownOption(_ typed: String, of command: CommandSpecification) -> UsageError {
         let known = command.options.map { "--\($0.name)" } + ["--help"]
         var sentence = "bored \(command.name) has no option \(typed)"
-        if command.name == "service set", typed.hasPrefix("--key") {
-            return UsageError(sentence + ". To open the web UI to a phone, run: bored page --share")
-        }
         if let near = nearest(to: typed, among: known) { sentence += ". Did you mean \(near)?" }
         return UsageError(sentence.hasSuffix("?") ? sentence : sentence + ".")
     }

@@ -52,7 +52,7 @@ enum MoveCommand: Command {
         }
         let failed = running.reversed().filter { !Systemd.restart($0) }
         try result.get()
-        guard failed.isEmpty, running.isEmpty || (try? InstalledNode(settings))?.awaitStart() != nil
+        guard failed.isEmpty, running.isEmpty || (try? InstalledServices(settings))?.awaitNode() != nil
         else {
             throw CommandError(
                 "The models have moved, but the services did not start. See bored status.")

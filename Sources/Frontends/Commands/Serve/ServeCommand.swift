@@ -52,6 +52,15 @@ enum ServeCommand: Command {
             log: { Console.note("(\($0))") })
     }
 
+    /// Whether the installed server has customers, whose keys protect it as well as the owner's.
+    static func hasCustomers(_ settings: Settings) throws -> Bool {
+        try TargetDirectory(settings, isOfService: true).change { directory in
+            let customers = try customers(in: directory.path, of: nil)
+            defer { customers.finish() }
+            return customers.requiresKey
+        }
+    }
+
     static func run(_ settings: Settings) throws -> Int32 {
         let key = try key(settings)
         let (data, watts) = (try settings.dataDirectory(), try settings.watts())
@@ -67,6 +76,7 @@ enum ServeCommand: Command {
         gateway.access = AccessRules(
             hosts: settings.list(.host), origins: settings.list(.origin), key: key)
         gateway.isInstalled = data.path == Installation.path
+        gateway.access.isInstalled = gateway.isInstalled
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
         gateway.watts = watts
@@ -76,7 +86,7 @@ enum ServeCommand: Command {
         gateway.copyModel = { try settings.copyFromFleet($0) { $0.kind != .chat } }
         let token = OwnerToken(continuing: environmentValue(tokenVariable))
         gateway.access.ownerToken = token.text
-        let server = try open(gateway, isChosen: !settings.list(.listen).isEmpty)
+        let server = try open(gateway, isChosen: !settings.list(.listen).isEmpty, data: data)
         let bound = server.addresses
         do {
             try token.publish(in: data.path, for: bound, isForGroup: gateway.isInstalled)
@@ -136,13 +146,13 @@ enum ServeCommand: Command {
     /// Starts the API server. If the default IPv6 address can't be bound, it listens only on the
     /// default IPv4 address.
     private static func open(
-        _ settings: GatewaySettings, isChosen: Bool
+        _ settings: GatewaySettings, isChosen: Bool, data: DataDirectory
     ) throws -> GatewayServer {
         do {
             return try GatewayServer(settings)
         } catch let error as HTTPError {
             guard !isChosen, let first = settings.listen.first, error.address != first else {
-                throw CommandError("\(error)")
+                throw CommandError(ownServerSentence(for: error, data: data) ?? "\(error)")
             }
             var settings = settings
             settings.listen = [first]
@@ -150,7 +160,24 @@ enum ServeCommand: Command {
         }
     }
 
-    private static func key(_ settings: Settings) throws -> String? {
+    /// What to do if the port is taken by another `bored serve`; nil if it is not.
+    private static func ownServerSentence(for error: HTTPError, data: DataDirectory) -> String? {
+        guard error.code == EADDRINUSE, let wanted = error.address else { return nil }
+        let address = LocalServer(listeningOn: wanted).address
+        // Other LLM servers give the same reply to `/health`, but none has this web UI.
+        guard HTTPProbe.get("/", at: address, patience: .seconds(2))?.contains("BoredMesh") == true
+        else { return nil }
+        let isOwn = OwnerToken.find(for: address, in: [data.path]) != nil
+        let remedy =
+            Installation.isPresent && (!isOwn || data.path == Installation.path)
+            ? "To change the installed server's options, use sudo bored service set, such as with "
+                + "--host NAME or --api-listen ADDR:PORT."
+            : "To change its options, stop it first."
+        return "BoredMesh's API server is already running at http://\(address). \(remedy) For a "
+            + "second server, choose another port with --listen."
+    }
+
+    static func key(_ settings: Settings) throws -> String? {
         var key = settings.string(.key)
         var name = "--key"
         if let path = settings.string(.keyFile) {
@@ -174,7 +201,7 @@ enum ServeCommand: Command {
         return key
     }
 
-    private static func addresses(_ settings: Settings, hasKey: Bool) throws -> [PeerAddress] {
+    static func addresses(_ settings: Settings, hasKey: Bool) throws -> [PeerAddress] {
         let named = try settings.list(.listen).map { text in
             guard let address = PeerAddress(text) else {
                 throw UsageError(
