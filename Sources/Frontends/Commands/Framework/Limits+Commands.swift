@@ -18,6 +18,15 @@ extension Limits {
     /// The maximum number of earlier input lines that the arrow keys can recall in `bored chat`.
     /// The oldest are dropped.
     public static let historyLineCount = 1_000
+    /// The number of chats that `bored chat` keeps. The least recently used are erased.
+    public static let keptChatCount = 50
+    /// The total size of the chats that `bored chat` keeps. The least recently used are erased.
+    public static let keptChatByteCount = 128 * 1_024 * 1_024
+    /// The number of characters that a terminal holds back while emphasis, code or a link is open.
+    /// A longer one is shown with its markers.
+    static let markdownSpanLength = 300
+    /// The same for a heading or a table's row, which is rendered once its line is complete.
+    static let markdownLineLength = 2_000
     /// The maximum length of a line of input piped to `bored chat`. Longer ones are rejected.
     public static let pipedLineByteCount = 16 * 1_024 * 1_024
 }

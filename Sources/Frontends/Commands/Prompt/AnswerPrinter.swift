@@ -35,6 +35,7 @@ final class AnswerPrinter {
         case .began(_, let beginning) where Console.isScreen && !isRaw:
             thoughts = ReasoningParser(
                 chatTemplate: beginning.model.chatTemplate, promptEnd: beginning.promptEnd)
+            if !beginning.model.lacksTemplate { spoken.expectMarkdown() }
         case .text(_, let text, _) where !text.isEmpty: tell(text)
         case .chain(.opened(let chain)), .chain(.repaired(let chain)): show(chain: chain)
         case .chain(.waiting(_, let reason)): Console.note("(\(reason))")
@@ -79,9 +80,16 @@ final class AnswerPrinter {
         }.joined(separator: ", ")
     }
 
+    /// Prints the text that has been held back, also if the response has failed.
+    func finishText() {
+        spoken.show(thoughts?.finish() ?? [])
+        thoughts = nil
+        spoken.finish()
+    }
+
     func finish(_ answer: Answer) {
         names = answer.names
-        spoken.show(thoughts?.finish() ?? [])
+        finishText()
         show(answer)
         for notice in answer.notices { Console.note("(\(notice))") }
         guard answer.isCutShort else { return }

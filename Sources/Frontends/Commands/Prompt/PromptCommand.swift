@@ -61,6 +61,7 @@ enum PromptCommand: Command {
         let client = try PromptClient(settings, as: identity, peers: peers)
         defer { client.leave() }
         let printer = AnswerPrinter(settings, own: client.id)
+        defer { printer.finishText() }
         let answer = try client.respond(to: request) { update in
             if case .began(_, let beginning) = update { introduce(beginning.model, settings) }
             printer.show(update)

@@ -3,14 +3,26 @@ import Glibc
 import Primitives
 
 /// Writes a model's response to standard output. On a terminal, it also shows the reasoning,
-/// dimmed, and wraps at word boundaries.
+/// dimmed, wraps at word boundaries and renders Markdown.
 struct ResponseDisplay {
     /// The text of the model's response that has been printed so far, excluding its reasoning.
     private(set) var text = ""
     /// The most recently printed chunk of the model's streamed response or reasoning.
     private(set) var last = ""
-    private var lines = WordLines()
+    private var lines = MarkdownLines()
+    private var rendersMarkdown = false
     private let isTerminal = isatty(STDOUT_FILENO) == 1
+
+    /// Renders the text that follows as Markdown, if the terminal shows styles. The caller then has
+    /// to call `finish`.
+    mutating func expectMarkdown() { rendersMarkdown = !Terminal.codes(.good).begin.isEmpty }
+
+    /// Prints the text that was held back because its Markdown was incomplete.
+    mutating func finish() {
+        guard rendersMarkdown, !text.isEmpty else { return }
+        Console.out(lines.finish())
+        last = "\n"
+    }
 
     mutating func show(_ parts: [ReasoningParser.Part]) {
         for part in parts {
@@ -24,15 +36,16 @@ struct ResponseDisplay {
                 if text.isEmpty, !last.isEmpty { Console.out(shown("\n\n")) }
                 text += part
                 last = part
-                Console.out(isTerminal ? shown(part) : part)
+                Console.out(isTerminal ? shown(part, isMarkdown: rendersMarkdown) : part)
             }
         }
     }
 
-    private mutating func shown(_ part: String) -> String {
+    private mutating func shown(_ part: String, isMarkdown: Bool = false) -> String {
         let part = TerminalText.shown(part)
         guard Console.isScreen, let width = Terminal.columnCount() else { return part }
-        return lines.add(part, columnCount: width)
+        return isMarkdown
+            ? lines.add(part, columnCount: width) : lines.words.add(part, columnCount: width)
     }
 }
 
@@ -49,6 +62,12 @@ public struct WordLines {
     /// Whether the terminal's current line is full, so that a line break must come before more text
     /// is printed.
     private var isFull = false
+    /// Whether the last character was inside an escape code that styles a word.
+    private var isInCode = false
+    /// The latest of those codes, which a word needs again if it moves to the next line.
+    private var style = ""
+    /// What begins each line that wrapping adds, such as a list item's indentation.
+    var margin = ""
 
     public init() {}
 
@@ -65,6 +84,13 @@ public struct WordLines {
         }
         var output = String.UnicodeScalarView()
         for scalar in text.unicodeScalars {
+            if isInCode || scalar == "\u{1B}" {
+                isInCode = scalar != "m"
+                style = scalar == "\u{1B}" ? "\u{1B}" : style + String(scalar)
+                output.append(scalar)
+                word.append(scalar)
+                continue
+            }
             switch scalar {
             case "\n":
                 output.append(scalar)
@@ -87,22 +113,22 @@ public struct WordLines {
         _ scalar: Unicode.Scalar, _ limit: Int, to output: inout String.UnicodeScalarView
     ) {
         let width = TextWidth.of(scalar)
-        if isFull {
-            output.append("\n")
-            beginLine()
-        }
+        if isFull { breakLine(in: &output) }
         if mayEndLine(before: scalar, width) { beginWord() }
         if column + width > limit {
-            let isMovable = 0 < wordWidth && wordWidth < column && wordWidth + width <= limit
-            let moved = isMovable ? (word, wordWidth) : ("".unicodeScalars, 0)
+            let start = TextWidth.of(margin)
+            let isMovable =
+                0 < wordWidth && start + wordWidth < column && start + wordWidth + width <= limit
+            let moved = (word, wordWidth)
             if isMovable {
                 output.append(contentsOf: "\u{1B}[\(wordWidth)D\u{1B}[K".unicodeScalars)
             }
-            output.append("\n")
-            output.append(contentsOf: moved.0)
-            beginLine()
-            (word, wordWidth) = moved
-            column = wordWidth
+            breakLine(in: &output)
+            if isMovable {
+                output.append(contentsOf: moved.0)
+                (word, wordWidth) = moved
+                column += wordWidth
+            }
         }
         output.append(scalar)
         word.append(scalar)
@@ -123,8 +149,15 @@ public struct WordLines {
         }
     }
 
+    private mutating func breakLine(in output: inout String.UnicodeScalarView) {
+        let reset = style.isEmpty ? "" : "\u{1B}[0m"
+        output.append(contentsOf: (reset + "\n" + margin + style).unicodeScalars)
+        beginLine()
+        column = TextWidth.of(margin)
+    }
+
     private mutating func beginWord() {
-        word = String.UnicodeScalarView()
+        word = (style.isEmpty ? "" : "\u{1B}[0m" + style).unicodeScalars
         wordWidth = 0
     }
 
