@@ -56,8 +56,8 @@ extension MeshView {
     }
 }
 
-/// A popular model on Hugging Face that the web UI can suggest.
-private struct KnownModel {
+/// A popular model on Hugging Face that the web UI and `bored run` can suggest.
+package struct KnownModel {
     var name: String
     /// A suggested model's Hugging Face repository of GGUF files, which includes a Q4_K_M
     /// quantization.
@@ -65,7 +65,7 @@ private struct KnownModel {
     /// The size of a suggested model's Q4_K_M file, in megabytes.
     var megabyteCount: Int
     /// A few words that describe a suggested model in the web UI.
-    var about: String
+    package var about: String
 
     /// The models that the web UI can suggest, from smallest to largest. Mixture-of-experts models
     /// run as fast as much smaller ones.
@@ -93,11 +93,12 @@ private struct KnownModel {
             megabyteCount: 76_000, about: "needs a lot of memory"),
     ]
 
-    private var byteCount: Int { megabyteCount * 1_000_000 }
+    package var byteCount: Int { megabyteCount * 1_000_000 }
+    package var command: String { "bored pull \(repository):Q4_K_M" }
 
     /// The three largest of the web UI's suggested models that fit in the given memory, largest
     /// first.
-    static func fitting(into memory: UInt64) -> [KnownModel] {
+    package static func fitting(into memory: UInt64) -> [KnownModel] {
         all.filter { $0.byteCount <= memory }.suffix(3).reversed()
     }
 
@@ -108,7 +109,7 @@ private struct KnownModel {
         line.add("byteCount", byteCount)
         line.add("repository", repository)
         line.add("source", "\(repository):Q4_K_M")
-        line.add("command", "bored pull \(repository):Q4_K_M")
+        line.add("command", command)
         line.add("about", about)
         return line
     }
