@@ -1,5 +1,7 @@
+import Commands
 import Glibc
 import Platform
+import Primitives
 import TestProcesses
 import Testing
 
@@ -116,6 +118,86 @@ import Testing
         try chat.wait(for: "> ")
         chat.type("\u{4}")
         #expect(chat.finish() == 0)
+    }
+
+    @Test func `a terminal renders Markdown, and a pipe or --raw gets the text`() throws {
+        let model = try TinyModelFile(chatTemplate: "{{ messages[0]['content'] }}").write(in: mesh)
+        // Token 48 is a hyphen, and three are a horizontal rule.
+        let options = [
+            "Hi", "--model", model, "--alone", "--data", mesh.clientData, "--max-tokens", "3",
+            "--logit-bias", "48=1000",
+        ]
+        for (words, shown) in [
+            (["run"], "───"), (["prompt"], "───"), (["prompt", "--raw"], "---"),
+        ] {
+            let terminal = try TerminalProcess(mesh.program, words + options)
+            #expect(terminal.finish() == 0 && terminal.output.contains(shown), "\(terminal.output)")
+            #expect(try mesh.run(words + options).output.contains("---\n"))
+        }
+    }
+
+    @Test func `a chat is kept privately, can be continued, and is erased by /forget`() throws {
+        let folder = mesh.clientData + "/chats"
+        let first = try terminal(["--max-tokens", "2"])
+        for line in ["About cats", "/clear", "About dogs", "More"] { try say(line, to: first) }
+        first.type("\u{4}")
+        #expect(first.finish() == 0)
+        let modes = Files.list(folder).map { Files.permissions(folder + "/" + $0)?.mode }
+        #expect(modes == [0o600, 0o600] && Files.permissions(folder)?.mode == 0o700)
+
+        let unkept = try terminal(["--max-tokens", "2", "--no-history"])
+        try say("About secrets", to: unkept)
+        #expect(Files.text(mesh.clientData + "/chat-history")?.contains("secrets") == false)
+        for extra in [["About birds"], ["--continue", "And then?"]] {
+            let options = ["--alone", "--max-tokens", "2", "--data", mesh.clientData]
+            #expect(try mesh.run(["run"] + options + extra).code == 0)
+        }
+        #expect(Files.list(folder).count == 2)
+
+        let later = try terminal(["--continue"])
+        #expect(later.output.contains("continuing \"About dogs\", with 6 messages"))
+        for line in ["/chats", "/chats 2", "/save \(file)", "/forget 1"] {
+            try say(line, to: later)
+        }
+        #expect(try saved.hasPrefix("[") && saved.contains("About cats"))
+        #expect(Files.list(folder).count == 2)
+        try say("/forget", to: later)
+        #expect(Files.list(folder) == [] && Files.text(mesh.clientData + "/chat-history") == nil)
+        // The up arrow has nothing to recall.
+        try say("\u{1B}[A/stats", to: later)
+        #expect(later.output.contains("(no response yet)"), "\(later.output)")
+    }
+
+    @Test func `only the latest chats are kept`() throws {
+        let folder = mesh.clientData + "/chats"
+        try Files.makeDirectory(folder)
+        for time in 1...Limits.keptChatCount {
+            try Files.write(Array("[]".utf8), to: "\(folder)/\(time)-1.json")
+        }
+        try say("Hello", to: try terminal(["--max-tokens", "1"]))
+        let names = Files.list(folder)
+        #expect(names.count == Limits.keptChatCount && !names.contains("1-1.json"))
+    }
+
+    @Test func `without a real model, a chat suggests one`() throws {
+        #expect(try terminal().output.contains("  bored pull "))
+        #expect(try !terminal(["boredling"]).output.contains("bored pull"))
+    }
+
+    @Test func `a sentence is a prompt, unless a model has that name or it is a path`() throws {
+        let data = ["--data", mesh.clientData]
+        let options = ["--alone", "--max-tokens", "3", "--seed", "7", "--verbose"] + data
+        let model = try TinyModelFile().write(in: mesh)
+        #expect(try mesh.run(["model", "import", model, "--name", "My Notes"] + data).code == 0)
+        let asked = try mesh.run(["run", "What is a mesh?"] + options)
+        #expect(asked.code == 0 && asked.output.contains("A mesh"), "\(asked.output)")
+        #expect(asked.output.contains("(computed by this computer)"))
+        let named = try TerminalProcess(mesh.program, ["run", "my notes"] + options)
+        try named.wait(for: "(model: My Notes)")
+        for words in [["my model.gguf"], ["My Nots", "Hello"]] {
+            let terminal = try TerminalProcess(mesh.program, ["run"] + words + options)
+            #expect(terminal.finish() != 0, "\(terminal.output)")
+        }
     }
 
     @Test func `lines of a pipe are turns, and the answers are all that comes out`() throws {

@@ -1,7 +1,9 @@
 import Chats
 import Generating
+import Identity
 import Platform
 import Primitives
+import Wire
 
 /// Collects and displays one streaming response in a chat.
 struct ChatAnswer {
@@ -9,6 +11,8 @@ struct ChatAnswer {
     private var spoken = ResponseDisplay()
     private(set) var beginning: AnswerBeginning?
     private(set) var end: AnswerEnd?
+    /// The stages that computed the response last, if its request is traced.
+    private var chain: [ChainStatus.Stage] = []
     private let start = SystemClock.now()
     private var showsWaiting = false
     private var bar = ProgressBar()
@@ -42,6 +46,7 @@ struct ChatAnswer {
             self.beginning = beginning
             thoughts = ReasoningParser(
                 chatTemplate: beginning.model.chatTemplate, promptEnd: beginning.promptEnd)
+            spoken.expectMarkdown()
         case .text(_, let part, _): show(thoughts?.read(part) ?? [.text(part)])
         case .ended(_, let end):
             show(thoughts?.finish() ?? [])
@@ -50,7 +55,7 @@ struct ChatAnswer {
             close()
             let advice = error.isPromptTooLong ? " Use /clear to start over." : ""
             throw CommandError(error.description + advice)
-        case .notice(let text):
+        case .notice(let text), .chain(.waiting(_, let text)):
             hideWaiting()
             Console.note(
                 "\(spoken.last.isEmpty || spoken.last.hasSuffix("\n") ? "" : "\n")(\(text))")
@@ -62,7 +67,8 @@ struct ChatAnswer {
             if showsWaiting { hideWaiting() }
             bar.show(progress)
             showsBar = true
-        case .prompt, .repaired, .chain: break
+        case .chain(.opened(let stages)), .chain(.repaired(let stages)): chain = stages
+        case .prompt, .repaired, .chain(.held): break
         }
     }
 
@@ -75,10 +81,23 @@ struct ChatAnswer {
     /// it.
     mutating func close() {
         hideWaiting()
+        spoken.finish()
         let last = spoken.last
         if !last.hasSuffix("\n"), !last.isEmpty || end != nil { Console.out("\n") }
         guard let end, end.reason == .length else { return }
         Console.note("(response truncated after \(counted(end.tokenCount, "token")))")
+    }
+
+    /// Names the computers that computed the response, with their layers as far as they are known.
+    ///
+    /// - Parameter own: This process's node ID.
+    func computers(own: NodeID?) -> String? {
+        let stages = chain.map { stage in
+            "\(stage.node == own ? "this computer" : stage.label): layers "
+                + stage.layers.inclusiveText
+        }
+        let names = stages.isEmpty ? end?.computers ?? [] : stages
+        return names.isEmpty ? nil : "computed by " + names.joined(separator: ", ")
     }
 
     /// A chat response's speed, length and seed, as far as they are known, as one line of text.

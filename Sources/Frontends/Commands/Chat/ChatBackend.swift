@@ -9,7 +9,7 @@ import Transformers
 /// What generates a chat's responses.
 protocol ChatBackend {
     func respond(
-        to request: AnswerRequest, id: ClientRequestID,
+        to request: AnswerRequest, id: ClientRequestID, trace: AnswerTrace?,
         onUpdate: @escaping @Sendable (AnswerUpdate<RequestError>) -> Void) throws
     func cancel(_ id: ClientRequestID)
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String
@@ -17,9 +17,9 @@ protocol ChatBackend {
 
 extension AnswerService: ChatBackend {
     func respond(
-        to request: AnswerRequest, id: ClientRequestID,
+        to request: AnswerRequest, id: ClientRequestID, trace: AnswerTrace?,
         onUpdate: @escaping @Sendable (AnswerUpdate<RequestError>) -> Void
-    ) { ask(request, id: id, onUpdate: onUpdate) }
+    ) { ask(request, id: id, trace: trace, onUpdate: onUpdate) }
 
     /// Throws if nobody has a model, before the user has typed a message for it.
     func requireModel(_ name: String) throws {

@@ -9,8 +9,14 @@ import TextInput
 /// owner. Concurrent chats can append to it. I/O errors only disable the history.
 struct ChatHistory {
     private let path: String
+    /// Whether new lines are written.
+    private let isKept: Bool
 
-    init(in directory: DataDirectory) { path = directory.path + "/chat-history" }
+    init(in directory: DataDirectory, isKept: Bool) {
+        (path, self.isKept) = (directory.path + "/chat-history", isKept)
+    }
+
+    func erase() throws(SystemError) { try Files.remove(path) }
 
     /// Reads the most recent lines of the chat's input history, oldest first. Trims the history
     /// file to these lines if it has grown too large.
@@ -30,7 +36,7 @@ struct ChatHistory {
     }
 
     func add(_ line: String) {
-        guard line.utf8.count <= Limits.historyLineByteCount else { return }
+        guard isKept, line.utf8.count <= Limits.historyLineByteCount else { return }
         try? File(path, O_WRONLY | O_CREAT | O_APPEND, mode: 0o600).append(
             JSONText.quoted(line) + "\n")
     }

@@ -33,7 +33,7 @@ public enum ChatInput: Hashable, Sendable {
 
 /// The slash commands available in a chat.
 public enum SlashCommand: String, CaseIterable, Sendable {
-    case help, image, system, model, seed, retry, clear, save, load, stats, exit
+    case help, image, system, model, seed, retry, clear, chats, forget, save, load, stats, exit
 
     /// Looks up a chat's slash command by its name or by an alias familiar from other programs.
     static func of(_ name: String) -> SlashCommand? {
@@ -52,6 +52,7 @@ public enum SlashCommand: String, CaseIterable, Sendable {
         case .system: "/system [TEXT]"
         case .model: "/model [NAME]"
         case .seed: "/seed [N]"
+        case .chats: "/chats [N]"
         case .save: "/save FILE"
         case .load: "/load FILE"
         default: "/" + rawValue
@@ -67,6 +68,8 @@ public enum SlashCommand: String, CaseIterable, Sendable {
         case .seed: "set the seed for reproducible responses; - picks a random one for each"
         case .retry: "regenerate the last response with a different seed"
         case .clear: "start a new conversation"
+        case .chats: "list the kept chats, or continue number N"
+        case .forget: "erase all kept chats and the input history"
         case .save: "save the conversation to a file, which bored prompt --messages also reads"
         case .load: "continue a conversation from a file"
         case .stats: "show the speed, length and seed of the last response"

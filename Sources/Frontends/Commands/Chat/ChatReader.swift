@@ -4,16 +4,17 @@ import Glibc
 final class ChatReader {
     /// Whether both standard input and standard output are terminals.
     let isInteractive: Bool
-    private let editor: LineEditor?
+    private var editor: LineEditor?
     private let history: ChatHistory
     private var lines: TerminalLines
     private var last: String?
+    private let signals: SignalPipe
 
     init(signals: SignalPipe, history: ChatHistory) {
         isInteractive = isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1
         editor = isInteractive && Console.isScreen ? LineEditor(signals: signals) : nil
         lines = TerminalLines(signals: signals)
-        self.history = history
+        (self.history, self.signals) = (history, signals)
         if let editor { history.lines().forEach(editor.remember) }
     }
 
@@ -30,6 +31,15 @@ final class ChatReader {
         Console.flush()
         defer { Console.out(end) }
         return editor.read(prompt)
+    }
+
+    /// Erases the input history of this chat and earlier ones.
+    func forget() throws {
+        try history.erase()
+        guard editor != nil else { return }
+        // Only one editor can exist at a time.
+        editor = nil
+        (editor, last) = (LineEditor(signals: signals), nil)
     }
 
     /// Adds a typed line to the input history of this chat and later ones.

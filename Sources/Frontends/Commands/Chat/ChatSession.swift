@@ -2,11 +2,13 @@ import Accounting
 import Chats
 import Generating
 import Glibc
+import Identity
 import JSON
 import Mailboxes
 import Platform
 import Primitives
 import Store
+import TextGeneration
 
 /// The read-and-respond loop of `bored chat`.
 final class ChatSession {
@@ -24,6 +26,12 @@ final class ChatSession {
     private let signals: SignalPipe
     private let doorbell: Doorbell
     private let events: Mailbox<Update>
+    /// This process's node ID, which appears in a chain if the process runs layers itself.
+    private let own: NodeID?
+    private let chats: KeptChats
+    /// Where the conversation was last kept.
+    private var kept: KeptChats.Entry?
+    private var isKeeping: Bool
     private var conversation = Conversation()
     /// The model that a chat uses. Empty means the one from `--model`, or else the default.
     private var model: String
@@ -41,8 +49,8 @@ final class ChatSession {
     private var shownModel: String?
 
     init(
-        _ settings: Settings, _ service: any ChatBackend, model: String, signals: SignalPipe,
-        history: ChatHistory
+        _ settings: Settings, _ service: any ChatBackend, model: String, own: NodeID?,
+        signals: SignalPipe, directory: DataDirectory, continuing entry: KeptChats.Entry?
     )
         throws
     {
@@ -51,10 +59,13 @@ final class ChatSession {
         self.signals = signals
         doorbell = try Doorbell()
         events = Mailbox(capacity: Limits.answerEventCount, doorbell: doorbell)
+        let history = ChatHistory(in: directory, isKept: !settings.flag(.noHistory))
         reader = ChatReader(signals: signals, history: history)
-        self.model = model
+        (self.model, self.own, chats) = (model, own, KeptChats(in: directory))
+        isKeeping = !settings.flag(.noHistory) && (reader.isInteractive || entry != nil)
         seed = try settings.seed(.seed)
         if let path = settings.string(.messages) { try load(path) }
+        if let entry { try resume(entry) }
         if let system = settings.string(.system) { conversation.system = system }
         // Report invalid options before the user starts typing.
         _ = try request()
@@ -63,6 +74,7 @@ final class ChatSession {
     /// Prints the response to one message, and returns the exit code.
     func respond(to text: String) throws -> Int32 {
         shownModel = model
+        isKeeping = isKeeping && kept != nil
         conversation.ask(text, about: [])
         _ = try answer(orElse: conversation) {}
         return last?.end == nil ? Self.interruptedCode : 0
@@ -148,9 +160,11 @@ extension ChatSession {
             }
             note("seed: \(seed.map(String.init) ?? "random for each response")")
         case .clear:
-            conversation.clear()
-            (unanswered, attached) = (nil, [])
+            clear()
             note("started a new conversation")
+        case .chats where argument.isEmpty: Console.note(chats.table)
+        case .chats: try resume(number: argument)
+        case .forget: try forget(argument)
         case .save: try save(try path(argument, for: word))
         case .load: try load(try path(argument, for: word))
         case .stats: Console.note("(\(TerminalText.shown(last?.stats ?? "no response yet")))")
@@ -215,10 +229,59 @@ extension ChatSession {
     private func load(_ path: String) throws {
         let file = try ChatFile(path: path)
         conversation = try Conversation(file)
-        unanswered = nil
+        (unanswered, kept) = (nil, nil)
         note("loaded \(conversation.messages.count) messages from \(path)")
         if file.tools != .null { note("ignoring its tools, which the chat cannot run") }
         if conversation.isQuestion { note("the last message has no response yet; type /retry") }
+    }
+}
+
+// MARK: Kept chats
+
+extension ChatSession {
+    private func clear() {
+        conversation.clear()
+        (unanswered, attached, kept) = (nil, [], nil)
+    }
+
+    private func keep(model: String) {
+        guard isKeeping else { return }
+        do { kept = try chats.keep(conversation, model: model, replacing: kept) } catch {
+            isKeeping = false
+            let reason = (error as? SystemError)?.reason ?? "\(error)"
+            Console.note("(this chat is not kept: \(reason))")
+        }
+    }
+
+    /// Continues a kept chat, and returns its model's name.
+    @discardableResult
+    private func resume(_ entry: KeptChats.Entry) throws -> String? {
+        let chat = try chats.read(entry)
+        (conversation, kept, unanswered) = (chat.conversation, entry, nil)
+        let count = counted(conversation.messages.count, "message")
+        note("continuing \"\(conversation.title)\", with \(count)")
+        return chat.model
+    }
+
+    private func resume(number: String) throws {
+        let entries = chats.entries
+        guard let number = Int(number), number > 0, number <= entries.count else {
+            throw CommandError("/chats takes a number from its list. Type /chats to see that.")
+        }
+        guard let name = try resume(entries[number - 1]), name != shownModel else { return }
+        try obey(.model, name)
+    }
+
+    private func forget(_ argument: String) throws {
+        // Someone who names one chat must not lose them all.
+        guard argument.isEmpty else {
+            throw CommandError("/forget erases all kept chats, and takes no argument.")
+        }
+        let count = chats.entries.count
+        try chats.erase()
+        try reader.forget()
+        clear()
+        note("erased \(counted(count, "chat")) and the input history")
     }
 }
 
@@ -275,12 +338,14 @@ extension ChatSession {
                 fail()
             } else {
                 conversation.answer(answer.text)
+                keep(model: model.isEmpty ? answer.beginning?.model.name ?? "" : model)
             }
         }
         answerCount += 1
         let (id, events) = (ClientRequestID(number: answerCount), events)
         signals.claim()
-        try service.respond(to: try request(), id: id) { events.require((id, $0)) }
+        let trace = settings.flag(.stats) || settings.flag(.verbose) ? AnswerTrace() : nil
+        try service.respond(to: try request(), id: id, trace: trace) { events.require((id, $0)) }
         while answer.end == nil {
             let signal = signals.wait(orFor: doorbell, milliseconds: answer.timeoutMilliseconds)
             for update in events.takeAll() where update.id == id {
@@ -298,7 +363,9 @@ extension ChatSession {
             return isStopped ? .proceed : .leave(Self.interruptedCode)
         }
         answer.close()
-        if settings.flag(.stats) || settings.flag(.verbose) { Console.note("(\(answer.stats))") }
+        guard let trace else { return .proceed }
+        let lines = (trace.answer?.notices ?? []) + [answer.computers(own: own), answer.stats]
+        for case let line? in lines { Console.note("(\(line))") }
         return .proceed
     }
 }

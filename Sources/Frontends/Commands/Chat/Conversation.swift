@@ -23,6 +23,15 @@ struct Conversation: Hashable, Sendable {
         }
     }
 
+    /// The beginning of the user's first message, on one line.
+    var title: String {
+        let text = messages.first { $0["role"]?.string == "user" }?["content"]
+        let parts = text?.array?.compactMap { $0["text"]?.string } ?? [text?.string ?? ""]
+        let words = parts.joined(separator: " ").prefix(1_000).split(whereSeparator: \.isWhitespace)
+            .joined(separator: " ")
+        return words.count > 40 ? words.prefix(37) + "..." : words
+    }
+
     /// Whether a conversation ends with a user or tool message, which awaits the model's response.
     var isQuestion: Bool { ["user", "tool"].contains(messages.last?["role"]?.string) }
 
@@ -54,8 +63,9 @@ struct Conversation: Hashable, Sendable {
 extension Conversation {
     /// The conversation in the format of `bored prompt --messages`, one message per line. Images
     /// are included as data URLs.
-    var json: String {
-        let variables = chat.variables
+    var json: String { json(variables: chat.variables) }
+
+    func json(variables: JSONObject) -> String {
         let lines = chat.savedMessages.map { "  " + JSONText.of($0) }.joined(separator: ",\n")
         let list = "[\n" + lines + "\n]"
         guard !variables.keys.isEmpty else { return list + "\n" }

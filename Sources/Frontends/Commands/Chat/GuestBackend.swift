@@ -19,7 +19,7 @@ final class GuestBackend: ChatBackend, Sendable {
         let passed: [OptionName] =
             [
                 .model, .maxTokens, .seed, .stop, .system, .messages, .stats, .verbose,
-                .config,
+                .config, .continue, .noHistory,
             ]
             + SamplingOptions.standard.map(\.name).filter { $0 != .logitBias }
         let harmless: [OptionName] = [.threads, .noLocalDiscovery]
@@ -43,7 +43,7 @@ final class GuestBackend: ChatBackend, Sendable {
     func cancel(_ id: ClientRequestID) { running.withLock { $0?.cancel() } }
 
     func respond(
-        to request: AnswerRequest, id: ClientRequestID,
+        to request: AnswerRequest, id: ClientRequestID, trace: AnswerTrace?,
         onUpdate: @escaping @Sendable (AnswerUpdate<RequestError>) -> Void
     ) throws {
         // The server sends a comment whenever a stream has been silent for 15 seconds.
@@ -91,6 +91,7 @@ private struct CompletionStream {
     private var reason: AnswerEnd.Reason?
     private var tokenCount = 0
     private var failure: String?
+    private var computers: [String] = []
 
     init(seed: UInt64) { self.seed = seed }
 
@@ -100,6 +101,7 @@ private struct CompletionStream {
         }
         failure = failure ?? LocalServer.error(in: chunk)
         tokenCount = chunk["usage"]?["completion_tokens"]?.integer ?? tokenCount
+        computers = chunk["computed_by"]?.array?.compactMap(\.string) ?? computers
         guard let choice = chunk["choices"]?.array?.first else { return [] }
         if let word = choice["finish_reason"]?.string {
             reason = word == "length" ? .length : .stop
@@ -136,6 +138,7 @@ private struct CompletionStream {
             AnswerEnd(
                 reason: reason, tokenCount: tokenCount,
                 firstTokenMicroseconds: first.since(start).microseconds,
-                decodeMicroseconds: SystemClock.now().since(first).microseconds))
+                decodeMicroseconds: SystemClock.now().since(first).microseconds,
+                computers: computers))
     }
 }

@@ -11,24 +11,23 @@ import Wire
 enum RunCommand: ModelManagingCommand {
     static let specification: CommandSpecification = {
         var command = CommandSpecification(
-            "run", "chat with a model, or give it one prompt", operands: "[MODEL [PROMPT...]]",
+            "run", "chat with a model, or give it one prompt", operands: "[MODEL] [PROMPT...]",
             operandCount: 0...Int.max,
             notes: [
-                "example: bored run qwen 'Summarize this:' < notes.txt",
                 "MODEL is a name from bored list or ollama list, a file, or a Hugging Face "
                     + "repository, which is downloaded first. Piped input is added to the prompt. "
-                    + "Without either, a chat begins.",
+                    + "Without either, a chat begins. Without MODEL, put the prompt in quotes.",
                 "exit codes: 0 success, 1 no response, 64 usage error, 130 interrupted.",
             ])
-        command.options =
-            ChatCommand.specification.options + [.init(.verbose, .flag, "the same as --stats")]
+        command.options = ChatCommand.specification.options
         return command
     }()
 
     static func manage(_ settings: Settings) throws -> Int32 {
         let isPiped = isatty(STDIN_FILENO) == 0
+        let word = try settings.operands.first.flatMap { try isPrompt($0, settings) ? nil : $0 }
         let parts = [
-            settings.operands.dropFirst().joined(separator: " "),
+            settings.operands.dropFirst(word == nil ? 0 : 1).joined(separator: " "),
             isPiped ? try TextFile.read("-") : "",
         ]
         .filter { !$0.trimmingSpaces.isEmpty }
@@ -36,8 +35,26 @@ enum RunCommand: ModelManagingCommand {
             throw UsageError("Without a terminal, bored run needs a prompt: bored run MODEL PROMPT")
         }
         return try ChatCommand.run(
-            settings, model: try settings.operands.first.map { try name(of: $0, settings) },
+            settings, model: try word.map { try name(of: $0, settings) },
             message: parts.isEmpty ? nil : parts.joined(separator: "\n\n"))
+    }
+
+    /// Whether the only operand is a prompt for the default model. A mistyped name or path must
+    /// remain an error, so the operand has to read like a sentence, or follow `--model`.
+    private static func isPrompt(_ word: String, _ settings: Settings) throws -> Bool {
+        let isSentence =
+            word.trimmingSpaces.contains(where: \.isWhitespace)
+            || !word.contains("/") && word.contains(where: "?!？！。，".contains)
+        let isPath =
+            ["/", "./", "../", "~/"].contains(where: word.hasPrefix) || word.hasSuffix(".gguf")
+        guard settings.operands.count == 1, !isPath, !ModelReference.isLocal(word),
+            isSentence || settings.typedNames.contains(.model) && !word.contains("/")
+        else { return false }
+        guard ModelStore.isUsableName(word) else { return true }
+        return try !EmbeddedModel.isMeant(by: word)
+            && settings.askedStore().model(named: word) == nil
+            && (settings.flag(.alone)
+                || (try? settings.fleetListing())?.models.model(meantBy: word) == nil)
     }
 
     /// Whether a word is no model of the user's, but one that Ollama has or one with a tag.
