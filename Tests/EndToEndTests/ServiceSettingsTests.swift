@@ -63,7 +63,10 @@ struct ServiceSettingsTests {
                 refused() { sudo_bored service "$@" && exit 1 || [ $? = 64 ]; }
                 refused set
                 refused set --memory much --run always
+                refused set --memory 8
                 refused set --run sometimes
+                refused set --run always --api-listen 0.0.0.0:7777
+                refused set --host https://chat.example
                 refused set --memory ''
                 refused set --model a,b
                 refused set --signals $'a\nBORED_SWARM=other'
@@ -79,6 +82,75 @@ struct ServiceSettingsTests {
         let expected = [
             "--memory takes a size", "run: bored join CODE", "Did you mean memory?",
             "bored service set --memory 1G", "Another command is changing", "starts: 1",
+        ]
+        for text in expected { #expect(run.output.contains(text), "\(text) in \(run.output)") }
+    }
+
+    @Test func `the server's options go to its own file, and its errors name that command`() throws
+    {
+        let run = try InstalledService().run(
+            #"""
+            chmod 755 /var/lib/bored
+            cat > "$place/bin/systemctl" <<'END'
+            #!/bin/bash
+            runs() { kill -0 $(cat /run/serve.pid) 2> /dev/null; }
+            case $1 in
+            is-active) runs ;;
+            show) runs && echo Result=success || echo Result=exit-code ;;
+            restart)
+                [ $2 = bored-serve.service ] || exit 1
+                while runs; do kill -9 $(cat /run/serve.pid); sleep 0.02; done
+                set -a; . /etc/bored/serve.env
+                setpriv --reuid bored --regid bored --init-groups env BORED_DATA=/var/lib/bored \
+                    "$bored" serve > /run/serve.log 2>&1 &
+                echo $! > /run/serve.pid ;;
+            esac
+            END
+            ask() {
+                exec 3<> /dev/tcp/127.0.0.1/7788
+                printf 'GET /health HTTP/1.0\r\nHost: chat.example\r\n\r\n' >&3 && cat <&3
+            }
+            sudo_bored service set --api-listen 127.0.0.1:7788 --key secret-key
+            ask | grep -F 'run `sudo bored service set --host chat.example`'
+            as ann "$bored" serve --listen 127.0.0.1:7788 && exit 1
+            sudo_bored service set --host chat.example
+            sudo_bored service set --api-listen 192.0.2.7:7788 && exit 1
+            ask | grep -F '"status":"ok"'
+            sudo_bored service show && sudo_bored service show --json
+            as ann "$bored" service show
+            sudo_bored service unset api-listen key
+            stat -c %a /etc/bored/serve.env && cat /etc/bored/*.env
+            """#)
+        #expect(run.code == 0 && !run.output.contains("secret-key"), "\(run.output)")
+        let expected = [
+            "already running at http://127.0.0.1:7788. To change the installed server's options",
+            "restored, and it is running",
+            #"{"api-listen":["127.0.0.1:7788"],"host":["chat.example"]}"#,
+            "options too, use sudo", "640\nBORED_HOSTS=chat.example\n",
+        ]
+        for text in expected { #expect(run.output.contains(text), "\(text) in \(run.output)") }
+    }
+
+    @Test func `logs reads the journal, or says where the log is or who may read it`() throws {
+        let run = try InstalledService().run(
+            #"""
+            mount -t tmpfs tmpfs /var/log
+            mkdir -p /run/log/journal/id
+            install -m 640 /dev/null /run/log/journal/id/system.journal
+            printf '#!/bin/sh\necho "journal: $*"\n' > "$place/bin/journalctl"
+            chmod 755 "$place/bin/journalctl"
+            sudo_bored logs
+            as ann "$bored" logs --follow && exit 1
+            chgrp ann /run/log/journal/id/system.journal
+            as ann "$bored" logs serve --follow --lines 7
+            "$bored" node --data /run/own --listen 127.0.0.1:0 2> /run/own.log &
+            timeout 30 sh -c 'until grep -qs boredling /run/own/node.json; do sleep 0.05; done'
+            ! "$bored" logs --data /run/own
+            """#)
+        #expect(run.code == 0, "\(run.output)")
+        let expected = [
+            "--lines=50 --unit=bored-node.service --unit=bored-serve.service\n", "Only root and",
+            "--lines=7 --unit=bored-serve.service --follow\n", "run: tail -f /run/own.log",
         ]
         for text in expected { #expect(run.output.contains(text), "\(text) in \(run.output)") }
     }

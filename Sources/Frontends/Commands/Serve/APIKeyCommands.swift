@@ -14,7 +14,6 @@ enum APIKeyAddCommand: Command {
         notes: [
             "The key is shown only once, and works without a restart. From then on, the server",
             "refuses requests without a key.",
-            "example: bored api-key add acme --tokens 5000000 --per month",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -59,8 +58,7 @@ enum APIKeySetCommand: Command {
         "api-key set", "change the limits of a customer's API key", operands: "NAME",
         operandCount: 1...1, options: KeyTerms.options + KeyDatabase.options,
         notes: [
-            "Only the limits that you pass change. To lift one, pass none, or all for --model.",
-            "example: bored api-key set acme --tokens 10000000 --until none",
+            "Only the limits that you pass change. To lift one, pass none, or all for --model."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {

@@ -163,9 +163,12 @@ enum ServeCommand: Command {
     /// What to do if the port is taken by another `bored serve`; nil if it is not.
     private static func ownServerSentence(for error: HTTPError, data: DataDirectory) -> String? {
         guard error.code == EADDRINUSE, let wanted = error.address else { return nil }
-        let address = LocalServer(listeningOn: wanted).address
-        // Other LLM servers give the same reply to `/health`, but none has this web UI.
-        guard HTTPProbe.get("/", at: address, patience: .seconds(2))?.contains("BoredMesh") == true
+        let server = LocalServer(listeningOn: wanted)
+        let address = server.address
+        // llama.cpp replies like this to `/health`, and Ollama to `/`, but only we do both.
+        guard server.isRunning,
+            HTTPProbe.get("/", at: address, patience: .seconds(2))?.hasSuffix("Ollama is running")
+                == true
         else { return nil }
         let isOwn = OwnerToken.find(for: address, in: [data.path]) != nil
         let remedy =

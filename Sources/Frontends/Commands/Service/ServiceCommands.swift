@@ -67,7 +67,9 @@ enum ServiceShowCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         guard Installation.isPresent else { throw InstalledServices.notInstalled }
-        let (node, server) = (try SystemService.node.settings(), try? SystemService.server.settings())
+        let (node, server) = (
+            try SystemService.node.settings(), try? SystemService.server.settings()
+        )
         let values = ServiceSetting.all.compactMap { setting in
             let text = (setting.service == .node ? node : server)?[setting.option.environmentName]
             return text.flatMap { $0.isEmpty ? nil : (setting.option, $0) }
@@ -77,9 +79,8 @@ enum ServiceShowCommand: Command {
             return 0
         }
         if values.isEmpty {
-            Console.line(
-                "Every option\(server == nil ? " of the node" : "") has its default. To change one, "
-                    + "run: sudo bored service set")
+            let options = server == nil ? "Every option of the node" : "Every option"
+            Console.line("\(options) has its default. To change one, run: sudo bored service set")
         } else {
             let rows = values.map {
                 [$0.name.rawValue, $0.name == .key ? "(hidden)" : TerminalText.shown($1)]
