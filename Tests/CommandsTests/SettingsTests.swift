@@ -134,8 +134,10 @@ struct SettingsTests {
 
     @Test(arguments: [
         (["--lisen", "x"], "bored node has no option --lisen. Did you mean --listen?"),
-        (["--xyzzy"], "bored node has no option --xyzzy."),
-        (["-j"], "bored node has no option -j."),
+        (["--xyzzy"], "bored node has no option --xyzzy. See bored node --help."),
+        (["-l"], "bored node has no option -l. Did you mean --listen?"),
+        (["-listen"], "bored node has no option -listen. Did you mean --listen?"),
+        (["--port=80"], "bored node has no option --port. Did you mean --listen ADDR:PORT?"),
         (["--listen"], "--listen needs a value: --listen ADDR:PORT."),
         (["--json=yes"], "--json takes no value."),
         (["--memory", "1", "--memory", "2"], "--memory was given more than once."),
@@ -194,17 +196,16 @@ struct SettingsTests {
         #expect(error?.description == "--max-tokens takes an integer from 1 to 10, not '0'.")
     }
 
-    @Test func `help is aligned and names the environment`() {
-        let lines = Help.text(of: command).split(separator: "\n").map(String.init)
+    @Test func `help is aligned`() {
+        let lines = Help.text(of: command, .full).split(separator: "\n").map(String.init)
         #expect(lines[0] == "usage: bored node [NAME] [options]")
         #expect(lines.allSatisfy { $0.count <= 80 && !$0.hasSuffix(" ") })
-        #expect(
-            lines.contains { $0.contains("--peer ADDR:PORT...") && $0.contains("(BORED_PEERS)") })
-        let columns = lines.drop { $0 != "options:" }.dropFirst().compactMap { line in
+        #expect(lines.contains { $0.contains("--peer ADDR:PORT...") })
+        let columns = lines.drop { $0 != "common options:" }.dropFirst().compactMap { line in
             line.firstRange(of: "where to").map {
                 line.distance(from: line.startIndex, to: $0.lowerBound)
             }
-                ?? line.firstRange(of: "a peer").map {
+                ?? line.firstRange(of: "memory to").map {
                     line.distance(from: line.startIndex, to: $0.lowerBound)
                 }
         }

@@ -26,6 +26,30 @@ import Testing
                 == ["fleet accept", "fleet join", "fleet leave", "model get", "model unload"])
     }
 
+    @Test func `a terminal gets the common options first, and all of them on request`() throws {
+        let program = try BuiltProgram("bored").path
+        let brief = try TerminalProcess(program, ["run", "--help"])
+        let full = try TerminalProcess(program, ["help", "run"])
+        #expect(brief.finish() == 0 && full.finish() == 0)
+        #expect(brief.output.split(separator: "\r\n").count < 32, "\(brief.output)")
+        #expect(brief.output.contains("the model's, or else 0.7"), "\(brief.output)")
+        #expect(full.output.contains("--top-p P") && !full.output.contains("BORED_"))
+    }
+
+    @Test(arguments: [
+        ("serve --port 8080", "--listen ADDR:PORT?"), ("run -m qwen", "--model NAME?"),
+        ("run llama3 Hello --no-local-discovery", "run: bored pull llama3"),
+        ("revoke laptop", "not in a fleet"), ("fleet list", "not in a fleet"),
+        ("search qwen", "bored pull NAME"), ("help troubleshooting", "bored doctor"),
+        ("logs -f", "--follow?"), ("logs", "docker compose logs"),
+    ])
+    func `a guess gets a useful hint`(words: String, hint: String) throws {
+        let mesh = try ProcessMesh(named: "hints")
+        let run = try TestProcess.shell(
+            "BORED_DATA=\"$1\" \"$0\" \(words) < /dev/null", [mesh.program, mesh.clientData])
+        #expect(run.output.contains(hint), "\(run.output)")
+    }
+
     @Test(arguments: ["prompt", "node"])
     func `long lists of options come in groups`(command: String) throws {
         let counts = try help(command).split(separator: "\n\n").map {

@@ -71,7 +71,8 @@ extension Settings {
             return try bootstrapPeers(directory)
         } catch var error as CommandError {
             error.description =
-                "Model '\(model)' is missing or incomplete here (see bored model list). \(error)"
+                "Model '\(model)' is missing or incomplete here. To download it, run: bored pull "
+                + "\(shellQuoted(model))\nIf another computer has it: \(error)"
             throw error
         }
     }

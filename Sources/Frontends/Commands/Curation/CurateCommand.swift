@@ -40,7 +40,6 @@ enum CurateCommand: ModelManagingCommand {
             .data, .config, .json,
         ],
         notes: [
-            "example: bored curate HuggingFaceTB/SmolLM2-360M-Instruct",
             "It prints a code that may be published, and this computer joins. The repositories, "
                 + "written as for bored pull, replace the whole catalog. Without any, the "
                 + "models stay.",

@@ -24,8 +24,7 @@ enum FleetAdjustCommand: Command {
         notes: [
             "NAME is a name or an ID from invoices.csv, payouts.csv or owners.csv. Write "
                 + "owner:NAME if a customer or member has an owner's name. To undo an adjustment, "
-                + "enter its opposite.",
-            "example: bored fleet adjust acme --credit 12.50 --reason 'outage on January 9'",
+                + "enter its opposite."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {

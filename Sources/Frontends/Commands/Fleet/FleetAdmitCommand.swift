@@ -15,8 +15,7 @@ enum FleetAdmitCommand: Command {
         options: Admission.options,
         notes: [
             "NODE is the ID that bored key prints on that computer. The code works only there. If "
-                + "the node joined by invitation and is offline, pass that member's --name.",
-            "example: bored join CODE",
+                + "the node joined by invitation and is offline, pass that member's --name."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -34,9 +33,7 @@ enum FleetInviteCommand: Command {
         options: Admission.options,
         notes: [
             "Treat the code as a password: anyone who has it is this member. Create one code per "
-                + "computer, and use it there to join.",
-            "example: bored join CODE",
-
+                + "computer, and pass it to bored join there."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {

@@ -27,8 +27,7 @@ enum FleetApplyCommand: Command {
         notes: [
             "FILE is JSON with the keys models, hours, limits, rollout and payment, or - for "
                 + "standard input. It replaces the whole policy, but without payment the terms "
-                + "stay as they are. An owner's own limits always win.",
-            "example: bored fleet apply policy.json --dry-run",
+                + "stay as they are. An owner's own limits always win."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -69,7 +68,7 @@ enum FleetApplyCommand: Command {
 enum FleetPolicyCommand: Command {
     static let specification = CommandSpecification(
         "fleet policy", "print the fleet's policy, as a file for bored fleet apply",
-        options: Admission.ways, notes: ["example: bored fleet policy > policy.json"])
+        options: Admission.ways)
 
     static func run(_ settings: Settings) throws -> Int32 {
         var update = PolicyUpdate(isDryRun: true)

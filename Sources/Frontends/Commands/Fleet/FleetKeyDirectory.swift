@@ -1,3 +1,5 @@
+import FleetAdministration
+import Identity
 import Membership
 import Platform
 import Primitives
@@ -11,9 +13,11 @@ import Store
 struct FleetKeyDirectory {
     private var user = UserAccount.current
     private var path: String
+    private let settings: Settings
 
     /// - Parameter isForService: Whether a new key would be for the installed service.
     init(_ settings: Settings, isForService: Bool = false) throws {
+        self.settings = settings
         path = settings.mesh.data ?? DataDirectory.defaultPath(environment: environmentValue)
         let caller = UserAccount.caller(environment: environmentValue)
         let callers = caller.home + "/.bored"
@@ -34,6 +38,18 @@ struct FleetKeyDirectory {
 
     /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.
     func use<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {
-        try wordingFleetErrors { try user.act { try body(try DataDirectory(path)) } }
+        try wordingFleetErrors {
+            do {
+                return try user.act { try body(try DataDirectory(path)) }
+            } catch FleetError.noFleetKey where isInNoFleet {
+                throw CommandError(
+                    "This computer is not in a fleet. To start one, run bored invite, or bored "
+                        + "fleet new NAME for an organization. To enter one, run bored join CODE.")
+            }
+        }
+    }
+
+    private var isInNoFleet: Bool {
+        !Self.isWithService && (try? settings.followingLocalNode())?.swarm.isFleet == false
     }
 }

@@ -21,8 +21,7 @@ enum FleetSetCommand: Command {
         ],
         notes: [
             "MEMBER is a name or an ID from bored fleet list. Without --since, a machine's first "
-                + "owner gets the pay for all its days, and a later one from today on.",
-            "example: bored fleet set van bus --owner 'Depot North'",
+                + "owner gets the pay for all its days, and a later one from today on."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {

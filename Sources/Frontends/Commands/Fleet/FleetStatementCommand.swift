@@ -25,7 +25,6 @@ enum FleetStatementCommand: Command {
                 + "then, statements are provisional.",
             "exit codes: 0 written, 1 not, or the month stays open because the books may be "
                 + "incomplete.",
-            "example: bored fleet statement --month 2027-01 --output january",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {

@@ -59,10 +59,18 @@ extension OptionSpecification {
 
 /// The sampling options of every command that generates text.
 enum SamplingOptions {
-    /// The sampling options with the defaults that the HTTP APIs have too.
+    /// The sampling options with the defaults that the HTTP APIs have too, after the model's own.
     static let standard = all(
         temperature: "\(SamplingDefaults.standardTemperature)",
-        topP: "\(SamplingDefaults.standardTopP)")
+        topP: "\(SamplingDefaults.standardTopP)"
+    ).map { option in
+        let recommended: [OptionName] = [.temperature, .topP, .topK, .minP, .repetitionPenalty]
+        guard recommended.contains(option.name), let standard = option.standard else {
+            return option
+        }
+        return OptionSpecification(
+            option.name, option.kind, "\(option.help) (default: the model's, or else \(standard))")
+    }
 
     /// The command-line options for sampling, such as `--top-k`, with the given defaults for
     /// temperature and top-p.
@@ -139,9 +147,11 @@ extension Settings {
         }
         do {
             return try SamplingSettings(
-                temperature: try number(.temperature, 0...100, 0),
+                temperature: try number(
+                    .temperature, 0...100, SamplingDefaults.standardTemperature),
                 topK: try integer(.topK, in: 0...1_000_000) ?? 0,
-                topP: try Float(self.number(.topP, above: 0, upTo: 1) ?? 1),
+                topP: try self.number(.topP, above: 0, upTo: 1).map(Float.init)
+                    ?? SamplingDefaults.standardTopP,
                 minP: try number(.minP, 0...1, 0),
                 repetitionPenalty: try Float(
                     self.number(.repetitionPenalty, above: 0, upTo: 100) ?? 1),

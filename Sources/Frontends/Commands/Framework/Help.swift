@@ -1,3 +1,4 @@
+import Platform
 import TextInput
 
 /// Formats help text to the terminal's width, or to 80 columns without a terminal.
@@ -11,39 +12,83 @@ public enum Help {
         return max(40, min(width, longestLine))
     }
 
+    /// How much of a command's options its help shows.
+    public enum Detail {
+        /// Describes the common options, and names the others.
+        case brief
+        case full
+        /// Also lists the environment variables, for scripts that look for one.
+        case listing
+    }
+
     /// The output of `bored COMMAND --help`.
-    public static func text(of command: CommandSpecification) -> String {
+    public static func text(of command: CommandSpecification, _ detail: Detail) -> String {
         let operands = command.operands.isEmpty ? "" : " " + command.operands
         var lines = ["usage: bored \(command.name)\(operands) [options]", "", command.summary]
+        lines += ["", "examples:"] + command.examples.map { "  " + $0 }
         func row(_ option: OptionSpecification) -> (String, String) {
             let repeated = if case .list = option.kind { "..." } else { "" }
-            let left = "--\(option.name) \(option.form)\(repeated)"
             let standard = option.standard.map { " [\($0)]" } ?? ""
-            return (left, "\(option.help)\(standard) (\(option.environmentName))")
+            return ("--\(option.name) \(option.form)\(repeated)", option.help + standard)
         }
-        let isGrouped = command.options.count > OptionGroups.plainCount
-        for title in [nil] + (isGrouped ? OptionGroups.all.map(\.key) : []) {
-            var rows = command.options.filter { !isGrouped || $0.group == title }.map(row)
-            if title == nil { rows.append(("--help", "show this help")) }
-            if !rows.isEmpty { lines += ["", (title ?? "options") + ":"] + table(rows) }
+        let common = command.commonOptions.compactMap(command.option)
+        let others = command.options.filter { !common.contains($0) }
+        if common.isEmpty {
+            lines += ["", "options:"] + table(others.map(row) + [("--help", "show this help")])
+        } else if detail == .brief {
+            lines += ["", "common options:"] + table(common.map(row))
+            lines += ["", "other options, which bored help \(command.name) describes:"]
+            lines.append("  " + others.map { "--\($0.name)" }.joined(separator: " "))
+        } else {
+            lines += ["", "common options:"] + table(common.map(row))
+            for title in [nil] + OptionGroups.all.map(\.key) {
+                var rows = others.filter { $0.group(in: command) == title }.map(row)
+                if title == "general" { rows.append(("--help", "show this help")) }
+                if !rows.isEmpty { lines += ["", (title ?? "other options") + ":"] + table(rows) }
+            }
         }
         if !command.notes.isEmpty { lines += [""] + paragraphs(command.notes) }
+        if detail == .listing, !command.options.isEmpty {
+            lines += ["", "environment (see man \(Manual.name(of: command))):"]
+            lines.append("  " + command.options.map(\.environmentName).joined(separator: " "))
+        }
         return text(lines)
     }
 
     /// The output of `bored --help`, which fits a terminal of 24 lines.
     static var front: String {
-        var lines = [Program.about, "", "usage: bored COMMAND [options]", ""]
+        var lines = [Program.about, "usage: bored COMMAND [options]", ""]
         lines += table(specifications(HelpTopic.everyday).map { ($0.name, $0.summary) })
         lines += [
             "", "For details, run bored help COMMAND. For more commands, run bored help TOPIC:",
         ]
         lines += table(HelpTopic.all.map { ($0.name, $0.summary) } + [("all", "every command")])
+        lines.append("Problems: bored help troubleshooting. Manual: \(manualPath)")
         return text(lines)
+    }
+
+    /// The manual's directory: beside this program's, or else where the package puts it.
+    static var manualPath: String {
+        let prefix = Files.parent(of: Files.parent(of: ChildProcess.namedOwnPath))
+        let ending = "/share/doc/bored/manual"
+        return (Files.isDirectory(prefix + ending) ? prefix : "/usr") + ending
+    }
+
+    private static var troubleshooting: String {
+        let steps = [
+            ("bored status", "says what is wrong with your computers and models, and what to do"),
+            ("bored doctor", "checks this computer: its disk, clock, network and services"),
+            ("bored logs", "shows what this computer's node and API server have reported"),
+            ("bored health", "shows which computer holds which layers"),
+        ]
+        return text(
+            ["If something doesn't work, try these in order:", ""] + table(steps)
+                + ["", "The manual has a troubleshooting page by symptom, in \(manualPath)."])
     }
 
     /// The output of `bored help TOPIC`, or nil if there is no such topic.
     static func text(ofTopic name: String) -> String? {
+        guard name != "troubleshooting" else { return troubleshooting }
         guard name != "all" else { return overview(Program.specifications, about: Program.about) }
         return HelpTopic.all.first { $0.name == name }.map {
             overview(specifications($0.commands), about: $0.summary)
@@ -67,13 +112,11 @@ public enum Help {
         lines.flatMap { TextLines.wrap($0, width: width) }.joined(separator: "\n") + "\n"
     }
 
-    /// Joins the lines of a command's help notes into paragraphs. Examples and exit codes start a
-    /// paragraph of their own.
+    /// Joins the lines of a command's help notes into paragraphs. Exit codes start a paragraph
+    /// of their own.
     static func paragraphs(_ notes: [String]) -> [String] {
         notes.reduce(into: []) { paragraphs, line in
-            let standsAlone = ["exit codes:", "example:"].contains { line.hasPrefix($0) }
-            let isBehindOne = paragraphs.last?.hasPrefix("example:") ?? true
-            if standsAlone || isBehindOne {
+            if paragraphs.isEmpty || line.hasPrefix("exit codes:") {
                 paragraphs.append(line)
             } else {
                 paragraphs[paragraphs.count - 1] += " " + line
@@ -89,7 +132,7 @@ public enum Help {
 
         "models": "list", "pin": "model load", "unpin": "stop", "up": "join",
         "share": "page --share",
-        "version": "--version",
+        "version": "--version", "log": "logs", "troubleshoot": "help troubleshooting",
     ]
 
     /// Finds a command by name. The error for an unknown name suggests the closest match.
@@ -101,6 +144,11 @@ public enum Help {
             throw UsageError(
                 "Unknown command '\(name)'. To \(name) BoredMesh, use what installed it: "
                     + "install.sh, apt, pipx or uv.")
+        }
+        guard !["search", "find"].contains(name) else {
+            throw UsageError(
+                "Unknown command '\(name)'. To look for a model on Hugging Face, run: bored pull "
+                    + "NAME")
         }
         let near =
             synonyms[name] ?? commands.first { $0.name.hasSuffix(" " + name) }?.name

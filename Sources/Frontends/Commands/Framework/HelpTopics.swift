@@ -53,9 +53,6 @@ struct HelpTopic {
 
 /// The headings under which commands with many options list them.
 enum OptionGroups {
-    /// The most options that are listed without headings.
-    static let plainCount = 16
-
     static let all: KeyValuePairs<String, [OptionName]> = [
         "sampling": [
             .temperature, .topP, .topK, .minP, .repetitionPenalty, .frequencyPenalty,
@@ -73,6 +70,7 @@ enum OptionGroups {
             .noPortMapping, .noRelay, .wait,
         ],
         "monitoring": OptionSpecification.watching.map(\.name),
+        "API server": [],
         "general": [.data, .config, .json],
     ]
 

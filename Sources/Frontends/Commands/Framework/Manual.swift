@@ -26,6 +26,7 @@ public enum Manual {
             "The data directory of the bored\\-node and bored\\-serve services.",
             ".TP", ".I /etc/bored/node.env\\fR, \\fI/etc/bored/serve.env",
             "Settings for these services, with comments.",
+            ".TP", ".I /usr/share/doc/bored/manual", "The manual.",
         ]
         return lines.joined(separator: "\n") + "\n"
     }
@@ -46,6 +47,7 @@ public enum Manual {
         let notes = Help.paragraphs(command.notes)
         if !notes.isEmpty { lines.append(".SH DESCRIPTION") }
         for note in notes { lines += [".PP", escaped(note)] }
+        lines += [".SH EXAMPLES"] + examples(of: command)
         lines += [".SH OPTIONS"] + options(of: command)
         lines += [".TP", "\\fB\\-\\-help\\fR", "show this help"]
         lines += [
@@ -77,16 +79,23 @@ public enum Manual {
         }
     }
 
-    private static func name(of command: CommandSpecification) -> String {
+    static func name(of command: CommandSpecification) -> String {
         "bored-" + command.name.replacing(" ", with: "-")
     }
 
     private static func section(of command: CommandSpecification) -> [String] {
         let operands = command.operands.isEmpty ? "" : " \\fI\(escaped(command.operands))\\fR"
         var lines = [".SS bored \(escaped(command.name))\(operands)", escaped(command.summary)]
-        lines += options(of: command)
+        lines += examples(of: command) + options(of: command)
         for note in Help.paragraphs(command.notes) { lines += [".PP", escaped(note)] }
         return lines
+    }
+
+    private static func examples(of command: CommandSpecification) -> [String] {
+        // groff would turn an apostrophe into a typographic one, which a shell does not take.
+        [".PP", ".nf"] + command.examples.map { escaped($0).replacing("'", with: "\\(aq") } + [
+            ".fi"
+        ]
     }
 
     private static func options(of command: CommandSpecification) -> [String] {

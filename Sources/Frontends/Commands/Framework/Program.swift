@@ -124,7 +124,9 @@ public enum Program {
         }
     }
 
-    private static func dispatch(_ arguments: [String], commit: String) throws -> Int32 {
+    private static func dispatch(
+        _ arguments: [String], commit: String, detail: Help.Detail = .brief
+    ) throws -> Int32 {
         guard let first = arguments.first, first != "--help", first != "-h" else {
             Console.out(Help.front)
             return 0
@@ -139,9 +141,9 @@ public enum Program {
             if DebugBuild.isRunning { Console.note(DebugBuild.warning) }
             return 0
         }
-        // `bored help prompt` is `bored prompt --help`.
+        // `bored help prompt` is `bored prompt --help` in full.
         if first == "help", arguments.count > 1, !arguments[1].hasPrefix("-") {
-            return try dispatch(arguments.dropFirst() + ["--help"], commit: commit)
+            return try dispatch(arguments.dropFirst() + ["--help"], commit: commit, detail: .full)
         }
         // Some command names have two words, such as `model import`.
         let group = specifications.filter { $0.name.hasPrefix(first + " ") }
@@ -156,7 +158,8 @@ public enum Program {
             environment: environmentValue, readFile: { try? FileBytes.read($0) })
         settings.software = .current(commit: commit)
         if settings.wantsHelp {
-            Console.out(Help.text(of: specification))
+            Console.out(
+                Help.text(of: specification, isatty(STDOUT_FILENO) == 1 ? detail : .listing))
             return 0
         }
         guard let command = commands.first(where: { $0.specification.name == name }) else {

@@ -147,7 +147,7 @@ public struct Settings: Sendable {
     }
 
     /// Parses a command-line option's value as a size in bytes, such as `512`, `300M`, `2G` or
-    /// `1.5GiB`. Units are powers of 1024. A bare number that is too small to mean bytes is refused.
+    /// `1.5GiB`. Units are powers of 1024. A bare number too small to mean bytes is refused.
     public func byteCount(_ name: OptionName) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let count = parseByteCount(text) else {
@@ -276,8 +276,11 @@ public struct OptionSpecification: Hashable, Sendable {
     /// Whether the option may be repeated or followed by more values, as a shell's wildcard gives
     /// them. Its environment variable is one path.
     private(set) var takesFiles = false
-    /// The heading under which a long help text lists the option. Nil for the first, untitled part.
-    var group: String? { OptionGroups.title(of: name) }
+    /// The heading under which a long help text lists the option. Nil for the first part.
+    func group(in command: CommandSpecification) -> String? {
+        command.name == "service set" && ServiceSetting.ofServer.contains(self)
+            ? "API server" : OptionGroups.title(of: name)
+    }
 
     public init(
         _ name: OptionName, _ kind: OptionKind, _ help: String, standard: String? = nil,
@@ -315,7 +318,7 @@ public struct CommandSpecification: Hashable, Sendable {
     public var operands: String
     public var operandCount: ClosedRange<Int>
     public var options: [OptionSpecification]
-    /// Text shown below the options in a command's help, such as examples and exit codes.
+    /// Text shown below the options in a command's help, such as exit codes.
     public var notes: [String]
 
     public init(
@@ -445,10 +448,26 @@ public struct ParsedArguments: Hashable, Sendable {
     }
 
     private func unknownOption(_ typed: String, of command: CommandSpecification) -> UsageError {
-        let known = command.options.map { "--\($0.name)" } + ["--help"]
-        var sentence = "bored \(command.name) has no option \(typed)"
-        if let near = nearest(to: typed, among: known) { sentence += ". Did you mean \(near)?" }
-        return UsageError(sentence.hasSuffix("?") ? sentence : sentence + ".")
+        let sentence = "bored \(command.name) has no option \(typed)."
+        guard let meant = Self.option(meantBy: typed, of: command) else {
+            return UsageError("\(sentence) See bored \(command.name) --help.")
+        }
+        return UsageError("\(sentence) Did you mean \(meant)?")
+    }
+
+    /// The option that stands for another program's, for a short form or for a misspelling.
+    private static func option(meantBy typed: String, of command: CommandSpecification) -> String? {
+        let foreign: [String: OptionName] = [
+            "--port": .listen, "--bind": .listen, "--tail": .lines, "-n": .lines, "-m": .model,
+            "--resume": .continue,
+        ]
+        if let option = foreign[typed].flatMap(command.option) {
+            return "--\(option.name) \(option.form)".trimmingTrailingSpaces
+        }
+        let known = (command.commonOptions + command.options.map(\.name)).map { "--\($0)" }
+        let isShort = typed.count > 1 && !typed.hasPrefix("--")
+        return known.first { isShort && $0.hasPrefix("-" + typed) }
+            ?? nearest(to: typed, among: known + ["--help"])
     }
 }
 

@@ -37,7 +37,6 @@ enum InviteCommand: Command {
             "A terminal also shows a short code to type. It admits one computer on the same "
                 + "network, within \(PairingSettings.offerMinutes) minutes, and ends after "
                 + "\(Limits.pairingGuessCount) wrong tries or when the node restarts.",
-            "example: bored join CODE",
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
 

@@ -18,7 +18,6 @@ enum RevokeCommand: Command {
                 + "with it the codes that it made or joined with. Computers that have joined with "
                 + "a code stay when the code goes. A computer that is off admits it until it has "
                 + "heard, and bored status lists the removal as pending until then.",
-            "example: bored revoke laptop",
             "exit codes: 0 a node has taken it and will pass it on, 1 none has, 2 a computer with "
                 + "an older version can't be told.",
         ])

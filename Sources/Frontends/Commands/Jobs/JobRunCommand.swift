@@ -68,8 +68,6 @@ enum JobRunCommand: Command {
             "--file and --env.",
             "A job stays on this computer until you choose a mesh, where nodes started with --jobs",
             "run it. Run the same command again to compute only the missing or changed tasks.",
-            "example: bored job run render.wasm --each 0-255 --output tiles -- 1920 1080",
-            "example: bored job run count.wasm --file {} --output counts ::: *.csv",
             "exit codes: 0 all succeeded, 1 some failed, 64 usage error, 130 interrupted.",
         ])
 

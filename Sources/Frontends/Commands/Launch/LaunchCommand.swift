@@ -13,7 +13,6 @@ enum LaunchCommand: Command {
         options: OptionSpecification.joined(
             [.serverAddress], ServiceOptions.all, [.chatTemplate, .imageTokens]),
         notes: [
-            "example: bored launch codex --model qwen -- exec 'Fix the tests.'",
             "The agent uses the running API server; set BORED_KEY if that needs a key. If there",
             "is none, or with any option but --model and --listen, a server is started for it.",
             "The agent's configuration files are not changed.",

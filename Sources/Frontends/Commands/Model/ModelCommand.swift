@@ -20,7 +20,6 @@ enum ImportCommand: ModelManagingCommand {
             .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
-            "example: bored model import my-model.gguf",
             "A model that can see is imported with its vision encoder, if that is supported.",
             "With --adapter, PATH may also be a stored model, and --name is required.",
 

@@ -19,7 +19,6 @@ enum GetCommand: ModelManagingCommand {
             .adapter, .projector, .textOnly, .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
-            "example: bored pull Qwen/Qwen3-4B-GGUF:Q4_K_M --name qwen",
             "NAME is OWNER/REPOSITORY with an optional :Q4_K_M, :FILE or @REVISION suffix, the URL",
             "of a model page or file, a local file, or a model on another of your computers or in",
             "Ollama. Run the command again to update the model on all computers, or to repair it.",

@@ -12,10 +12,9 @@ enum MoveCommand: Command {
         operandCount: 1...1,
         options: [.data, .config, .json],
         notes: [
-            "example: sudo bored model move /mnt/disk",
             "The models go to DIR/bored-models, and the old files are deleted once all are copied. "
                 + "With the services, this needs sudo. To resume after an interruption, run it "
-                + "again.",
+                + "again."
         ])
 
     private static let units = ["bored-serve.service", "bored-node.service"]
@@ -52,7 +51,8 @@ enum MoveCommand: Command {
         }
         let failed = running.reversed().filter { !Systemd.restart($0) }
         try result.get()
-        guard failed.isEmpty, running.isEmpty || (try? InstalledServices(settings))?.awaitNode() != nil
+        guard failed.isEmpty,
+            running.isEmpty || (try? InstalledServices(settings))?.awaitNode() != nil
         else {
             throw CommandError(
                 "The models have moved, but the services did not start. See bored status.")

@@ -29,7 +29,6 @@ enum PlanCommand: ModelManagingCommand {
             ],
             [.threads, .kernel, .config, .json]),
         notes: [
-            "example: bored model plan Qwen/Qwen3-4B-GGUF",
             "SOURCE is a name for bored pull, a GGUF file, a safetensors directory or a",
             "stored model. Only headers are read. For a repository with several quantizations,",
             "all are compared and one is recommended. Speeds are estimates.",

@@ -64,8 +64,7 @@ extension NodeCommand {
         ] + CuratedNodeOptions.limits + OptionSpecification.policy + OptionSpecification.watching
             + [.config, .json],
         notes: [
-            "example: bored node --peer 192.0.2.7:7777 --model boredling",
-            "SIGTERM and SIGINT shut the node down gracefully.",
+            "SIGTERM and SIGINT shut the node down gracefully."
         ])
 
     static func loopSettings(

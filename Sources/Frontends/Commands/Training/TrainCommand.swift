@@ -77,8 +77,6 @@ enum TrainCommand: Command {
             "MODEL is a stored model, a GGUF file or a safetensors directory. The nodes of your",
             "mesh share the work, and can read the examples. The adapter is the same whichever",
             "nodes take part. To resume, run the same command again.",
-            "example: bored train smollm2 --examples chats.jsonl --output adapter --steps 200",
-            "then: bored model import smollm2 --adapter adapter --name mine",
             "exit codes: 0 done, 1 failed, 64 usage error, 130 interrupted.",
         ])
 
