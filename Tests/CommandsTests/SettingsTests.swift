@@ -134,8 +134,10 @@ struct SettingsTests {
 
     @Test(arguments: [
         (["--lisen", "x"], "bored node has no option --lisen. Did you mean --listen?"),
-        (["--xyzzy"], "bored node has no option --xyzzy."),
-        (["-j"], "bored node has no option -j."),
+        (["--xyzzy"], "bored node has no option --xyzzy. See bored node --help."),
+        (["-l"], "bored node has no option -l. Did you mean --listen?"),
+        (["-listen"], "bored node has no option -listen. Did you mean --listen?"),
+        (["--port=80"], "bored node has no option --port. Did you mean --listen ADDR:PORT?"),
         (["--listen"], "--listen needs a value: --listen ADDR:PORT."),
         (["--json=yes"], "--json takes no value."),
         (["--memory", "1", "--memory", "2"], "--memory was given more than once."),
@@ -152,11 +154,32 @@ struct SettingsTests {
     }
 
     @Test(arguments: [
-        ("512", 512), ("1k", 1_024), ("300M", 300 << 20), ("2G", 2 << 30), ("1.5GiB", 3 << 29),
-        ("4kb", 4_096),
+        ("512B", 512), ("1k", 1_024), ("300M", 300 << 20), ("2G", 2 << 30), ("1.5GiB", 3 << 29),
+        ("4kb", 4_096), ("0", 0), ("8000000000", 8_000_000_000),
     ])
     func `sizes have units`(text: String, byteCount: Int) throws {
         #expect(try settings(["--memory", text]).byteCount(.memory) == byteCount)
+    }
+
+    @Test(arguments: [
+        ("node", "memory", "8", "8G"), ("node", "memory", "0.5", "0.5G"),
+        ("node", "memory", "16384", "16384M"), ("node", "disk", "500", "500G"),
+        ("job run", "max-memory", "64", "64M"), ("job run", "max-output", "64", nil),
+    ])
+    func `a size that lacks its unit is refused with the likely one`(
+        name: String, option: String, text: String, likely: String?
+    ) throws {
+        let command = try Help.command(name, among: Program.specifications)
+        let option = try #require(command.options.first { $0.name.rawValue == option })
+        let settings = try Settings(
+            command, arguments: name == "node" ? [] : ["a.wasm"],
+            environment: { $0 == option.environmentName ? text : nil }, readFile: { _ in nil })
+        guard let likely else { return #expect(try settings.byteCount(option.name) == Int(text)) }
+        let error = #expect(throws: UsageError.self) { try settings.byteCount(option.name) }
+        #expect(
+            error?.description
+                == "--\(option.name) \(text) (\(option.environmentName)) has no unit, so it would "
+                + "mean \(text) bytes. Did you mean \(likely)?")
     }
 
     @Test(arguments: ["", "G", "-1G", "1.2.3M", "5X", "99999999T"])
@@ -173,17 +196,16 @@ struct SettingsTests {
         #expect(error?.description == "--max-tokens takes an integer from 1 to 10, not '0'.")
     }
 
-    @Test func `help is aligned and names the environment`() {
-        let lines = Help.text(of: command).split(separator: "\n").map(String.init)
+    @Test func `help is aligned`() {
+        let lines = Help.text(of: command, .full).split(separator: "\n").map(String.init)
         #expect(lines[0] == "usage: bored node [NAME] [options]")
         #expect(lines.allSatisfy { $0.count <= 80 && !$0.hasSuffix(" ") })
-        #expect(
-            lines.contains { $0.contains("--peer ADDR:PORT...") && $0.contains("(BORED_PEERS)") })
-        let columns = lines.drop { $0 != "options:" }.dropFirst().compactMap { line in
+        #expect(lines.contains { $0.contains("--peer ADDR:PORT...") })
+        let columns = lines.drop { $0 != "common options:" }.dropFirst().compactMap { line in
             line.firstRange(of: "where to").map {
                 line.distance(from: line.startIndex, to: $0.lowerBound)
             }
-                ?? line.firstRange(of: "a peer").map {
+                ?? line.firstRange(of: "memory to").map {
                     line.distance(from: line.startIndex, to: $0.lowerBound)
                 }
         }
