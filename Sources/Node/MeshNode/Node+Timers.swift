@@ -1,6 +1,7 @@
 internal import Gossip
 internal import Identity
 internal import Kademlia
+internal import Pipelines
 internal import Primitives
 internal import Sessions
 internal import Wire
@@ -19,6 +20,8 @@ struct NodeDeadlines: Sendable {
     var load = (toldAt: Instant.origin, hasChanged: false)
     /// When the node had its first session.
     var joinedAt = Instant.never
+    /// When the node last noticed that it had slept.
+    var wokeAt = Instant.origin
 
     init(start: Instant) {
         measure = start + NodeSettings.roundTripSampleInterval
@@ -35,6 +38,17 @@ struct NodeDeadlines: Sendable {
 /// The node's own timers: measurements, announcements and searches.
 extension Node {
     var ownDeadline: Instant { min(directory.nextDeadline, searchDeadline, deadlines.earliest) }
+
+    /// Notices from an overdue timer that the computer was suspended, or the process stopped. The
+    /// clock keeps running in both cases, and peers must not be blamed for that time.
+    mutating func excuseSleep(at now: Instant) {
+        let due = max(deadlines.measure, deadlines.wokeAt)
+        guard due + NodeSettings.leastSleepTime < now else { return }
+        deadlines.wokeAt = now
+        sessions.woke(at: now)
+        pipelines.client.postpone(by: now.since(due), at: now)
+        router.postpone(by: now.since(due), at: now)
+    }
 
     mutating func fireOwn(at now: Instant, into outbox: inout Outbox) {
         for address in directory.takeDueBootstrapPeers(at: now) {

@@ -175,6 +175,7 @@ public struct Node: ~Copyable, Core {
     public mutating func receive(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
+        excuseSleep(at: now)
         if isSecluded, !reachability.isOnThisHost(address) { return }
         if rendezvous.receive(bytes, from: address, at: now, into: &outbox) { return }
         sessions.receive(bytes, from: address, at: now, into: &outbox)
@@ -182,6 +183,7 @@ public struct Node: ~Copyable, Core {
     }
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
+        excuseSleep(at: now)
         @inline(__always) func fireIfDue(_ core: CoreWiring) {
             guard let timers = core.timers, timers.nextDeadline(self) <= now else { return }
             timers.fire(&self, now, &outbox)

@@ -19,6 +19,8 @@ extension NodeSettings {
     /// How often a node updates its network coordinate, which predicts latency, from measured
     /// round-trip times.
     static let roundTripSampleInterval = Interval.seconds(2)
+    /// How late that update must be for the node to conclude that it has slept.
+    static let leastSleepTime = Interval.seconds(1)
     /// How often provider records are republished. The DHT drops them after their lifetime.
     static let adPublishInterval = Interval.minutes(25)
     static let adLifetimeSeconds: UInt32 = 3_600

@@ -383,6 +383,26 @@ public struct ChainClient: ~Copyable {
         return earliest
     }
 
+    /// Keeps the time that this node has slept from counting against its requests and their stages.
+    public mutating func postpone(by time: Interval, at now: Instant) {
+        func later(_ instant: Instant) -> Instant { min(instant + time, now) }
+        for number in requests.keys {
+            requests.update(number) { request in
+                request.idleDeadline = request.idleDeadline + time
+                for index in request.inFlight.indices {
+                    request.inFlight[index].sentAt = later(request.inFlight[index].sentAt)
+                    request.inFlight[index].isDisturbed = true
+                }
+                for place in request.stages.indices {
+                    var stage = request.stages[place]
+                    stage.offeredAt = later(stage.offeredAt)
+                    stage.askedAt = stage.askedAt.map(later)
+                    request.stages[place] = stage
+                }
+            }
+        }
+    }
+
     mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue) {
         closing.removeAll { _, ended in ended.until <= now }
         let due = requests.keys.indices.filter { requests.values[$0].nextDeadline <= now }

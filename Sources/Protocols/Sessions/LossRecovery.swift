@@ -48,6 +48,8 @@ struct Transport {
     /// The session with a silent peer does not time out before this time, because an inference
     /// request depends on it.
     var keptUntil = Instant.origin
+    /// When this node last woke from sleep. Earlier packets say nothing about the round-trip time.
+    var wokeAt = Instant.origin
 
     var queuedByteCount: Int { queues[0].byteCount + queues[1].byteCount + queues[2].byteCount }
     var partialByteCount: Int {
@@ -107,7 +109,9 @@ struct Transport {
             guard length <= upper else { throw .invalid }
             let lower = upper - length
             if let skipped = sent.skipped, lower <= skipped, skipped <= upper { throw .invalid }
-            if let sentAt = acknowledge(lower...upper, largest: largest, sample: &sample) {
+            if let sentAt = acknowledge(lower...upper, largest: largest, sample: &sample),
+                sentAt >= wokeAt
+            {
                 roundTrips.add(now.since(sentAt), ackDelay: delay)
                 sample.timing = AckSample.Timing(
                     sentAt: sentAt, roundTrip: now.since(sentAt) - delay,

@@ -469,14 +469,14 @@ public struct SessionCore: ~Copyable, Core {
                 nextDueSlot = slot
                 break
             }
-            keepThroughOutage(slot, at: now, if: isNeeded)
+            keepThroughOutage(slot, at: now, into: &outbox, if: isNeeded)
             fire(slot, at: now, into: &outbox)
         }
         sessions.updateEarliestDeadline()
     }
 
     private mutating func keepThroughOutage(
-        _ slot: Int, at now: Instant, if isNeeded: (NodeID) -> Bool
+        _ slot: Int, at now: Instant, into outbox: inout Outbox, if isNeeded: (NodeID) -> Bool
     ) {
         let progressAt = sessions.entries[slot].transport.progressAt
         guard sessions.entries[slot].transport.lostPeerAt(context.settings.lossTimeout) <= now,
@@ -485,6 +485,15 @@ public struct SessionCore: ~Copyable, Core {
         else { return }
         // Check again every second: the request may end, or continue without this peer.
         sessions.entries[slot].transport.keptUntil = now + .seconds(1)
+        // A peer that has dropped the session ignores its packets, but answers a rekey.
+        if sessions.entries[slot].handshake == nil {
+            beginHandshake(slot, with: [sessions.entries[slot].address], at: now, into: &outbox)
+        }
+    }
+
+    /// Notes that this node has slept, so that it does not take that time for a round trip.
+    public mutating func woke(at now: Instant) {
+        for slot in sessions.slots { sessions.entries[slot].transport.wokeAt = now }
     }
 
     private mutating func fire(_ slot: Int, at now: Instant, into outbox: inout Outbox) {

@@ -18,6 +18,10 @@ struct Outage: Sendable {
         if until == .origin { until = now + patience }
     }
 
+    mutating func postpone(by time: Interval) {
+        if until != .origin { until = until + time }
+    }
+
     /// Returns whether replacing a request's silent stages must wait, because this node's own
     /// connection seems to be down or has only just come back.
     ///

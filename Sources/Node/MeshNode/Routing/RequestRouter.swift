@@ -97,6 +97,17 @@ package struct RequestRouter: Sendable {
         requests.update(id) { $0 = $0.waiting(patience, at: now) }
     }
 
+    /// Keeps the time that this node has slept from counting toward its requests' timeouts.
+    mutating func postpone(by time: Interval, at now: Instant) {
+        for id in ids {
+            requests.update(id) {
+                $0.patienceEnd = max($0.patienceEnd, min($0.patienceEnd + time, now + $0.patience))
+                $0.disturbedAt = min($0.disturbedAt + time, now)
+                $0.outage.postpone(by: time)
+            }
+        }
+    }
+
     /// Records why a request runs without a second chain that checks its results.
     mutating func setOutcome(_ outcome: CheckOutcome, of id: RequestID) {
         requests.update(id) { $0.outcome = outcome }
