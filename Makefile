@@ -109,8 +109,9 @@ ROOT = $(DESTDIR)$(PREFIX)
 MANUAL = $(ROOT)/share/man/man1
 COMPLETIONS = $(ROOT)/share/bash-completion/completions/bored \
 	$(DESTDIR)$(ZSH_COMPLETIONS)/_bored $(DESTDIR)$(FISH_COMPLETIONS)/bored.fish
+POLKIT_RULE = $(ROOT)/share/polkit-1/rules.d/60-bored.rules
 SERVICES = $(DESTDIR)$(UNITS)/bored-node.service $(DESTDIR)$(UNITS)/bored-serve.service \
-	$(DESTDIR)$(UNITS)/bored.slice $(ROOT)/lib/sysusers.d/bored.conf
+	$(DESTDIR)$(UNITS)/bored.slice $(ROOT)/lib/sysusers.d/bored.conf $(POLKIT_RULE)
 JOBS_RUNTIME ?= .build/jobs
 
 ifndef BORED
@@ -151,6 +152,7 @@ service-files:
 	$(ALLOWED)
 	install -d $(dir $(SERVICES)) $(ROOT)/share/bored $(ROOT)/share/doc/bored/examples
 	install -m 644 Packaging/systemd/sysusers.conf $(ROOT)/lib/sysusers.d/bored.conf
+	install -m 644 Packaging/systemd/60-bored.rules $(POLKIT_RULE)
 	install -m 755 Packaging/services.sh $(ROOT)/share/bored
 	install -m 644 Packaging/grafana/boredmesh.json $(ROOT)/share/doc/bored/examples/grafana.json
 	$(call copy,$(addprefix systemd/bored,-node.service -serve.service .slice),$(DESTDIR)$(UNITS))

@@ -191,7 +191,7 @@ clean_up() {
 install_files() {
     tar -x -z -o -f "$work/$archive" -C "$work" 2> /dev/null \
         || fail "Can't unpack in ${work%/*}. Free 100 MB there, or set TMPDIR."
-    $services || rm -r "$work/bored/lib"
+    $services || rm -rf "$work/bored/lib" "$work/bored/share/polkit-1"
     : > "$work/bored/share/bored/installed"
     # The program comes last, so that a run that is killed leaves the previous one.
     (cd "$work/bored" && find . -type f | cut -c 3- | sort -r) > "$work/files"

@@ -88,6 +88,10 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         (inventory.name, inventory.freeByteCount) = ("desk", 1 << 40)
         inventory.copies = [copy, head]
         (inventory.takenAt, inventory.seenAt) = (1_800_000_000, 1_800_000_060)
+        var wakeable = inventory
+        wakeable.wakeTarget = WakeTarget(
+            macAddress: [0, 0, 0x5E, 0, 0x53, 1], host: PeerAddress(192, 0, 2, 7, port: 0))
+        wakeable.wakeMemoryMebibytes = 4_096
         var capacity = Capacity(for: model)
         (capacity.weightsPerSecond, capacity.memoryByteCount, capacity.freeByteCount) = (
             10_000_000_000, 8, 7
@@ -108,7 +112,7 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
             "keepModel": .layers(.keepModel(model, seconds: 300)),
             "askInventory": .askInventory, "inventories": .inventories([inventory]),
             "deleteModel": .deleteModel([Deletion(of: model, on: recipient, stamp: copy.stamp)]),
-            "setPause": .setPause(true),
+            "setPause": .setPause(true), "wakeableInventories": .inventories([wakeable]),
             "circleHello": .hello, "circleMembers": .members([member]),
             "serveModel": .serveModel(model),
             "modelPins": .pins(

@@ -48,4 +48,8 @@ VECTORS = {
     name: (bytes([0x70 + index]) + PROOF + body).hex()
     for index, (name, body) in enumerate(BODIES.items())
 }
+# The same inventory, with a MAC address, an IPv4 address and 4,096 MiB.
+WAKEABLE = SENDER + blob(b"desk") + TIMES + varint(1 << 40) + b"\x09" + varint(2) + COPY + HEAD
+WAKEABLE += bytes.fromhex("00005e005301") + bytes([192, 0, 2, 7]) + varint(4096)
+VECTORS["wakeableInventories"] = (b"\x77" + PROOF + varint(1) + WAKEABLE).hex()
 Path(__file__).with_suffix(".json").write_text(json.dumps(VECTORS, indent=1) + "\n")

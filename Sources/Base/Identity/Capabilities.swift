@@ -27,6 +27,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let slowPrompts = Capabilities(rawValue: 1 << 8)
     /// The node's stages read the priority and the load limit in an offer.
     public static let stageTerms = Capabilities(rawValue: 1 << 9)
+    /// The node reads inventories that say how to wake their computer.
+    public static let wakeOnLAN = Capabilities(rawValue: 1 << 10)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

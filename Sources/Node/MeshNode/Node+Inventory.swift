@@ -152,6 +152,10 @@ extension Node {
         inventory.name = circle.settings.name
         (inventory.takenAt, inventory.seenAt) = (stock.unixSeconds, stock.unixSeconds)
         inventory.isPausable = permits(.pause, by: id)
+        if let target = stock.wakeTarget {
+            inventory.wakeTarget = target
+            inventory.wakeMemoryMebibytes = UInt64(ownState.memoryMebibytes)
+        }
         inventory.copies = inventory.copies.map { stored in
             var copy = stored
             copy.isDeletable = permits(.deleteModel(isImported: copy.isImported), by: id)
@@ -167,7 +171,15 @@ extension Node {
 
     mutating func shareInventory(with node: NodeID) {
         guard circle.members.count < Limits.inventoryNodeCount, let ownInventory else { return }
-        circle.send(.inventories([ownInventory]), to: node, into: &outgoing)
+        send([ownInventory], to: node)
+    }
+
+    private mutating func send(_ inventories: [Inventory], to peer: NodeID) {
+        var readable = inventories
+        if knownRecord(of: peer)?.capabilities.contains(.wakeOnLAN) != true {
+            for index in readable.indices { readable[index].wakeTarget = nil }
+        }
+        circle.send(.inventories(readable), to: peer, into: &outgoing)
     }
 
     mutating func sendInventories(to client: NodeID) {
@@ -178,7 +190,7 @@ extension Node {
             isFirst || $0.node == id || !isRunning($0.node)
                 || stock.table.awaitsDeletion(on: $0.node)
         }
-        circle.send(.inventories(listed + stock.table.departed), to: client, into: &outgoing)
+        send(listed + stock.table.departed, to: client)
     }
 
     mutating func receive(_ inventories: [Inventory], from peer: NodeID, at now: Instant) {
@@ -195,8 +207,10 @@ extension Node {
             let due = stock.table.update(inventory, isFirstHand: isFirstHand)
             for deletion in due { circle.send(.deleteModel([deletion]), to: peer, into: &outgoing) }
         }
-        let old = before.first { $0.node == peer }
-        if old?.copies != inventories.first?.copies || old?.name != inventories.first?.name {
+        let (old, new) = (before.first { $0.node == peer }, inventories.first)
+        if old?.copies != new?.copies || old?.name != new?.name
+            || old?.wakeTarget != new?.wakeTarget
+        {
             updateStoredLayers()
             saveInventories()
         }

@@ -125,6 +125,7 @@ public struct NodeSettings: Sendable {
             circle.takesLayers && circle.takesModels ? .takesLayers : [],
             restoresPrefixes ? .restoresPrefixes : [], hasSlowPrompts ? .slowPrompts : [],
             sessions.door?.members == nil ? [] : .keepsMemberList,
+            circle.key == .fleet ? .wakeOnLAN : [],
         ]
     }
 

@@ -16,6 +16,10 @@ public struct Inventory: Hashable, Sendable {
     /// the other computers can't replace.
     public var hasDeparted = false
     public var copies: [ModelCopy] = []
+    /// How to wake the computer, and the memory that it then offers. Nil unless its owner allows
+    /// that. Only peers with the capability `wakeOnLAN` can read an inventory that has it.
+    public var wakeTarget: WakeTarget?
+    public var wakeMemoryMebibytes: UInt64 = 0
 
     public init(of node: NodeID) { self.node = node }
 
@@ -27,20 +31,26 @@ public struct Inventory: Hashable, Sendable {
         guard name.isPlain else { throw .invalid }
         (takenAt, seenAt) = (try reader.readAmount(), try reader.readAmount())
         freeByteCount = try reader.readAmount()
-        let flags = try reader.readBits(3)
+        let flags = try reader.readBits(4)
         (isWritable, isPausable, hasDeparted) = (flags[0], flags[1], flags[2])
         for _ in 0..<(try reader.readCount(limit: Limits.inventoryModelCount)) {
             copies.append(try ModelCopy(from: &reader))
         }
+        guard flags[3] else { return }
+        wakeTarget = try WakeTarget(from: &reader)
+        wakeMemoryMebibytes = try reader.readAmount()
     }
 
     func write(into writer: inout ByteWriter) {
         writer.write(node)
         writer.writeString(name)
         for amount in [takenAt, seenAt, freeByteCount] { writer.writeAmount(amount) }
-        writer.writeBits([isWritable, isPausable, hasDeparted])
+        writer.writeBits([isWritable, isPausable, hasDeparted, wakeTarget != nil])
         writer.writeVarint(copies.count)
         for copy in copies { copy.write(into: &writer) }
+        guard let wakeTarget else { return }
+        wakeTarget.write(into: &writer)
+        writer.writeAmount(wakeMemoryMebibytes)
     }
 }
 

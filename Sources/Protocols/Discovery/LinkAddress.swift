@@ -16,6 +16,13 @@ public struct LinkAddress: Hashable, Sendable {
     public func reaches(_ other: PeerAddress) -> Bool {
         address.high == other.high && (address.low ^ other.low) >> hostBitCount == 0
     }
+
+    /// The broadcast address of an IPv4 subnet. Nil if it has none (RFC 3021).
+    public func broadcast(port: UInt16) -> PeerAddress? {
+        guard address.isIPv4, (2..<32).contains(hostBitCount) else { return nil }
+        return PeerAddress(
+            high: address.high, low: address.low | (1 << hostBitCount - 1), port: port)
+    }
 }
 
 extension PeerAddress {

@@ -70,7 +70,7 @@ enum OptionGroups {
         ],
         "network": [
             .peer, .join, .fleet, .swarm, .region, .advertise, .noLocalDiscovery,
-            .noPortMapping, .noRelay, .wait,
+            .noPortMapping, .noRelay, .wakeOnLAN, .wait,
         ],
         "monitoring": OptionSpecification.watching.map(\.name),
         "general": [.data, .config, .json],

@@ -123,6 +123,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case noPin = "no-pin"
     case noPortMapping = "no-port-mapping"
     case noRelay = "no-relay"
+    case wakeOnLAN = "wake-on-lan"
     case noSharedModels = "no-shared-models"
     case nodes
     case onBattery = "on-battery"

@@ -27,6 +27,7 @@ extension NodeCommand {
                 variable: "advertise"),
             .init(.noPortMapping, .flag, "don't ask the router for a port mapping"),
             .init(.noRelay, .flag, "don't relay traffic between other peers"),
+            .init(.wakeOnLAN, .flag, "let your fleet wake this computer when a request needs it"),
             .peers, MainlineAccess.option, .swarm, .data,
             .init(
                 .name, .value("NAME"),

@@ -68,6 +68,7 @@ enum NodeCommand: Command {
         curated.advance(beside: &loop)
         if !running.isClosed { loop.with { $0.meet(directory.keptPeers(), at: $1, into: &$2) } }
         let hub = repairFetcher(into: directory)
+        var sleep = SleepWatch(settings, log: log)
         try serve(
             &contacts, &mainline, local, log: log, metrics: metrics, until: swarmSwitch, loop: &loop
         ) { events, loop in
@@ -76,6 +77,8 @@ enum NodeCommand: Command {
             notice.note(curated: curated.report, holding: lock)
             if !swarmSwitch.isDue { access.advance(loop, running) }
             notice.note(access, holding: lock)
+            sleep.advance(&loop)
+            notice.note(sleep, holding: lock)
             notice.note(local?.problem, of: loop.node, in: log, holding: lock)
             notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
@@ -83,6 +86,7 @@ enum NodeCommand: Command {
                 try? directory.noteSequence(sequence())
             }
         }
+        sleep.finish()
         try leave(&loop, local, log: log)
         directory.withdraw(holding: lock)
         let isStopped = loop.isSignalled

@@ -113,6 +113,11 @@ struct NodeNotice {
         }
     }
 
+    mutating func note(_ sleep: borrowing SleepWatch, holding lock: borrowing DataLock) {
+        replace(SleepWatch.inhibitorSubject, with: sleep.inhibitorWarning, holding: lock)
+        replace(SleepWatch.wakeSubject, with: sleep.wakeWarning, holding: lock)
+    }
+
     /// Records that two of a household's computers have the same key, until that is revoked.
     private mutating func noteClones(of node: borrowing Node, holding lock: borrowing DataLock) {
         guard isHome else { return }

@@ -12,6 +12,7 @@ struct Stocktaking: Sendable {
 
     /// The contents of this node's store, once the driver has reported them.
     var own: Inventory?
+    var wakeTarget: WakeTarget?
     var table = InventoryTable()
     var unixSeconds: UInt64 = 0
     private var asked = OrderedTable<NodeID, (at: Instant, unansweredSince: Instant?)>()
