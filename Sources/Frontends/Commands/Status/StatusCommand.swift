@@ -35,6 +35,7 @@ enum StatusCommand: Command {
             "limits", "local network", "web UI", "service", "jobs", "this node", "rendezvous",
             NodeNotice.cloneSubject, CuratedNode.subject, PresenceReport.cacheSignal,
             Diagnosis.diskSubject, Diagnosis.cpuSubject, AccessFault.subject,
+            SleepWatch.inhibitorSubject, SleepWatch.wakeSubject,
         ]
         var findings = checkup.findings.filter { finding in
             let isWarning = warnings.contains(finding.subject)
