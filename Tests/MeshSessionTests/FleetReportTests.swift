@@ -39,6 +39,38 @@ import Wire
         #expect(states == ["pinned", "the memory is pinned for big"])
     }
 
+    mutating func sleep(_ index: Int, memoryMebibytes: UInt64 = 3) {
+        fleet.members[index].state = nil
+        fleet.members[index].inventory.wakeMemoryMebibytes = memoryMebibytes
+        fleet.members[index].inventory.wakeTarget = WakeTarget(
+            macAddress: [2, 0, 0, 0, 0, UInt8(index)], host: PeerAddress(192, 0, 2, 7, port: 0))
+    }
+
+    @Test(arguments: [(0, "waking desk"), (1, "waking laptop")])
+    mutating func `a model is available if waking brings its pieces or its memory`(
+        index: Int, notice: String
+    ) {
+        sleep(index)
+        let model = FleetReport(fleet).models[0]
+        #expect(model.state == .notLoaded && !model.isFault && model.sleepers?.notice == notice)
+    }
+
+    @Test mutating func `only the computers that a model needs are woken`() {
+        sleep(0)
+        sleep(1)
+        #expect(FleetReport(fleet).models[0].sleepers?.names == "desk and laptop")
+        sleep(0, memoryMebibytes: 6)
+        #expect(FleetReport(fleet).models[0].sleepers?.names == "desk")
+    }
+
+    @Test mutating func `nobody is woken for a model that would not run anyway`() {
+        sleep(1, memoryMebibytes: 2)
+        #expect(FleetReport(fleet).models.allSatisfy { $0.sleepers == nil && $0.isFault })
+        sleep(1)
+        fleet.members[0].state = nil
+        #expect(FleetReport(fleet).models.allSatisfy { $0.sleepers == nil && $0.isFault })
+    }
+
     @Test mutating func `a model goes by the repository that any computer got it from`() {
         var pulled = big
         pulled.origin = "owner/big-gguf"

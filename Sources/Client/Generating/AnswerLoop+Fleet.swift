@@ -27,7 +27,7 @@ extension AnswerLoop {
     /// Keeps the inventories of the user's computers fresh while anybody needs them, and tells
     /// waiting requests how far each computer is.
     mutating func followFleet(isObserved: Bool) {
-        if isObserved || models.isAskingPeers || !fleetWatch.waiting.isEmpty {
+        if isObserved || models.isAskingPeers || !fleetWatch.waiting.isEmpty || isWaking {
             session.loop.with { node, now, outbox in node.askInventories(at: now, into: &outbox) }
         }
         let now = SystemClock.now()
@@ -38,6 +38,7 @@ extension AnswerLoop {
         for (id, notice) in models.explainStalls(session.loop.node) {
             requests[id]?.reportNotice(notice)
         }
+        wakeSleepers(at: now)
         guard !fleetWatch.waiting.isEmpty else { return }
         let fleet = FleetSnapshot(session.loop.node, at: now)
         for (id, (routed, shown, givesUpAt)) in fleetWatch.waiting {

@@ -28,6 +28,7 @@ extension AnswerLoop {
         if let id, let account = requests[id]?.account, !mayBeOffered(name, to: account) {
             return fail(id, .refused(account.refusal))
         }
+        if let id { requests[id]?.modelName = name }
         let used = Set(requests.values.compactMap { $0.model?.digest })
         let outcome = models.want(name, for: id, isInUse: { used.contains($0) }, &session.loop)
         if let id, let outcome { read(id, outcome) }
@@ -48,7 +49,7 @@ extension AnswerLoop {
         guard let request = requests[id] else { return }
         switch outcome {
         case .notice(let text): request.reportNotice(text)
-        case .failure(let error): fail(id, error)
+        case .failure(let error): if !awaitsSleepers(request) { fail(id, error) }
         case .success(let model):
             do { try request.account?.checkAccess(to: model.traits) } catch {
                 return fail(id, .refused(error))

@@ -40,6 +40,7 @@ struct AnswerLoop: ~Copyable {
     var names: NameQueue
     private var observers = Observers()
     var fleetWatch = FleetWatch()
+    var wakeCalls = WakeCalls()
 
     init(
         _ settings: AnswerSettings, _ session: consuming SessionLoop, _ messages: Mailbox<Message>,

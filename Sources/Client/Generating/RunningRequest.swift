@@ -32,7 +32,10 @@ final class RunningRequest: @unchecked Sendable {
     let trace: AnswerTrace?
     /// The names of the user's computers when a chain was last opened.
     var names = NodeNames()
+    /// The name by which its model is sought, which is the default's if it has named none.
+    var modelName = ""
     var model: OpenedModel?
+    var wakeWait: WakeWait?
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.
     var localNode: NodeID?

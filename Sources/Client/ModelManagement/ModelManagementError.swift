@@ -32,6 +32,7 @@ public enum ModelManagementError: Error {
     /// The circle can't load a model. `staysPinned` says whether its nodes keep trying.
     case loadFailed(RequestEnd, model: String, names: NodeNames)
     case unavailable(model: String, FleetModel.Obstacle)
+    case notWoken(model: String, Sleepers)
     /// The pieces of another computer's model stopped arriving.
     case copyStalled(model: String)
 

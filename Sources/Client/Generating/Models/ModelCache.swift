@@ -94,11 +94,11 @@ struct ModelCache {
     // MARK: lookups
 
     /// Whether some model is being looked for among peers.
-    var isAskingPeers: Bool {
-        entries.values.contains {
-            guard case .searching(let search) = $0.state else { return false }
-            return search.isAsking || search.fetched != nil
-        }
+    var isAskingPeers: Bool { entries.keys.contains(where: isAskingPeers(for:)) }
+
+    func isAskingPeers(for name: String) -> Bool {
+        guard case .searching(let search) = entries[name]?.state else { return false }
+        return search.isAsking || search.fetched != nil
     }
 
     /// Tells the requests whose download waits for a computer that is off, once. They keep waiting,

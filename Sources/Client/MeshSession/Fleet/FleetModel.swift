@@ -43,6 +43,8 @@ public struct FleetModel: Sendable {
     public let wholeOn: [String]
     public private(set) var state = State.notLoaded
     public private(set) var obstacle: Obstacle?
+    /// The computers that a request for it wakes. With these, it has no obstacle.
+    public private(set) var sleepers: Sleepers?
     /// Whether the user has brought it here, and not just used or served a stranger's model.
     private let isOwn: Bool
 
@@ -81,6 +83,11 @@ public struct FleetModel: Sendable {
         if about.kind == .chat, !isHeld, !runsHere {
             obstacle = obstacle ?? missingMemory(in: fleet)
         }
+        sleepers = Sleepers(removing: obstacle, in: fleet) {
+            Self(about, in: $0, own: own, ownMemoryByteCount: ownMemoryByteCount, loss: loss)
+                .obstacle == nil
+        }
+        if sleepers != nil { obstacle = nil }
         let isLoading = fleet.members.contains { member in
             member.state?.pending.contains { $0.model == model && !$0.layers.isEmpty } == true
         }

@@ -67,6 +67,7 @@ public struct FleetSnapshot: Sendable {
                 inventory.copies =
                     signed?.state.holdings.compactMap { Self.copy(of: $0, node) } ?? []
             }
+            if inventory.wakeTarget?.isOnLocalNetwork == false { inventory.wakeTarget = nil }
             var member = Member(inventory, state: signed?.state)
             member.listed = list?.entry(ofNode: id)
             member.inventory.seenAt = max(inventory.seenAt, member.listed?.seenAt ?? 0)

@@ -84,7 +84,9 @@ public struct CircleVisit: ~Copyable {
             return stored.manifest
         }
         let listed = try report().models(meantBy: word).first
-        if let listed, let obstacle = listed.obstacle, case .storedOffline = obstacle {
+        if let listed, let obstacle = listed.obstacle ?? listed.sleepers?.obstacle,
+            case .storedOffline = obstacle
+        {
             throw ModelManagementError.unavailable(model: listed.about.name, obstacle)
         }
         let known = Array(Set(session.loop.node.knownModelNames))

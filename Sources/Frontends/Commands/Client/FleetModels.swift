@@ -148,6 +148,9 @@ extension Settings {
             {
                 return nil
             }
+            if case .storedOffline = listed.sleepers?.obstacle {
+                try visit.wakeComputers(for: word) { Console.note("(\($0))") }
+            }
             if let obstacle = listed.obstacle, case .storedOffline = obstacle {
                 throw ModelManagementError.unavailable(model: word, obstacle)
             }

@@ -24,6 +24,7 @@ enum LoadCommand: ModelManagingCommand {
 
     static func manage(_ settings: Settings) throws -> Int32 {
         var visit = try settings.visitCircle()
+        try visit.wakeComputers(for: settings.operands[0]) { Console.note("(\($0))") }
         let model = try visit.findModel(settings.operands[0])
         if let shape = try? ModelShape(decoding: model.shape), !shape.generatesText {
             try visit.leave()

@@ -70,6 +70,7 @@ extension CommandError {
             FailureText.sentence(for: end, model: model, names: names)
         case .unavailable(let model, let obstacle):
             "\(model) is \(obstacle.reason). \(obstacle.remedy)"
+        case .notWoken(let model, let sleepers): sleepers.failure(ofModel: model)
         case .copyStalled(let model):
             "The copy of \(model) from your other computers has stalled. See bored status, and try "
                 + "again."

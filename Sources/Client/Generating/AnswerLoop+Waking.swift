@@ -1,0 +1,89 @@
+import Chats
+import Circle
+import MeshNode
+import MeshSession
+import Pipelines
+import Platform
+import Primitives
+import Runtime
+import Store
+import TextGeneration
+import Wire
+
+/// A request's wait for sleeping computers.
+struct WakeWait {
+    let givesUpAt: Instant
+    var notice: String?
+    /// Whether the search for the request's model has failed, and is repeated once they are up.
+    var needsSearch = false
+}
+
+/// Wakes the computers that requests need. A response that has begun wakes none, because someone
+/// has put that computer to sleep on purpose.
+extension AnswerLoop {
+    var isWaking: Bool { wakeCalls.isCalling(at: SystemClock.now()) }
+
+    /// Wakes computers for all requests that lack their model or a chain.
+    mutating func wakeSleepers(at now: Instant) {
+        let stalled = requests.values.filter {
+            $0.wakeWait != nil || fleetWatch.waiting[$0.id] != nil
+                || $0.model == nil && models.isAskingPeers(for: $0.modelName)
+        }
+        guard !stalled.isEmpty, hasWakeTargets else { return }
+        let fleet = FleetSnapshot(session.loop.node, at: now)
+        for request in stalled where !wake(for: request, in: fleet, at: now) {
+            if request.wakeWait.take()?.needsSearch == true {
+                want(request.modelName, for: request.id)
+            }
+        }
+    }
+
+    /// Takes over a request whose model was not found, if that is because computers sleep.
+    mutating func awaitsSleepers(_ request: RunningRequest) -> Bool {
+        let now = SystemClock.now()
+        guard hasWakeTargets,
+            wake(for: request, in: FleetSnapshot(session.loop.node, at: now), at: now)
+        else { return false }
+        request.wakeWait?.needsSearch = true
+        return true
+    }
+
+    private var hasWakeTargets: Bool {
+        requests.values.contains { $0.wakeWait != nil }
+            || session.loop.node.inventories.contains { $0.wakeTarget != nil }
+    }
+
+    /// Returns whether the request needs sleeping computers. It then waits for them, or has failed.
+    private mutating func wake(
+        for request: RunningRequest, in fleet: FleetSnapshot, at now: Instant
+    )
+        -> Bool
+    {
+        guard !request.answers.contains(where: \.hasBegun),
+            let model = listedModel(of: request, in: fleet), let sleepers = model.sleepers
+        else { return false }
+        let patience = WakeCalls.patience(of: session.loop.node, timeout: settings.session.timeout)
+        var wait = request.wakeWait ?? WakeWait(givesUpAt: now + patience)
+        guard now < wait.givesUpAt else {
+            fail(request.id, .download(sleepers.failure(ofModel: model.about.name)))
+            return true
+        }
+        wakeCalls.call(sleepers, at: now)
+        if exchange(&wait.notice, with: sleepers.notice) != sleepers.notice {
+            request.reportNotice(sleepers.notice)
+        }
+        request.wakeWait = wait
+        for routed in request.answers.compactMap(\.generation.request) {
+            session.loop.with { node, now, _ in node.renewPatience(of: routed, at: now) }
+        }
+        return true
+    }
+
+    private func listedModel(of request: RunningRequest, in fleet: FleetSnapshot) -> FleetModel? {
+        guard let model = request.model else {
+            return FleetReport(fleet).models(meantBy: request.modelName).first
+        }
+        let own = ModelCopy(model.text.manifest, isComplete: model.pieces.map { $0 == .complete })
+        return FleetReport(fleet, own: [own]).models.first { $0.about.model == model.digest }
+    }
+}
