@@ -77,10 +77,10 @@ import Wire
         network.run(for: .seconds(1))
         let request = network.open(client)
         #expect(network.run(for: .seconds(5)) { client.opened[request] != nil })
-        let during = node.node.isServingCircle
+        let during = node.node.isWorkingForCircle
         network.with(client) { $0.closeRequest(request, at: network.now, into: &$1) }
         network.run(for: .seconds(1))
-        let after = node.node.isServingCircle
+        let after = node.node.isWorkingForCircle
         #expect(during == isKeptAwake && !after)
     }
 

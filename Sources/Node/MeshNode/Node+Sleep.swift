@@ -7,7 +7,7 @@ import Tasks
 /// What a node does about its computer's sleep: when it should stay awake, and how it is woken.
 extension Node {
     /// Whether the node is running a stage or a task for its owner or its circle.
-    public var isServingCircle: Bool {
+    public var isWorkingForCircle: Bool {
         guard isServing, !isCurated else { return false }
         let clients = pipelines.server.entries + (tasks.isWorkingForOthers ? tasks.clients : [])
         return clients.contains { circle.contains($0) }

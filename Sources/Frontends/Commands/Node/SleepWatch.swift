@@ -32,7 +32,7 @@ struct SleepWatch: ~Copyable {
     /// To be called after each turn of the loop, because a stage may last only for a few.
     mutating func advance(_ loop: inout NodeLoop) {
         let now = SystemClock.now()
-        hasWorked = hasWorked || loop.node.isServingCircle
+        hasWorked = hasWorked || loop.node.isWorkingForCircle
         guard nextLook <= now else { return }
         nextLook = now + Self.lookInterval
         let copied = loop.node.fleetCopyByteCount
