@@ -33,7 +33,7 @@ extension AnswerLoop {
     /// Keeps the inventories of the user's computers fresh while anybody needs them, and looks
     /// after the requests that wait for those computers.
     mutating func followFleet(isObserved: Bool) {
-        if isObserved || models.isAskingPeers || !fleetWatch.waits.isEmpty {
+        if isObserved || models.isAskingPeers || !fleetWatch.waits.isEmpty || isWaking {
             session.loop.with { node, now, outbox in node.askInventories(at: now, into: &outbox) }
         }
         let now = SystemClock.now()
@@ -43,6 +43,7 @@ extension AnswerLoop {
         models.closeDeleted(used.contains, &session.loop)
         let stalled = stalls(at: now)
         fleetWatch.waits = fleetWatch.waits.filter { stalled[$0.key] != nil }
+        wakeSleepers(for: Set(stalled.keys), at: now)
         guard !stalled.isEmpty, !exchange(&fleetWatch.isReporting, with: true) else { return }
         let fleet = FleetSnapshot(session.loop.node, at: now)
         session.reader.require { [settings, messages] in
@@ -76,7 +77,7 @@ extension AnswerLoop {
         fleetWatch.isReporting = false
         let now = SystemClock.now()
         for (id, stall) in stalls(at: now) {
-            guard let request = requests[id] else { continue }
+            guard let request = requests[id], request.wakeWait == nil else { continue }
             let hasTimeout = settings.session.loop.node.outagePatience == .zero
             var wait =
                 fleetWatch.waits[id]

@@ -43,7 +43,9 @@ public struct FleetWait: Sendable {
                 &+ (member.inventory.copy(of: digest)?.fetchedByteCount ?? 0)
         }
         let isCopying = exchange(&storedByteCount, with: stored).map { $0 < stored } ?? false
-        obstacle = fleet.isConclusive ? model?.obstacle : nil
+        // A response that has begun wakes nobody.
+        let found = model?.obstacle ?? (hasResponded ? model?.sleepers?.obstacle : nil)
+        obstacle = fleet.isConclusive ? found : nil
         // Memory that is being filled is on offer again once the layers are loaded.
         if case .memory = obstacle, isLoading, obstacle?.offlineComputers == [] { obstacle = nil }
         hasBegun = hasBegun || hasResponded || isCopying && obstacle == nil

@@ -29,6 +29,8 @@ public struct Finding: Hashable, Sendable {
         case curatedSwarm = "curated swarm"
         case accessFiles = "access files"
         case cpu = "CPU"
+        case sleep
+        case wakeOnLAN = "Wake-on-LAN"
         case apiKeys = "API keys"
         case webUI = "web UI"
         case batchAPI = "Batch API"
@@ -65,7 +67,7 @@ public struct Finding: Hashable, Sendable {
         case .fleet: outcome != .good
         case .service, .limits, .jobs, .rendezvous, .access, .pending, .next, .thisNode,
             .promptCache, .diskErrors, .localNetwork, .clonedDisk, .curatedSwarm, .accessFiles,
-            .cpu, .apiKeys, .webUI, .batchAPI, .computer, .model, .other:
+            .cpu, .sleep, .wakeOnLAN, .apiKeys, .webUI, .batchAPI, .computer, .model, .other:
             true
         }
     }

@@ -93,11 +93,11 @@ struct ModelCache {
     // MARK: lookups
 
     /// Whether some model is being looked for among peers.
-    var isAskingPeers: Bool {
-        entries.values.contains {
-            guard case .searching(let search) = $0.state else { return false }
-            return search.isAsking || search.fetched != nil
-        }
+    var isAskingPeers: Bool { entries.keys.contains(where: isAskingPeers(for:)) }
+
+    func isAskingPeers(for name: String) -> Bool {
+        guard case .searching(let search) = entries[name]?.state else { return false }
+        return search.isAsking || search.fetched != nil
     }
 
     /// The requests that wait for a download from peers, each with its model.

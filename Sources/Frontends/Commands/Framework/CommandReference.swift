@@ -27,16 +27,13 @@ public enum CommandReference {
             "", "## bored \(command.name)", "", sentence(command.summary) + ".", "", "```",
             usage.joined(separator: " "), "```",
         ]
-        for note in Help.paragraphs(command.notes) {
-            let example = note.trimmingPrefix("example: ")
-            lines +=
-                example == note ? ["", sentence(note)] : ["", "```sh", String(example), "```"]
-        }
+        lines += ["", "```sh"] + command.examples + ["```"]
+        for note in Help.paragraphs(command.notes) { lines += ["", sentence(note)] }
         guard !command.options.isEmpty else { return lines }
         lines += ["", "| Option | Meaning | Default | Variable |", "| --- | --- | --- | --- |"]
         let groups = [nil] + OptionGroups.all.map(\.key)
         return lines
-            + groups.flatMap { group in command.options.filter { $0.group == group } }
+            + groups.flatMap { group in command.options.filter { $0.group(in: command) == group } }
             .map(row)
     }
 

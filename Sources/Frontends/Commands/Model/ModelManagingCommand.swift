@@ -69,6 +69,7 @@ extension CommandError {
         case .loadFailed(let end, let model, let names):
             FailureText.sentence(for: end, model: model, names: names)
         case .unavailable(let model, let obstacle): obstacle.failure(of: model)
+        case .notWoken(let model, let sleepers): sleepers.failure(ofModel: model)
         case .copyStalled(let model):
             "The copy of \(model) from your other computers has stalled. See bored status, and try "
                 + "again."

@@ -119,7 +119,7 @@ struct ServiceSetting {
         _ = try (settings.group(), settings.watts(), settings.price(), settings.nodeName())
         for warning in try settings.unmetLimits(store: Installation.store) + settings.jobWarnings()
         {
-            Console.note("Warning: \(warning.sentence) \(warning.remedy)")
+            Console.note("Warning: \(warning.text)")
         }
     }
 }
