@@ -101,6 +101,21 @@ import Wire
         #expect(network.holderCounts.reduce(0, +) == 0)
     }
 
+    @Test(arguments: [(6, 3), (7, 4), (36, 18), (1, 1)])
+    func `a share of layers follows the model's size, rounded up`(layerCount: Int, held: Int) {
+        var settings = PlacementSettings()
+        settings.layerPercent = 50
+        var core = PlacementCore(own: NodeID(.zero), settings: settings, seed: 1, at: .origin)
+        core.setBudget(memoryByteCount: 1 << 30, layerLimit: nil)
+        core.want(
+            WantedModel(
+                model: Digest(.zero), layerCount: layerCount,
+                layerByteCounts: Array(repeating: 1_000, count: layerCount), endsByteCount: 0),
+            at: .origin)
+        for seconds in 1...6 { core.fire(at: .origin + .seconds(seconds)) }
+        #expect(core.holdings.map(\.layers.count) == [held])
+    }
+
     @Test func `a limit of layers holds for each model`() {
         let id = NodeID(Bytes32(first: 1, second: 0, third: 0, fourth: 0))
         var core = PlacementCore(own: id, settings: PlacementSettings(), seed: 1, at: .origin)

@@ -217,7 +217,7 @@ extension PlacementCore {
         // A reservation never takes away layers that were already chosen.
         let bytes = max(
             free - min(free, reserved), min(free, placement.byteCount(of: placement.chosen)))
-        return LayerRoom(byteCount: bytes, layerLimit: layerLimit ?? Int.max)
+        return LayerRoom(byteCount: bytes, layerLimit: layerLimit(of: placement.model.layerCount))
     }
 
     /// The bytes of this node's memory budget that are reserved for another model with no layers
@@ -230,7 +230,7 @@ extension PlacementCore {
         let counts = other.model.layerByteCounts
         let lack = need(of: other)
         if lack == 0 || layerLimit == 0 { return 0 }
-        let most = counts.sorted(by: >).prefix(layerLimit ?? counts.count).reduce(0, +)
+        let most = counts.sorted(by: >).prefix(layerLimit(of: counts.count)).reduce(0, +)
         let share = min(most, memoryByteCount / UInt64(placements.count))
         let least = counts.min() ?? 0
         if share >= least { return share }

@@ -114,7 +114,8 @@ extension PlacementCore {
     func fitsAlone(_ placement: ModelPlacement) -> Bool {
         let model = placement.model
         var members = servers(of: model).map { (id: $0.id, room: $0.roomAlone(for: model)) }
-        members.append((id, LayerRoom(byteCount: memoryByteCount, layerLimit: layerLimit ?? .max)))
+        let limit = layerLimit(of: model.layerCount)
+        members.append((id, LayerRoom(byteCount: memoryByteCount, layerLimit: limit)))
         members.sort { $0.id < $1.id }
         return model.order(of: members.map(\.room)).reach == model.layerCount
     }

@@ -32,6 +32,12 @@ public struct PlacementCore: ~Copyable {
 
     // MARK: queries
 
+    /// The most layers that this node may hold of a model that has `layerCount` of them.
+    public func layerLimit(of layerCount: Int) -> Int {
+        let percent = settings.layerPercent
+        return min(layerLimit ?? .max, percent < 100 ? (layerCount * percent + 99) / 100 : .max)
+    }
+
     /// The memory that layers of a model take on this node, or nil if the model is not wanted.
     public func byteCount(of model: Digest, layers: LayerRange) -> UInt64? {
         placements[model]?.byteCount(of: layers)

@@ -2,6 +2,9 @@ public import Primitives
 
 /// The delays and cost parameters of layer placement (see Protocol.md).
 public struct PlacementSettings: Sendable {
+    /// The largest share of each model's layers that the node holds, rounded up to whole layers.
+    public var layerPercent = 100
+
     // MARK: taking turns
 
     /// The bounds of a random delay before a node first chooses which layers to hold, so that nodes

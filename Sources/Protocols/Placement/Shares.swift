@@ -51,7 +51,7 @@ extension PlacementCore {
             evictOthers(toFit: byteCount, of: placement, at: now)
         }
         let room = memoryByteCount.less(byteCountTaken(besides: model))
-        if byteCount <= room, layers.count <= layerLimit ?? .max {
+        if byteCount <= room, layers.count <= layerLimit(of: placement.model.layerCount) {
             let isNeeded = !placement.isEvicted || placement.waiting != nil || placement.isPinned
             if placement.chosen != layers, isNeeded {
                 placements.update(model) {

@@ -13,7 +13,11 @@ import Store
 
 extension Settings {
     /// Gives the settings of `bored node` its circle, its name, and what it does for that circle.
-    func addCircle(to loop: inout NodeLoopSettings, ofNodeIn directory: DataDirectory) throws {
+    ///
+    /// - Parameter secret: The secret of the circle to join, unless an invite code has one.
+    func addCircle(
+        to loop: inout NodeLoopSettings, ofNodeIn directory: DataDirectory, sharing secret: [UInt8]?
+    ) throws {
         var circle = CircleSettings()
         circle.name = try nodeName()
         (circle.hasInventory, circle.takesLayers) = (true, true)
@@ -30,7 +34,7 @@ extension Settings {
                 loop.node.weightsPerSecond = try NodeSpeed.measure(loop, in: directory)
             }
         } else {
-            let joined = mesh.code?.circleSecret
+            let joined = mesh.code?.circleSecret ?? secret
             circle.key = .secret(directory.keepCircleSecret(joined: joined, group: try group()))
             circle.greetsPeers = joined != nil
         }

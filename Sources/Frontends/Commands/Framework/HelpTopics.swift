@@ -73,7 +73,7 @@ enum OptionGroups {
             .noPortMapping, .noRelay, .wait,
         ],
         "monitoring": OptionSpecification.watching.map(\.name),
-        "general": [.data, .config, .json],
+        "general": [.data, .sharedData, .config, .json],
     ]
 
     static func title(of option: OptionName) -> String? {

@@ -19,6 +19,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case calm
     case cars
     case charge
+    case chain
     case chatTemplate = "chat-template"
     case check
     case close
@@ -163,6 +164,7 @@ public enum OptionName: String, Sendable, Comparable, CustomStringConvertible {
     case service
     case shape
     case share
+    case sharedData = "shared-data"
     case short
     case signals
     case since

@@ -15,7 +15,7 @@ struct CommandError: Error, CustomStringConvertible {
     }
 }
 
-/// Thrown by a node or server that has shut down in order to start again in another swarm.
+/// Thrown by a node or server that has shut down in order to start again, as in another swarm.
 struct Restart: Error {}
 
 /// A subcommand of `bored`.

@@ -3,6 +3,7 @@ import Discovery
 import Identity
 import Membership
 import MeshNode
+import Placement
 import Platform
 import Presence
 import Primitives
@@ -27,7 +28,7 @@ extension NodeCommand {
                 variable: "advertise"),
             .init(.noPortMapping, .flag, "don't ask the router for a port mapping"),
             .init(.noRelay, .flag, "don't relay traffic between other peers"),
-            .peers, MainlineAccess.option, .swarm, .data,
+            .peers, MainlineAccess.option, .swarm, .data, SharedData.option,
             .init(
                 .name, .value("NAME"),
                 "name that your other computers see (default: the fleet member's, or the host "
@@ -50,7 +51,7 @@ extension NodeCommand {
                 .disk, .value("SIZE"),
                 "disk space for models fetched from peers (default: unlimited)"
             ),
-            .init(.layers, .value("N"), "maximum layers to run per model"),
+            .init(.layers, .value("N"), "maximum layers to run per model, or a share such as 50%"),
             .init(
                 .cache, .value("SIZE"),
                 "memory for KV caches (default: half of --memory or 1G, up to a quarter of RAM)"
@@ -77,7 +78,7 @@ extension NodeCommand {
         let memory = try settings.byteCount(.memory).map { UInt64($0) }
         let whole = MachineMemory.byteCount
         node.diskByteLimit = try settings.byteCount(.disk).map { UInt64($0) }
-        node.layerLimit = try settings.integer(.layers, in: 0...Limits.layerCount)
+        (node.layerLimit, node.placement.layerPercent) = try settings.layerLimit()
         node.region = settings.string(.region) ?? ""
         guard node.region.utf8.count <= 8, node.region.utf8.allSatisfy({ (32..<127).contains($0) })
         else {
@@ -151,6 +152,13 @@ extension OptionSpecification {
 }
 
 extension Settings {
+    /// The limit that `--layers` sets: a number of layers, or a percentage of each model's.
+    func layerLimit() throws -> (count: Int?, percent: Int) {
+        string(.layers)?.hasSuffix("%") == true
+            ? (nil, try percentage(.layers, in: 1...100) ?? 100)
+            : (try integer(.layers, in: 0...Limits.layerCount), 100)
+    }
+
     func group() throws -> UserGroup? {
         guard let name = string(.group) else { return nil }
         guard let group = UserGroup(named: name) else {

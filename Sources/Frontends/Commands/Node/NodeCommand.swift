@@ -32,9 +32,10 @@ enum NodeCommand: Command {
         try settings.mesh.enlist(directory)
         let keys = try directory.keys()
         if directory.path == Installation.path { try serveUsers(settings, directory, keys) }
-        let store = ModelStore(visibleIn: directory)
-        try? store.removeUnused(olderThan: Limits.depositLifetime)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: settings.swarm)
+        let shared = try SharedData(settings, log: log)
+        let store = shared?.store(of: directory) ?? ModelStore(visibleIn: directory)
+        try? store.removeUnused(olderThan: Limits.depositLifetime)
         let startedAt = SystemClock.now()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         func sequence() -> UInt64 { first + SystemClock.now().since(startedAt).milliseconds }
@@ -42,7 +43,7 @@ enum NodeCommand: Command {
         defer { try? directory.noteSequence(sequence(), isLast: true) }
         var given = try loopSettings(settings, directory, firstSequence: first, log: log)
         try settings.addMembership(to: &given, for: keys.id)
-        try settings.addCircle(to: &given, ofNodeIn: directory)
+        try settings.addCircle(to: &given, ofNodeIn: directory, sharing: shared?.circleSecret)
         var access = AccessPatrol(settings, in: directory, keys: keys, log: log)
         given.node.awaitsPolicy = access.hasLostPolicy
         given.openLedger = LedgerWriter.open

@@ -27,7 +27,9 @@ extension Node {
             advanceRequests(at: now)
         case _ where !settings.circle.takesLayers || !permits(.addModel, by: peer): break
         case .askCapacity(let model):
-            if settings.expertMemoryPercent < 100, manifest(model) == nil {
+            let needsManifest =
+                settings.expertMemoryPercent < 100 || settings.placement.layerPercent < 100
+            if needsManifest, manifest(model) == nil {
                 pieceCore.findManifest(.digest(model), from: [peer], at: now, into: &outgoing)
             }
             circle.send(.layers(.capacity(capacity(for: model))), to: peer, into: &outgoing)
@@ -71,6 +73,8 @@ extension Node {
             capacity.isStored = Array(copy.hasPiece.dropFirst())
         }
         if let manifest = manifest(model)?.manifest {
+            capacity.layerLimit = min(
+                capacity.layerLimit, placement.layerLimit(of: manifest.layerCount))
             capacity.stretch(
                 toLayers: manifest.layerPieces.map(\.byteCount),
                 thatTake: settings.layerByteCounts(of: manifest))

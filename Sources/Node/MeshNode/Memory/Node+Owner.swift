@@ -57,7 +57,7 @@ extension Node {
         guard owner.entries[model]?.layers.contains(layers) != true else { return .loading }
         guard !widenShare(to: entry, at: now) else { return .loading }
         guard !isPlaced(model), sharing.aliases.resolve(model) == model,
-            layers.count <= settings.layerLimit ?? .max,
+            layers.count <= placement.layerLimit(of: signed.manifest.layerCount),
             !owner.isStarved || layers.count < signed.manifest.layerCount
         else { return .declined }
         // An explicit budget is meant for lending, so the owner gets only what that leaves.
@@ -78,7 +78,7 @@ extension Node {
         let (model, layers) = (entry.model, entry.layers)
         guard isPlaced(model), let share = circle.models.share(of: model), share != layers,
             layers.count == entry.manifest.manifest.layerCount,
-            layers.count <= settings.layerLimit ?? .max,
+            layers.count <= placement.layerLimit(of: layers.count),
             takenByteCount(besides: model) + entry.byteCount <= offeredByteCount
         else { return false }
         hold(layers, of: model, .now, for: id, at: now)
