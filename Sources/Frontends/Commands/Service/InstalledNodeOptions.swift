@@ -7,7 +7,7 @@ import TextInput
 enum InstalledNodeOptions {
     /// The options of `bored node` that `bored service set` can save for the installed node.
     static let settable = NodeCommand.specification.options.filter {
-        !isReserved($0) && $0 != .config && $0 != .json
+        !isReserved($0) && $0 != .config && $0 != .json && $0 != SharedData.option
     }
 
     /// The options of `bored node` that choose a swarm or a data directory. `bored service set`
@@ -69,7 +69,7 @@ enum InstalledNodeOptions {
         }
         _ = try settings.address(.listen)
         _ = try settings.contactNames(of: MainlineAccess.option.name)
-        _ = try settings.integer(.layers, in: 0...Limits.layerCount)
+        _ = try settings.layerLimit()
         _ = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum)
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())
         _ = try (settings.threadCount(), settings.kernelLevel(), settings.presence())
