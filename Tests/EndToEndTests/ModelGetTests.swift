@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import Store
 import Synchronization
 import TestProcesses
 import TestServer
@@ -63,6 +64,39 @@ import Testing
         let status = String(decoding: bytes.prefix(count), as: UTF8.self)
         let caught = status.split(separator: "SigCgt:\t").last?.prefix(16) ?? ""
         return (UInt64(caught, radix: 16) ?? 0) >> UInt64(SIGTERM - 1) & 1 == 1
+    }
+
+    @Test func `nodes that share data download a model once, and its clients see their names`()
+        throws
+    {
+        let mesh = try ProcessMesh(named: "shared")
+        let path = try TinyModelFile().write(in: mesh)
+        let file = try FileBytes.read(path, limit: 1 << 26)
+        let server = try hub(file, digest: try digest(of: path, in: mesh))
+        let variables = ["-i", "HF_ENDPOINT=" + server.address, "HOME=" + mesh.data(8)]
+        let options = ["--shared-data", mesh.clientData, "--model", Self.name, "--layers", "50%"]
+        let first = try TestProcess(
+            "/usr/bin/env",
+            variables + [mesh.program, "node", "--listen", "127.0.0.1:0", "--swarm", mesh.swarm]
+                + ProcessMesh.sharingMachine(options + ["--data", mesh.data(0), "--name", "one"]))
+        defer { first.kill() }
+        let directory = try DataDirectory(mesh.data(0))
+        let peer = try eventually { directory.runningNode()?.address }
+        // This node does not know the server, and must not need one.
+        let second = try TestProcess(
+            "/usr/bin/env",
+            ["-i", "HF_HUB_OFFLINE=1", mesh.program, "node", "--listen", "127.0.0.1:0"]
+                + ["--swarm", mesh.swarm, "--peer", peer.description]
+                + ProcessMesh.sharingMachine(options + ["--data", mesh.data(1), "--name", "two"]))
+        defer { second.kill() }
+        _ = try mesh.health(of: peer) { $0.code == 0 && $0.output.contains(#""name":"two""#) }
+        let run = try mesh.run(
+            ["prompt", "Hi", "--max-tokens", "1", "--chain", "--pace", "1", "--swarm", mesh.swarm]
+                + ["--peer", peer.description, "--data", mesh.clientData])
+        let chain = /\(chain: (one|two) layers 0-1, (one|two) layers 2-3\)/
+        #expect(run.code == 0 && run.output.contains(chain), "\(run.output)")
+        _ = kill(first.processID, SIGTERM)
+        #expect(try first.finish().code == 0)
     }
 
     @Test func `a model is fetched, imported and ready, and leaves nothing else`() throws {

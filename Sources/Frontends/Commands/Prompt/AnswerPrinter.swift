@@ -13,6 +13,7 @@ import Wire
 final class AnswerPrinter {
     private let isJSON: Bool
     private let wantsStats: Bool
+    private let wantsChain: Bool
     private let isRaw: Bool
     private var thoughts: ReasoningParser?
     private var spoken = ResponseDisplay()
@@ -25,6 +26,7 @@ final class AnswerPrinter {
         self.own = own
         isJSON = settings.wantsJSON
         wantsStats = settings.flag(.stats)
+        wantsChain = wantsStats || settings.flag(.chain) && !isJSON
         isRaw = settings.flag(.raw)
     }
 
@@ -53,9 +55,10 @@ final class AnswerPrinter {
         }
     }
 
-    /// With `--stats`, prints a request's chain when it opens and after each failover.
+    /// If asked to, prints a request's chain when it opens and after each failover.
     private func show(chain: [ChainStatus.Stage]) {
-        guard wantsStats else { return }
+        guard wantsChain else { return }
+        if Console.isScreen, !spoken.text.isEmpty { spoken.show([.text("\n")]) }
         guard isJSON else { return Console.note("(chain: \(text(of: chain)))") }
         var line = JSONLine()
         line.add("chain", objects(of: chain))

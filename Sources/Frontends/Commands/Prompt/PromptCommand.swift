@@ -29,7 +29,9 @@ enum PromptCommand: Command {
                 .imageTokens,
                 .init(.raw, .flag, "continue TEXT verbatim, without the chat template"),
                 .likelihood,
+                .init(.chain, .flag, "show the chain of nodes, again after each failover"),
                 .init(.stats, .flag, "show the chain and the speed"),
+                .init(.pace, .value("MS"), "minimum time per token, to watch a failover"),
                 .json,
             ]),
         notes: [
@@ -54,6 +56,7 @@ enum PromptCommand: Command {
         var request = try settings.request(PromptText.prompt(settings), seed: settings.seed(.seed))
         request.likelihoodCount = try settings.likelihoodCount()
         _ = try settings.precision()
+        let pace = Interval.milliseconds(try settings.integer(.pace, in: 0...5_000) ?? 0)
         let (peers, name) = try route(settings, needsVision: !request.images.isEmpty)
         request.model = name ?? ""
         let identity = try ClientIdentity.of(settings)
@@ -61,7 +64,7 @@ enum PromptCommand: Command {
         let client = try PromptClient(settings, as: identity, peers: peers)
         defer { client.leave() }
         let printer = AnswerPrinter(settings, own: client.id)
-        let answer = try client.respond(to: request) { update in
+        let answer = try client.respond(to: request, pace: pace) { update in
             if case .began(_, let beginning) = update { introduce(beginning.model, settings) }
             printer.show(update)
         }
