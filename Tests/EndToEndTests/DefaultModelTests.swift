@@ -1,5 +1,7 @@
+import Glibc
 import Platform
 import Primitives
+import TestFigures
 import TestProcesses
 import Testing
 
@@ -44,6 +46,22 @@ import Testing
         chat.type("Hi\r")
         try chat.wait(for: "(response truncated")
         #expect(chat.output.ranges(of: "(model: ").count == 1, "\(chat.output)")
+    }
+
+    @Test(.slow) func `an idle server still defaults to the mesh's only model`() throws {
+        let (file, data) = (try TinyModelFile().write(in: mesh), ["--data", mesh.data(0)])
+        try #require(try mesh.run(["model", "import", file, "--name", "mine"] + data).code == 0)
+        try mesh.start(0, ["--model", "mine"])
+        try mesh.waitForLayers(0)
+        let (server, address) = try mesh.serve(
+            ["--peer", try mesh.address(0).description, "--swarm", mesh.swarm]
+                + ["--data", mesh.clientData])
+        defer { server.kill() }
+        // The node's state expires at the server during this time.
+        sleep(20)
+        let reply = try HTTPExchange(
+            "POST", "/v1/completions", at: address, body: #"{"prompt":"Hi","max_tokens":1}"#)
+        #expect(reply.body.contains(#""model":"mine""#), "\(reply.body)")
     }
 
     @Test func `a chat names a model that the mesh decides with the first response`() throws {

@@ -21,7 +21,7 @@ extension AnswerLoop {
                     settings.session.loop.node.runsOwnLayers
                     ? DefaultModel(here: settings.session.store, node: settings.session.findNode())
                     : DefaultModel()
-                messages.require { $0.defaults.add(candidates, for: id) }
+                messages.require { $0.defaults.add(candidates, for: id, &$0.session.loop) }
             }
         }
         guard !names.isLearning(&session.loop) else { return names.waiting.append((id, name)) }

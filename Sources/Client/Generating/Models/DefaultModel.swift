@@ -48,11 +48,11 @@ extension AnswerSettings {
     }
 }
 
-/// The requests that named no model. After a client starts, they wait briefly for peers to report
-/// their models, so that a default can be chosen.
+/// The requests that named no model. If the client is new or has been idle, they wait briefly for
+/// peers to report their models, so that a default can be chosen.
 struct DefaultModelQueue {
     private var waiting: [(id: ClientRequestID?, candidates: DefaultModel)] = []
-    private let end = SystemClock.now() + AnswerSettings.defaultModelTime
+    private var end = SystemClock.now() + AnswerSettings.defaultModelTime
 
     /// The time at which requests that named no model get a default, even if no peer has reported
     /// its models.
@@ -61,7 +61,13 @@ struct DefaultModelQueue {
     /// Queues a request until its default model can be chosen.
     ///
     /// - Parameter id: the request that needs a default model, or nil to preload that model.
-    mutating func add(_ candidates: DefaultModel, for id: ClientRequestID?) {
+    mutating func add(_ candidates: DefaultModel, for id: ClientRequestID?, _ loop: inout NodeLoop)
+    {
+        // What a client knows of its peers' models expires while it has no requests.
+        if waiting.isEmpty, !candidates.isSettled, !loop.node.isAlone, !loop.node.knowsItsModels {
+            loop.with { $0.askStates(at: $1, into: &$2) }
+            end = SystemClock.now() + AnswerSettings.defaultModelTime
+        }
         waiting.append((id, candidates))
     }
 
