@@ -61,7 +61,12 @@ enum DemoCommand: Command {
         if !settings.wantsJSON { Console.sentence(text) }
     }
 
-    /// Waits until every node of a demo is known and every layer is loaded by at least
+    private static func hasSettled(_ node: HealthReport.NodeLine) -> Bool {
+        node.state.holdings.contains { !$0.layers.isEmpty }
+            && node.state.pending.allSatisfy(\.layers.isEmpty)
+    }
+
+    /// Waits until every node of a demo has loaded its layers, and every layer is on at least
     /// `holderCount` of them.
     static func waitUntilCovered(
         _ client: Settings, _ fleet: DemoNodes, _ address: PeerAddress, holderCount: Int
@@ -76,7 +81,7 @@ enum DemoCommand: Command {
                 model.holderCounts.allSatisfy { $0 >= holderCount }
             }
             if let report, isCovered == true, !report.models.isEmpty,
-                report.nodes.count >= nodeCount
+                report.nodes.count(where: hasSettled) >= nodeCount
             {
                 try session.leave()
                 return report
