@@ -91,6 +91,10 @@ def each_computer_has_a_row(tab: Tab, address: str) -> None:
     shows(tab, "#members .state + p", "on battery | seen 3 hours ago")
     shows(tab, "#members button", "Pause | Pause | Resume")
     look(tab, "computers")
+    shows(tab, row("attic", "th"), "attic")
+    entry("attic")["version"] = "0.1.0+1a2b3c4"
+    tab.value(REFRESH)
+    shows(tab, row("attic", "th"), "attic version 0.1.0+1a2b3c4")
     advance(id="1", state="running", step="fetch", source="a/b", bytes=GB, totalBytes=4 * GB)
     entry("attic")["problem"] = "Its store can't be written."
     tab.value(REFRESH)
@@ -288,7 +292,7 @@ def a_new_browser_can_chat(tab: Tab, address: str) -> None:
     entry("gemma3-4b")["state"] = "loaded"
     choices = {
         "usual": "usual", "boredling": "qwen3-14b", "minilm": "gemma3-4b", "llama-70b": "smollm2",
-        None: "boredling",
+        None: "llama-70b", "absent": "boredling",
     }  # fmt: skip
     for default, expected in choices.items():
         Fleet.status["defaultModel"] = default
@@ -296,6 +300,9 @@ def a_new_browser_can_chat(tab: Tab, address: str) -> None:
         expect(tab.value(CHOSEN), expected)
         expect(tab.value(count("option:is([value=minilm], [value=ranker])")), 0)
         tab.value("localStorage.model = 'minilm'")
+        if expected == "llama-70b":
+            reason = entry(expected)["reason"]
+            shows(tab, "#offer", f"llama-70b is unavailable: {reason}. A message waits until it is back.")
         models.remove(entry(expected))
 
 
@@ -305,6 +312,8 @@ def only_an_unavailable_model_is_red(tab: Tab, address: str) -> None:
     click(tab, "#state")
     shows(tab, "#map h3", "qwen3-14b | smollm2 | boredling | gemma3-4b | llama-70b")
     shows(tab, "#map .none", f"Unavailable: {entry('llama-70b')['reason']}.")
+    edges = "(({left, right}) => [left, right])(%s.getBoundingClientRect())"
+    expect(tab.value(edges % element(".track")), tab.value(edges % element(".strip")))
     tab.value(f"document.activeElement.blur(), {element('#log')}.scrollTop = 0")
     look(tab, "web-ui")
     click(tab, "#show-models")

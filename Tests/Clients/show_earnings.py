@@ -9,6 +9,7 @@ import sys
 from typing import ClassVar
 
 from chromium import Browser, Tab
+from fleet_server import household
 from manage_models import TOKEN, Owned
 from page_server import JSON, Handler, Server
 from use_page import LOOKS, count, each_of, say, tab_to, texts
@@ -39,9 +40,12 @@ class Earning(Owned):
     """Adds the route for earnings. Without a report, the ledger is damaged."""
 
     report: ClassVar[JSON | None] = report({"2027-01-15": 1, "2027-02-01": 4, "2027-02-13": 2})
+    is_household: ClassVar[bool] = False
 
     def do_GET(self) -> None:
-        if self.path != "/mesh/earnings":
+        if self.path == "/mesh" and self.is_household:
+            self.reply(household())
+        elif self.path != "/mesh/earnings":
             super().do_GET()
         elif not self.is_owner():
             return
@@ -90,6 +94,11 @@ def changes(tab: Tab) -> None:
         Earning.report = served
         tab.value(REFRESH)
         say(subject, tab.value(texts(selector)))
+    Earning.is_household = True
+    Earning.report = report({"2027-02-01": 1}, is_paid=False)
+    tab.value(f"import('/page/mesh.js').then(mesh => mesh.refresh()).then(() => {REFRESH})")
+    say("a household", tab.value(texts("#earnings dt")))
+    say("its menu entries", tab.value(count("#show-earnings:not([hidden])")))
 
 
 def main() -> None:

@@ -325,6 +325,7 @@ def waiting(tab: Tab, server: Server, pictures: str | None) -> Server:
     )
     say("then goes on", tab.value(texts(".state")))
     say("facts", re.sub(r"[\d.]+", "N", tab.value(texts(".answer.last .facts"))))
+    say("tooltip", re.sub(r"[\d.]+", "N", tab.value(each_of(".answer.last .facts", "each.title"))))
     Handler.pause = 0.001
     return server
 

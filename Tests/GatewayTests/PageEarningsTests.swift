@@ -25,6 +25,8 @@ import Testing
         "no work": "Work is not being recorded. The disk is full. | "
             + "This computer has not worked for others in that time.",
         "damaged": "ledger.db is <b>damaged</b>.",
+        "a household": "Requests | Tokens | Hours | Traffic",
+        "its menu entries": "0",
         "complaints": "[]",
     ]
 }

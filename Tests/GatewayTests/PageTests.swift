@@ -137,8 +137,8 @@ extension PageTests {
         "then answers": "You said:",
         "with the model": "qwen3-4b",
         "stalls": "Waiting for the next token…",
-        "facts": "qwenN-Nb · N tokens · N tokens/s · N of N drafts accepted, N× speed · seed N · "
-            + "computed by this computer, N",
+        "facts": "qwenN-Nb · computed by this computer, N · N tokens/s",
+        "tooltip": "N tokens · N of N drafts accepted, N× speed · seed N",
         "without a server": "Waiting for the server. Will resume automatically.",
         "then goes on": "3 computers",
         "paths": "/ /mesh /v1/chat/completions /v1/messages/count_tokens /v1/models",

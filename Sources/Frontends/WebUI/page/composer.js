@@ -6,7 +6,7 @@ import { isPDF, readPDF } from "./documents.js";
 import { readText } from "./files.js";
 import { imageType, mostBytes, readImage, thumbnailOf } from "./images.js";
 import { beginningOf, lengthOf, roomOf } from "./memory.js";
-import { bestModel, cannotChat, fleetModel, labelOf, mesh, models } from "./mesh.js";
+import { bestModel, cannotChat, fleetModel, greeting, labelOf, mesh, models } from "./mesh.js";
 import { recall, remember } from "./remember.js";
 
 const field = $("prompt");
@@ -90,7 +90,7 @@ export function begin(given) {
     $(name).oninput = () => { remember(`option-${name}`, $(name).value); mark(); };
   }
   mark();
-  $("model").onchange = () => { remember("model", $("model").value); measureAll(); offerImages(); actions.modelChanged(); };
+  $("model").onchange = () => { remember("model", $("model").value); measureAll(); drawModels(); actions.modelChanged(); };
 }
 
 function submit() {
@@ -134,25 +134,23 @@ export function setBusy(isBusy) {
 }
 
 export function drawModels() {
-  const ready = (models || []).map(({ id }) => id), chosen = $("model").value || recall("model");
+  const ready = (models || []).map(({ id }) => id), wanted = $("model").value || recall("model");
   // A model whose computers have left stays selected, so that its chat waits instead of switching.
-  const isKnown = fleetModel(chosen) || (mesh.models || []).some(({ name }) => name === chosen);
-  const isKept = chosen && !ready.includes(chosen) && !cannotChat(chosen) && (isKnown || chosen === chatModel);
-  const names = isKept ? [...ready, chosen] : ready;
+  const isKnown = fleetModel(wanted) || (mesh.models || []).some(({ name }) => name === wanted);
+  const isKept = wanted && !cannotChat(wanted) && (isKnown || wanted === chatModel);
+  const chosen = ready.includes(wanted) || isKept ? wanted : bestModel();
+  const names = !chosen || ready.includes(chosen) ? ready : [...ready, chosen];
   const labels = names.map(name =>
     (fleetModel(name) ? labelOf(fleetModel(name)) : isolated(name)) + (ready.includes(name) ? "" : " (unavailable)"));
   const options = names.map((name, index) => new Option(labels[index], name)), shown = $("model").options;
   if (options.length !== shown.length || options.some((option, index) => !option.isEqualNode(shown[index]))) {
     $("model").replaceChildren(...options);
-    $("model").value = names.includes(chosen) ? chosen : bestModel();
+    $("model").value = chosen;
     measureAll();
   }
   $("model").hidden = !names.length;
   offerImages();
-  const [first] = models || [];
-  $("offer").textContent = !models ? "Looking for models…"
-    : !first ? "No model is ready yet. You can still send a message: it runs as soon as a model is available."
-    : "The same prompt and seed always give the same response, whichever computers run it.";
+  $("offer").textContent = greeting(chosenName());
 }
 
 // Files

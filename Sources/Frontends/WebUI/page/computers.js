@@ -83,8 +83,9 @@ function cell(label, ...content) {
 function rows(computer) {
   const { id, name, isLocal, state, reason, lastSeen, joined, version, problem } = computer;
   const { memoryBytes, memoryUsedBytes, diskFreeBytes, storeBytes, tokensPerSecond: speed } = computer;
+  const areVersionsMixed = fleet.computers.some(other => other.version && other.version !== version);
   const row = make("tr", "",
-    make("th", "", isolated(name), remark(isLocal && "hosts this page"), remark(version && `version ${version}`),
+    make("th", "", isolated(name), remark(isLocal && "hosts this page"), remark(areVersionsMixed && version && `version ${version}`),
       remark(joined && `joined ${dateOf(joined)}`)),
     make("td", "", stateLabel(state), remark(lastSeen ? `seen ${ago(lastSeen)}` : reason)),
     cell("Memory", state !== "offline" && memoryBytes && gauge("Memory in use", memoryUsedBytes, memoryBytes)),
@@ -92,6 +93,7 @@ function rows(computer) {
     cell("Models", ...computer.models.map(loaded), ...transfers(computer)),
     cell("Speed", speed && `${+speed.toPrecision(speed < 100 ? 2 : 3)} tokens/s`),
     make("td", "pause", make("div", "", pauseButton(computer), removeButton(computer))));
+  if (version) row.cells[0].title = `Version ${version}`;
   const notice = Object.assign(make("td", "wide", make("p", "notice", problem)), { colSpan: row.cells.length });
   return [keyed(id, row), problem ? make("tr", "problem", notice) : null];
 }

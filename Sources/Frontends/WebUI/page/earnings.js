@@ -1,6 +1,7 @@
 // The owner's chart of this computer's work, energy and pay by day.
 
 import { call } from "./gateway.js";
+import { fleet } from "./mesh.js";
 import { $, make, size } from "./nodes.js";
 
 const pollMilliseconds = 30000, dayMilliseconds = 86400000;
@@ -14,8 +15,18 @@ let askedCount = 0, shownNumber = 0;
 export function follow(ownerToken) {
   if (ownerToken !== token) askedAt = -Infinity;
   token = ownerToken;
-  $("earnings").hidden = $("show-earnings").hidden = !token;
+  reveal();
   if (performance.now() - askedAt >= pollMilliseconds) refresh();
+}
+
+/// Whether the computer is paid or works for strangers. Work for one's own fleet earns nothing.
+const earns = ({ money, curated, units }) => money != null || !!curated || !!units && !fleet.isPrivate;
+
+/// Hides the chart while it is empty, and its menu entry unless there are earnings.
+function reveal() {
+  const hasProblem = !$("earnings-problem").hidden;
+  $("earnings").hidden = !(token && (hasProblem || report?.days.length));
+  $("show-earnings").hidden = $("earnings").hidden || !(hasProblem || earns(report.total));
 }
 
 export async function refresh() {
@@ -32,6 +43,7 @@ export async function refresh() {
   if (latest && JSON.stringify(latest) !== JSON.stringify(report)) { report = latest; draw(); }
   if ($("earnings-problem").textContent !== problem) $("earnings-problem").textContent = problem;
   $("earnings-problem").hidden = !problem;
+  reveal();
 }
 
 /// A number with two decimals, or with three significant digits if that shows more.
@@ -60,7 +72,8 @@ const shown = (key, period) => measures[key][1](valueOf(key, period) ?? 0, perio
 const dateOf = time => new Date(time).toLocaleDateString("en", { month: "short", day: "numeric", timeZone: "UTC" });
 
 function draw() {
-  const keys = Object.keys(measures).filter(key => valueOf(key, report.total) !== null), choice = $("earnings-measure");
+  const keys = Object.keys(measures).filter(key => valueOf(key, report.total) !== null && (key !== "units" || earns(report.total)));
+  const choice = $("earnings-measure");
   // Replacing the options would close their list.
   if (keys.join() !== [...choice.options].map(({ value }) => value).join()) {
     const chosen = choice.value;

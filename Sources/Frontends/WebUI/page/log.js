@@ -180,17 +180,21 @@ function foot(message) {
     same.title = "Reproduce: the same seed gives the same response on any computer";
     tools.append(same);
   }
-  const drafts = message.speculation;
-  const facts = [
-    isolated(message.model), message.tokens && many(message.tokens, "token"),
-    message.speed && `${+message.speed.toPrecision(message.speed < 100 ? 2 : 3)} tokens/s`,
-    drafts?.drafted && `${drafts.accepted} of ${drafts.drafted} drafts accepted, ${(+drafts.speedup).toFixed(1)}× speed`,
-    `seed ${message.seed}`,
-    message.computers?.length && `computed by ${message.computers.map(computerName).map(isolated).join(", ")}`,
-  ];
-  tools.append(make("span", "facts", facts.filter(Boolean).join(" · ")));
+  tools.append(facts(message));
   const caveat = message.isUnverified && make("div", "badge", "Not verified: strangers computed this response.");
   return [notice(message), caveat, tools].filter(Boolean);
+}
+
+/// The model, computers and speed of a response. Its other figures are in the tooltip.
+function facts({ model, computers, speed, tokens, speculation: drafts, seed }) {
+  const line = (...parts) => parts.filter(Boolean).join(" · ");
+  const node = make("span", "facts", line(isolated(model),
+    computers?.length && `computed by ${computers.map(computerName).map(isolated).join(", ")}`,
+    speed && `${+speed.toPrecision(speed < 100 ? 2 : 3)} tokens/s`));
+  node.title = line(tokens && many(tokens, "token"),
+    drafts?.drafted && `${drafts.accepted} of ${drafts.drafted} drafts accepted, ${(+drafts.speedup).toFixed(1)}× speed`,
+    `seed ${seed}`);
+  return node;
 }
 
 /// Whether another tab is generating this response, judging by its heartbeat.

@@ -39,10 +39,8 @@ function holder({ node, from, to }, layerCount) {
   const bar = make("i"), isAway = node.presence !== "idle";
   bar.style.left = `${100 * from / layerCount}%`;
   bar.style.width = `${100 * (to - from) / layerCount}%`;
-  const row = make("div", isAway ? "holder away" : "holder", make("span", "", isolated(nameOf(node))), make("div", "track", bar));
-  row.title = `Has ${layerRange([from, to])}${isAway ? ` (${node.presence})` : ""}`;
-  row.append(make("span", "unseen", row.title));
-  return row;
+  return make("div", isAway ? "holder away" : "holder", make("span", "", isolated(nameOf(node))),
+    make("span", "", `${layerRange([from, to])}${isAway ? ` (${node.presence})` : ""}`), make("div", "track", bar));
 }
 
 function modelCard(model, isChosen) {

@@ -95,16 +95,28 @@ export function labelOf({ name, digest }) {
   return isShared ? `${isolated(name)} (${digest.slice(0, 8)})` : isolated(name);
 }
 
-/// The model for a user who has not chosen one.
+const isBuiltIn = id => fleetModel(id)?.isBuiltIn ?? id === "boredling";
+
+/// The model for a user who has not chosen one. A real model that is unavailable comes before the
+/// built-in one, so that the user learns what is wrong.
 export function bestModel() {
-  const rank = id => {
-    const { state, isBuiltIn = id === "boredling" } = fleetModel(id) || {};
-    return isBuiltIn ? 4 : id === mesh.defaultModel ? 0 : { pinned: 1, loaded: 2 }[state] || 3;
-  };
-  return (models || []).map(({ id }) => id).sort((one, other) => rank(one) - rank(other))[0];
+  const rank = id => isBuiltIn(id) ? 5 : !isReady(id) ? 4 : id === mesh.defaultModel ? 0
+    : { pinned: 1, loaded: 2 }[fleetModel(id)?.state] || 3;
+  const own = fleet.models.filter(({ kind }) => kind === "chat").map(idOf);
+  return [...(models || []).map(({ id }) => id), ...own].sort((one, other) => rank(one) - rank(other))[0];
 }
 
 // Status text
+
+/// What an empty chat says about the model that will respond.
+export function greeting(name) {
+  if (!models) return "Looking for models…";
+  if (!name) return "No model is ready yet. You can still send a message: it runs as soon as a model is available.";
+  const own = fleetModel(name), label = own ? labelOf(own) : isolated(name);
+  if (!isReady(name)) return `${label} is unavailable${own?.reason ? `: ${own.reason}` : ""}. A message waits until it is back.`;
+  if (isBuiltIn(name)) return `${label} is a tiny demo model that gets facts wrong.${own ? " Find a real one under “Models”." : ""}`;
+  return `You are chatting with ${label}.`;
+}
 
 /// Explains what a request is waiting for, without referring to the command line.
 export function obstacle(name, error) {
