@@ -255,8 +255,8 @@ tidy: build-tests
 docs: build-tests
 	$(BIN)/bored-tidy --binary $(BIN)/bored
 
-containers:
-	Scripts/integration/test-containers.sh
+containers: program
+	Scripts/integration/test-containers.py $(BORED)
 
 # Tests the Helm chart against a Kubernetes API server. Needs root.
 kubernetes: program

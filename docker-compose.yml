@@ -1,14 +1,13 @@
-# docker compose up --scale node=5          start five nodes, which find each other by service name
-# docker compose run --rm prompt "Hello"    send them a prompt
-# http://127.0.0.1:7777/v1                  API endpoint for clients on this machine
-# docker compose run --rm health            show nodes, models and layers
-# docker compose down                       stop the nodes, keeping their keys and models
-# docker compose down --volumes             also delete the keys and models
+# A mesh of five nodes on this machine. docs/operating/containers.md describes the settings.
 #
-# To add a model from Hugging Face:
+#   docker compose up --detach                start the nodes, and the API at 127.0.0.1:7777/v1
+#   docker compose run --rm prompt "Hello"    run a prompt, and show its chain of containers
+#   docker compose run --rm health --watch    show which node holds which layers
+#   docker compose down                       stop; --volumes also deletes the keys and models
 #
-#   docker compose exec node bored model get Qwen/Qwen3-4B-GGUF --name qwen
-#   echo BORED_MODELS=qwen >> .env && docker compose up --detach
+# To download a model from Hugging Face, and split it over the nodes:
+#
+#   BORED_MODELS=Qwen/Qwen3-4B-GGUF docker compose up --detach
 #
 # To pool this machine with others instead, give its address on the LAN, and start one node:
 #
@@ -20,14 +19,13 @@ x-bored: &bored
   image: boredmesh
   environment: &environment
     BORED_PEERS: node:7777
-    # With `auto` the nodes would serve requests only while the machine is idle.
-    BORED_RUN: ${BORED_RUN:-always}
-    # What each node hosts; empty means the default. BORED_LAYERS=2 splits a model across nodes.
-    BORED_LAYERS: ${BORED_LAYERS:-}
-    BORED_MEMORY: ${BORED_MEMORY:-}
+    # A change also restarts the API server, which then forgets the previous model.
     BORED_MODELS: ${BORED_MODELS:-}
-    # Each node claims its own data directory in the shared volume: node-1, node-2, ...
-    BORED_DATA: "/data/node-#"
+    BORED_DATA: /data/gateway
+    # These are passed on if they are set.
+    HF_TOKEN:
+    HF_ENDPOINT:
+  volumes: ["data:/data"]
   networks: [mesh]
   init: true
   cap_drop: [ALL]
@@ -36,21 +34,30 @@ x-bored: &bored
 services:
   node:
     <<: *bored
-    command: ["node", "--peer", "node:7777"]
-    volumes: ["data:/data"]
+    command: ["node", "--peer", "node:7777", "--shared-data", "/data/gateway", "--no-shared-models"]
+    deploy: {replicas: 5}
+    environment:
+      <<: *environment
+      # Each node claims its own data directory in the volume: node-1, node-2, ...
+      BORED_DATA: "/data/node-#"
+      # With `auto` the nodes would serve requests only while the machine is idle.
+      BORED_RUN: ${BORED_RUN:-always}
+      # With half of a model on each node, five nodes give every layer a second holder.
+      BORED_LAYERS: ${BORED_LAYERS:-50%}
+      BORED_MEMORY: ${BORED_MEMORY:-}
     restart: unless-stopped
     stop_grace_period: 5s
+    # A node starts once its models have been downloaded, and `up` waits for that.
+    healthcheck: {start_period: 24h}
 
   # The API server for local clients. It must listen on all addresses inside the container, but
   # its port is published only on loopback, so it needs no API key.
   serve: &serve
     <<: *bored
     command: ["serve", "--listen", "0.0.0.0:7777", "--no-key", "--peer", "node:7777"]
-    # A separate data directory, because the nodes reclaim the numbered ones when they restart.
-    environment: {<<: *environment, BORED_DATA: /data/gateway, BORED_HOSTS: serve}
-    ports: ["127.0.0.1:7777:7777/tcp"]
-    depends_on: [node]
-    volumes: ["data:/data"]
+    environment: {<<: *environment, BORED_HOSTS: serve}
+    ports: ["127.0.0.1:${BORED_API_PORT:-7777}:7777/tcp"]
+    depends_on: {node: {condition: service_healthy}}
     restart: unless-stopped
     stop_grace_period: 30s
     healthcheck:
@@ -77,7 +84,6 @@ services:
       BORED_LAYERS: ${BORED_LAYERS:-}
       BORED_DATA: /data/home
     ports: ["7777:7777/udp"]
-    volumes: ["data:/data"]
     restart: unless-stopped
     profiles: [home]
 
@@ -90,7 +96,7 @@ services:
 
   prompt:
     <<: *bored
-    entrypoint: ["/usr/local/bin/bored", "prompt", "--peer", "node:7777"]
+    entrypoint: ["/usr/local/bin/bored", "prompt", "--peer", "node:7777", "--chain"]
     command: ["Who are you?"]
     healthcheck: {disable: true}
     profiles: [tools]

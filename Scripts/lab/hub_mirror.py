@@ -92,6 +92,10 @@ class Server(ThreadingHTTPServer):
     def note(self, client: str, byte_count: int) -> None:
         self._requests.append((client, byte_count))
 
+    @property
+    def byte_count(self) -> int:
+        return sum(count for _, count in self._requests)
+
     def bytes_requested_by(self, client: str) -> int:
         return sum(count for address, count in self._requests if address == client)
 
