@@ -268,8 +268,8 @@ manual:
 transcripts: program
 	Scripts/integration/test-transcripts.py $(BORED) $(if $(UPDATE),--update)
 
-containers:
-	Scripts/integration/test-containers.sh
+containers: program
+	Scripts/integration/test-containers.py $(BORED)
 
 # Tests the Helm chart against a Kubernetes API server. Needs root.
 kubernetes: program

@@ -71,7 +71,7 @@ enum OptionGroups {
         ],
         "monitoring": OptionSpecification.watching.map(\.name),
         "API server": [],
-        "general": [.data, .config, .json],
+        "general": [.data, .sharedData, .config, .json],
     ]
 
     static func title(of option: OptionName) -> String? {

@@ -13,7 +13,7 @@ struct ServiceSetting {
         + ofServer.map { ServiceSetting(service: .server, option: $0) }
 
     private static let ofNode = NodeCommand.specification.options.filter {
-        !isReserved($0) && $0 != .config && $0 != .json
+        !isReserved($0) && $0 != .config && $0 != .json && $0 != SharedData.option
     }
 
     /// A name that both commands have means the node's option. The server's is available only if
@@ -112,7 +112,7 @@ struct ServiceSetting {
     private static func validateNode(_ settings: Settings) throws {
         _ = try settings.address(.listen)
         _ = try settings.contactNames(of: MainlineAccess.option.name)
-        _ = try settings.integer(.layers, in: 0...Limits.layerCount)
+        _ = try settings.layerLimit()
         _ = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum)
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())
         _ = try (settings.threadCount(), settings.kernelLevel(), settings.presence())
