@@ -63,6 +63,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case rowsCached = 0x5B
     case tagRows = 0x5C
     case prefixRestored = 0x5D
+    case askActivity = 0x5E
+    case activity = 0x5F
 
     // Reachability
     case openChannel = 0x60
@@ -155,7 +157,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .stageReceipt, .cancel, .relinkStage, .stageRelinked, .askStage, .stageStatus, .replay,
             .replayTaken, .hashedStep, .stageLeaving, .beginMigration, .cachePart, .cacheTaken,
             .endMigration, .layersWanted, .rowsWanted, .askTestimony, .testimony, .packedStep,
-            .hopReport, .rowsCached, .tagRows, .prefixRestored:
+            .hopReport, .rowsCached, .tagRows, .prefixRestored, .askActivity, .activity:
             .pipelines
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
             .certificates, .memberList:

@@ -336,6 +336,7 @@ extension Node {
         groups.peerLost(peer)
         if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
         tasks.peerLost(peer, at: now)
+        if reason == .left { watched.update(peer) { $0.contact = .left } }
         guard !reason.isRoutine else { return }
         // Nodes learn of departures through gossip, but a client sees only the closed session.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {

@@ -199,6 +199,8 @@ extension Node {
     mutating func receivePipelineMessage(
         _ kind: MessageKind, _ bytes: [UInt8], from party: Party, at now: Instant
     ) {
+        if kind == .askActivity { return answerActivityQuery(of: party.peer, at: now) }
+        if kind == .activity { return receiveActivity(bytes, from: party.peer, at: now) }
         let refusal = kind == .openStage ? stageRefusal(of: party.peer) : nil
         pipelines.receive(
             bytes, from: party, offerRefusal: refusal, paths: { sessions.path(to: $0) }, at: now,

@@ -50,6 +50,8 @@ public struct Node: ~Copyable, Core {
     package internal(set) var topicLoad = TopicLoad()
     /// Nil unless this is a client that asks its fleet for status reports.
     var statusPoll: StatusPoll?
+    /// The nodes that an observer follows with `watch`.
+    public internal(set) var watched = OrderedTable<NodeID, WatchedNode>()
     var sharing: ModelSharing
     var stock = Stocktaking()
     @Indirect var upkeep = Upkeep()

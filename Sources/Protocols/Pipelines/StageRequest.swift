@@ -14,6 +14,8 @@ struct StageRequest: Sendable {
     }
 
     var offer: StageOffer
+    /// Counts the stages that this node has opened.
+    let number: UInt64
     var offerDigest: Digest
     var place: Place
     /// The bytes of a request's activations that this stage has handed to the driver to compute.
@@ -51,8 +53,10 @@ struct StageRequest: Sendable {
     /// position. Messages can arrive out of order.
     var waiting = OrderedTable<Int, Step>()
     var waitingReplays = OrderedTable<Int, Step>()
-    /// Whether the stage has run a step that yields results, which marks the end of the prompt.
-    var hasRunPrompt = false
+    /// The end of the stage's first step that yields results, which marks the end of the prompt.
+    var promptEnd: Int?
+    var hasRunPrompt: Bool { promptEnd != nil }
+    var steppedAt = Instant.origin
     /// The number of positions for which the entry has sent cache tags.
     var taggedCount = 0
     /// Whether the driver is filling the KV cache with a cached prefix.
@@ -69,8 +73,11 @@ struct StageRequest: Sendable {
     /// stage.
     var migrationIn: MigrationIn?
 
-    init(_ offer: StageOffer, digest: Digest, place: Place, tableByteCount: Int?, deadline: Instant)
-    {
+    init(
+        _ offer: StageOffer, number: UInt64, digest: Digest, place: Place, tableByteCount: Int?,
+        deadline: Instant
+    ) {
+        self.number = number
         unpacker = RowUnpacker(
             grantedByteCount: tableByteCount, hasImageValues: offer.hasImageValues)
         self.place = place

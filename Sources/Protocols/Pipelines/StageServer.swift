@@ -33,6 +33,9 @@ public struct StageServer: ~Copyable {
     /// The loaded models for which an entry has disputed this node's results since the driver last
     /// asked.
     private var disputedModels: [Digest] = []
+    /// The stages that ended last, for observers.
+    var ended: [(activity: StageActivity, steppedAt: Instant)] = []
+    private var openedCount: UInt64 = 0
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
 
@@ -114,6 +117,7 @@ public struct StageServer: ~Copyable {
     }
 
     private mutating func remove(_ id: RequestID) -> StageRequest? {
+        noteEnd(of: id)
         senders[id] = nil
         return requests.remove(id)
     }
@@ -217,8 +221,9 @@ public struct StageServer: ~Copyable {
         guard requests.contains(offer.request) || makePlace(for: place, at: now, into: &outgoing)
         else { return answer(offer, digest: digest, refusal: .busy, into: &outgoing) }
         if remove(offer.request) != nil { emit(.stage(.closeCache(offer.request))) }
+        openedCount += 1
         requests[offer.request] = StageRequest(
-            offer, digest: digest, place: place,
+            offer, number: openedCount, digest: digest, place: place,
             tableByteCount: tableGrant(for: offer),
             deadline: now + PipelineSettings.stageIdleTimeout)
         var sender = HopSender(
@@ -452,7 +457,8 @@ public struct StageServer: ~Copyable {
             if !step.isReplay { request.nextStepIndex = step.index + 1 }
             // The step's activations may have arrived while its hashes were being looked up.
             if step.isHashed { request.waiting[step.index] = nil }
-            if step.resultCount > 0 { request.hasRunPrompt = true }
+            if step.resultCount > 0, !request.hasRunPrompt { request.promptEnd = step.end }
+            request.steppedAt = now
             request.begin(at: request.followingPosition)
             request.deadline = now + PipelineSettings.stageIdleTimeout
         }

@@ -76,6 +76,7 @@ extension MessageKind {
         case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
         case .offerTask, .modelRecords: 30 + byteCount / 500
         case .askTask: 5
+        case .askActivity, .activity: 100
         // Only a household reads it, and a revocation must not be dropped.
         case .memberList: nil
         case .shareBlob: 30
@@ -97,6 +98,6 @@ extension MessageKind {
 
     fileprivate var hasLongAnswer: Bool {
         self == .findNodes || self == .findAds || self == .askStates || self == .askManifest
-            || self == .askPolicy
+            || self == .askPolicy || self == .askActivity
     }
 }
