@@ -463,7 +463,7 @@ let package = Package(
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests(
             "MeshSession",
-            ["Primitives", "Identity", "Wire", "Circle", "Networking", "MeshSession"]),
+            ["Primitives", "Identity", "Wire", "Circle", "Platform", "Networking", "MeshSession"]),
         tests(
             "Generating",
             [
@@ -570,7 +570,9 @@ let package = Package(
                 "Primitives", "Identity", "Discovery", "Wire", "Circle", "Policies", "Platform",
                 "Store", "Runtime", "Membership",
             ]),
-        tests("Commands", ["Primitives", "TaskRunning", "Commands"]),
+        tests(
+            "Commands",
+            ["Primitives", "Wire", "Platform", "MeshSession", "TaskRunning", "Commands"]),
         // These run the built programs as real processes.
         tests(
             "EndToEnd",

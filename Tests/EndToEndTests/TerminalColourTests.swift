@@ -32,8 +32,8 @@ import Testing
             for arguments in [health, ["--help"], ["prompt", "--help"], ["help", "batch"]] {
                 let terminal = try TerminalProcess(program, arguments, columns: width)
                 #expect(terminal.finish() == 0, "\(terminal.output)")
-                let lines = terminal.output.replacing("\u{1B}[33m", with: "")
-                    .replacing("\u{1B}[0m", with: "").split(separator: "\r\n")
+                let lines = terminal.output.replacing(/\e\[[0-9;]*m/, with: "").split(
+                    separator: "\r\n")
                 #expect(lines.count > 3 && lines.allSatisfy { $0.count <= width }, "\(lines)")
             }
         }

@@ -27,7 +27,8 @@ import Wire
         ])
         var (reversed, unknown) = (good, good)
         (reversed[good.count - 5], unknown[good.count - 2]) = (3, 3)
-        let crowd = [good[0], 0x81, 1] + (0..<129).flatMap { _ in good.dropFirst(2) }
+        var crowd: [UInt8] = [good[0], 0x81, 1]
+        for _ in 0..<129 { crowd += good[2...] }
         for bytes in [reversed, unknown, good + [0], crowd] {
             #expect((try? StageActivity.decode(bytes)) == nil)
         }

@@ -13,7 +13,7 @@ public struct HealthReport: Sendable {
         public var state: NodeState
         /// The node's name, which only its circle knows.
         public var name: String?
-        public var region: String
+        public var region = ""
         /// Whether the node is publicly reachable. Nil if it does not know, or if its version does
         /// not report it.
         public var isOpen: Bool?
@@ -22,6 +22,8 @@ public struct HealthReport: Sendable {
         public var uplink: UplinkClaim?
         /// The version of the program that a node runs, or nil if the node does not report it.
         public var software: SoftwareVersion?
+        /// The stages that the node last reported to a watching observer, and when.
+        public var activity: (stages: [StageActivity], at: Instant)?
     }
 
     /// One model's replication across the mesh.
@@ -44,8 +46,12 @@ public struct HealthReport: Sendable {
         }
     }
 
-    public private(set) var nodes: [NodeLine] = []
-    public private(set) var models: [ModelLine] = []
+    public var nodes: [NodeLine] = []
+    public var models: [ModelLine] = []
+    /// The nodes that have stopped responding to a watching observer. They are not in `nodes`.
+    public var silentNodes: [NodeID] = []
+    /// Whether the nodes may be only some of the swarm's, and others from one report to the next.
+    public var isPartial = false
     public let nodeCountEstimate: Int
 
     /// Creates the health report of a mesh without nodes.
@@ -74,7 +80,7 @@ public struct HealthReport: Sendable {
                         reach.isOpen ? true : reach.isHidden ? false : nil
                     },
                     roundTrip: node.roundTrip(to: state.id), uplink: signed.record.uplink,
-                    software: signed.record.software))
+                    software: signed.record.software, activity: node.watched[state.id]?.activity))
             for holding in state.holdings {
                 guard var known = counts[holding.model] else { continue }
                 // A node may claim layers that the model does not have.
@@ -91,6 +97,26 @@ public struct HealthReport: Sendable {
             line.needsNoHolders = !line.isHeld && manifest?.generatesText == false
             models.append(line)
         }
+    }
+
+    /// The mesh as people are shown it: without the nodes that are known to be gone, with the
+    /// layers that are loaded for an owner, and with names that tell namesakes apart.
+    ///
+    /// - Parameter surveyed: The states of the whole swarm, if it was surveyed.
+    public static func shown(by node: borrowing Node, surveyed: [SignedState]?) -> HealthReport {
+        let (watched, names) = (node.watched, node.names)
+        let known = surveyed ?? node.knownStates
+        let present = known.filter {
+            watched[$0.state.id]?.isGone != true && $0.state.presence != .leaving
+        }
+        var report = HealthReport(
+            node, states: present.map { $0.adding(node.ownerLayers(on: $0.state.id)) })
+        for (index, line) in report.nodes.enumerated() where line.name != nil {
+            report.nodes[index].name = names.label(of: line.state.id)
+        }
+        report.silentNodes = watched.keys.filter { watched[$0]?.contact == .silent }
+        report.isPartial = surveyed == nil && known.count > Limits.healthReachCount
+        return report
     }
 
     /// The layer count that most nodes claim, for a model whose manifest is unknown.
@@ -157,6 +183,19 @@ public struct HealthReport: Sendable {
                 return object
             })
         return line
+    }
+}
+
+extension HealthReport.NodeLine {
+    /// The node's name, or else its short ID.
+    public var label: String { name ?? state.id.short }
+
+    public init(_ state: NodeState, name: String?) { self.init(state: state, name: name) }
+}
+
+extension HealthReport.ModelLine {
+    public init(_ digest: Digest, name: String, holderCounts: [Int]) {
+        self.init(digest: digest, name: name, holderCounts: holderCounts)
     }
 }
 

@@ -1,3 +1,5 @@
+import Circle
+import Identity
 public import MeshNode
 public import Platform
 public import Primitives
@@ -28,6 +30,37 @@ extension MeshSession {
             if isMeasured, models.allSatisfy({ loop.node.manifest($0) != nil }) { break }
         }
         return HealthReport(loop.node, states: states)
+    }
+
+    /// Queries the nodes once more, after `health` has found them. Call it about once a second: a
+    /// node that misses a few calls counts as silent, long before gossip drops it.
+    ///
+    /// - Returns: The states that a survey has found, if one was asked for.
+    public mutating func watch(isSurvey: Bool) throws(SystemError) -> [SignedState]? {
+        // The survey would wait for a watched node that has died, and delay the news of that.
+        let survey = Survey(answered: loop.node.watched.keys, at: SystemClock.now())
+        let surveyed = isSurvey ? try run(survey) : nil
+        loop.with { node, now, outbox in
+            // One peer at a time tells of newcomers, because its reply is long.
+            let watched = node.watched
+            let peers = watched.keys.filter { watched[$0]?.contact == .responding }
+            if peers.isEmpty {
+                node.askStates(at: now, into: &outbox)
+            } else {
+                node.askStates(
+                    of: peers[Int(now.since(.origin).seconds) % peers.count], at: now, into: &outbox
+                )
+            }
+            let members = Set(node.circleMembers.map(\.id))
+            let rank = { (id: NodeID) in
+                (watched.contains(id) ? 0 : 1, members.contains(id) ? 0 : 1, id)
+            }
+            let ids = node.knownStates.filter { !$0.record.isMetered }.map(\.state.id)
+                .sorted { rank($0) < rank($1) }
+            node.watch(Array(ids.prefix(Limits.healthReachCount)), at: now, into: &outbox)
+        }
+        try wait(for: .milliseconds(250))
+        return surveyed
     }
 
     /// Joins a swarm and takes a census of it. Returns nil if no bootstrap peer responds in time.

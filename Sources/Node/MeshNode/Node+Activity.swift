@@ -18,6 +18,7 @@ public struct WatchedNode: Sendable {
     public internal(set) var contact = Contact.untried
     /// The stages in the node's last reply. Nil if it has sent none.
     public internal(set) var activity: (stages: [StageActivity], at: Instant)?
+    public var isGone: Bool { contact == .silent || contact == .left }
     var askedAt = Instant.origin
     /// Queries are counted instead of seconds, so that a stalled observer blames no one.
     var unansweredCount = 0
@@ -30,7 +31,9 @@ extension Node {
     /// Asks nodes for their states and stages, and stops watching all others.
     public mutating func watch(_ nodes: [NodeID], at now: Instant, into outbox: inout Outbox) {
         precondition(nodes.count <= Limits.healthReachCount)
-        watched.removeAll { id, _ in !nodes.contains(id) }
+        // Nodes that have gone are remembered, because some peer may still gossip their states.
+        let isFull = watched.count > Limits.goneNodeCount
+        watched.removeAll { !nodes.contains($0) && (isFull || !$1.isGone) }
         for id in nodes {
             var node = watched[id] ?? WatchedNode()
             // An acknowledgment counts too, because a node need not answer `askActivity`.
@@ -64,6 +67,8 @@ extension Node {
 }
 
 extension Limits {
+    /// An observer that has more entries than this forgets the nodes that have gone.
+    fileprivate static let goneNodeCount = 256
     /// The consecutive queries that a watched node must miss to count as silent.
-    fileprivate static let unansweredQueryCount = 2
+    public static let unansweredQueryCount = 2
 }
