@@ -300,6 +300,7 @@ ci-idle-build:
 ci-lint: lint python
 	Scripts/checks/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
+	python3 -B Tests/Scripts/test_transcripts.py
 
 ci-arm64:
 	Scripts/checks/fail-on-skip.sh Scripts/checks/check-arm64.sh
@@ -318,7 +319,7 @@ ci-reference:
 # These run side by side, and the one that measures time gets the CPU first.
 ci-labs: python program jobs
 	$(MAKE) -j 5 $(BESIDE_LABS) ci-links ci-household ci-curated ci-install ci-large-model \
-		ci-private ci-tools ci-diagnosis
+		ci-private ci-tools ci-diagnosis ci-manual
 ci-links:
 	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
 ci-household:
@@ -342,7 +343,10 @@ ci-install:
 ci-private:
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-private.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-damage.py $(BIN)/bored
+ci-manual:
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-transcripts.py $(BIN)/bored
 ci-diagnosis:
+	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-sleep.py $(BIN)/bored
 	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-diagnosis.py $(BIN)/bored
 ci-tools:
 	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored

@@ -470,7 +470,7 @@ let package = Package(
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests(
             "MeshSession",
-            ["Primitives", "Identity", "Wire", "Circle", "Networking", "Store", "MeshSession"]),
+            ["Primitives", "Identity", "Wire", "Circle", "Platform", "Networking", "Store", "MeshSession"]),
         tests(
             "Generating",
             [
@@ -577,7 +577,9 @@ let package = Package(
                 "Primitives", "Identity", "Discovery", "Wire", "Circle", "Policies", "Platform",
                 "Store", "Runtime", "Membership",
             ]),
-        tests("Commands", ["Primitives", "TaskRunning", "Commands"]),
+        tests(
+            "Commands",
+            ["Primitives", "Wire", "Platform", "MeshSession", "TaskRunning", "Commands"]),
         // These run the built programs as real processes.
         tests(
             "EndToEnd",

@@ -27,7 +27,11 @@ public struct Diagnosis: Sendable {
         of computer: ComputerCondition?, seeing sight: MeshSight, isObserver: Bool = false,
         naming: Naming = .real
     ) {
-        if let computer { judge(computer, sight, naming) }
+        if let computer {
+            judge(computer, sight, naming)
+        } else if !sight.hasResponse {
+            findings = [Finding(.node, .fault, "None responds.", "Check the nodes and the network.")]
+        }
         let isObserver = isObserver || computer?.node == nil && sight.health.idleCount > 0
         let own = Self.models(in: sight.fleet, naming)
         findings += Self.computers(in: sight.fleet, naming) + own

@@ -145,13 +145,6 @@ extension ComputerCondition {
 }
 
 extension Settings {
-    /// Whether `bored health` looks at this computer's own mesh, and not at one that it was shown.
-    func isAboutThisComputer(in observed: Swarm) -> Bool {
-        guard flag(.here) || !(isSet(.peer) || isSet(.join)) else { return false }
-        return (try? dataDirectory()).flatMap(askedNode).map { $0.swarm == observed }
-            ?? observed.isFleet
-    }
-
     /// The options with which a client joins the local node's swarm, or that of `--peer`.
     fileprivate func following(_ node: RunningNode?) throws -> Settings {
         guard mesh.peers.isEmpty, let other = node?.swarm, other != swarm else { return self }
