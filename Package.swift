@@ -470,7 +470,10 @@ let package = Package(
         tests("ModelManagement", ["ModelMeasurement", "ModelManagement"]),
         tests(
             "MeshSession",
-            ["Primitives", "Identity", "Wire", "Circle", "Platform", "Networking", "Store", "MeshSession"]),
+            [
+                "Primitives", "Identity", "Wire", "Circle", "Platform", "Networking", "Store",
+                "MeshSession",
+            ]),
         tests(
             "Generating",
             [

@@ -67,7 +67,7 @@ import Testing
         // Without a shell, the process group is orphaned, and the kernel does not stop it.
         try terminal.wait(for: Self.enter)
         for index in [1, 2] { mesh.kill(index) }
-        try terminal.wait(for: "No node responds.")
+        try terminal.wait(for: "node: None responds.")
         terminal.type("\u{03}")
         #expect(terminal.finish() == 0)
         #expect(terminal.output.hasSuffix(Self.leave) && !terminal.output.contains("\u{1B}[2J"))

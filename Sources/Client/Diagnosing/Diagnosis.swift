@@ -30,7 +30,9 @@ public struct Diagnosis: Sendable {
         if let computer {
             judge(computer, sight, naming)
         } else if !sight.hasResponse {
-            findings = [Finding(.node, .fault, "None responds.", "Check the nodes and the network.")]
+            findings = [
+                Finding(.node, .fault, "None responds.", "Check the nodes and the network.")
+            ]
         }
         let isObserver = isObserver || computer?.node == nil && sight.health.idleCount > 0
         let own = Self.models(in: sight.fleet, naming)

@@ -78,7 +78,9 @@ extension AnswerLoop {
     }
 
     private func listedModel(of request: RunningRequest, in fleet: FleetReport) -> FleetModel? {
-        guard let model = request.model else { return fleet.models(meantBy: request.modelName).first }
+        guard let model = request.model else {
+            return fleet.models(meantBy: request.modelName).first
+        }
         return fleet.models.first { $0.about.model == model.digest }
     }
 }

@@ -1,6 +1,7 @@
 import Circle
 import Diagnosing
 import Identity
+import Membership
 import MeshNode
 import MeshSession
 import Platform
@@ -91,7 +92,8 @@ struct HealthView {
         screen.restingModels = sight.fleet.models.compactMap { model in
             let explanation: String? =
                 if !loadsOnDemand {
-                    here.contains(model.about.model) ? "runs on this computer, but not for others" : nil
+                    here.contains(model.about.model)
+                        ? "runs on this computer, but not for others" : nil
                 } else if model.state == .ready {
                     "needs no loading"
                 } else if model.isFault { nil } else {
@@ -99,7 +101,9 @@ struct HealthView {
                         + (model.obstacle?.reason
                             ?? (model.state == .loading ? "loading" : "the next request loads it"))
                 }
-            return explanation.map { .init(model.about.model, name: model.about.name, explanation: $0) }
+            return explanation.map {
+                .init(model.about.model, name: model.about.name, explanation: $0)
+            }
         }
         return screen
     }
