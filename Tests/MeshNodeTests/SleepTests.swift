@@ -66,13 +66,17 @@ import Wire
         expectBack(holders[2], Array(holders.prefix(2)), entry, network)
     }
 
+    private static func key(_ byte: UInt8) -> CircleKey {
+        .secret(Array(repeating: byte, count: CircleKey.byteCount))
+    }
+
     @Test(arguments: [(UInt8(1), true), (2, false)])
     func `only its circle's requests keep a computer awake`(secret: UInt8, isKeptAwake: Bool) {
         let network = NodeNetwork()
-        let node = network.add(1, layers: 4) { $0.circle.key = .secret([1]) }
+        let node = network.add(1, layers: 4) { $0.circle.key = Self.key(1) }
         network.run(for: .seconds(5))
         let client = network.add(2, meeting: [node.address], flags: .transient) {
-            $0.circle.key = .secret([secret])
+            $0.circle.key = Self.key(secret)
         }
         network.run(for: .seconds(1))
         let request = network.open(client)
@@ -84,8 +88,9 @@ import Wire
         #expect(during == isKeptAwake && !after)
     }
 
-    @Test(arguments: [CircleKey.fleet, .secret([1])])
-    func `only a fleet learns how to wake a computer, and remembers it`(key: CircleKey) {
+    @Test(arguments: [true, false])
+    func `only a fleet learns how to wake a computer, and remembers it`(isFleet: Bool) {
+        let key = isFleet ? .fleet : Self.key(1)
         let network = NodeNetwork()
         func add(_ number: UInt8, meeting others: [Peer], flags: RecordFlags = []) -> Peer {
             let peer = network.add(number, meeting: others.map(\.address), flags: flags) {
@@ -111,7 +116,7 @@ import Wire
         network.with(client) { $0.askInventories(at: network.now, into: &$1) }
         network.run(for: .seconds(1))
         let targets = client.node.inventories.filter { $0.node == desk.id }.map(\.wakeTarget)
-        #expect(targets == [key == .fleet ? target : nil])
+        #expect(targets == [isFleet ? target : nil])
     }
 
     /// The sleepers are the client (0), and the first and the last of its two stages. A client that
