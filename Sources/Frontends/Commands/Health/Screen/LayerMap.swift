@@ -159,8 +159,8 @@ struct LayerMap {
 
     private var coverageNote: ScreenLine {
         let (least, most) = (model.holderCounts.min() ?? 0, model.holderCounts.max() ?? 0)
-        return ScreenLine(
-            least == most ? "\(least) each" : "\(least) to \(most) each", .faint)
+        let upper = least == most ? "" : most < 100 ? " to \(most)" : "+"
+        return ScreenLine("\(least)\(upper) each", .faint)
     }
 
     private func holderRows(_ room: Int) -> [ScreenLine] {

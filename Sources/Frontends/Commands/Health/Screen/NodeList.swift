@@ -51,7 +51,7 @@ struct NodeList {
 
     /// Columns that don't fit are left out, from the right.
     private func table(_ indices: some Sequence<Int>, _ width: Int) -> [ScreenLine] {
-        let header = ["state", "memory", "RTT", ""].map { ScreenLine($0, .faint) }
+        let header = ["state", "memory", "RTT"].map { ScreenLine($0, .faint) }
         let cells =
             [[ScreenLine("Nodes", .strong)] + header]
             + indices.map { index in
@@ -59,16 +59,16 @@ struct NodeList {
                 return [.gap(2) + name] + details(of: rows[index].node)
             }
         // The least widths keep the columns still while their values change.
-        let widths = [10, 10, 0, 7, 0].enumerated().map { column, least in
+        let widths = [10, 10, 0, 7].enumerated().map { column, least in
             max(least, cells.map { $0[column].width }.max() ?? 0)
         }
         return cells.map { row in
             var line = row[0].fitted(to: widths[0])
             for column in 1..<row.count {
-                let isNote = column == row.count - 1
-                guard line.width + 2 + (isNote ? 8 : widths[column]) <= width else { break }
-                line =
-                    line + .gap(2) + (isNote ? row[column] : row[column].fitted(to: widths[column]))
+                let cell =
+                    column < widths.count ? row[column].fitted(to: widths[column]) : row[column]
+                guard line.width + 2 + cell.width <= width else { break }
+                line = line + .gap(2) + cell
             }
             return line
         }
@@ -76,7 +76,7 @@ struct NodeList {
 
     private func details(of node: HealthReport.NodeLine?) -> [ScreenLine] {
         guard let node else {
-            return [ScreenLine("offline", .warning), ScreenLine(), ScreenLine(), ScreenLine()]
+            return [ScreenLine("offline", .warning), ScreenLine(), ScreenLine()]
         }
         let (state, count) = (node.state, node.state.activeRequestCount)
         let word = count > 0 ? counted(count, "request") : "ready"
@@ -88,12 +88,12 @@ struct NodeList {
             node.uplink.map { "uplink " + LinkText.rate($0.bytesPerSecond) },
             node.uplink?.lossPerMillion.map { "loss " + LinkText.loss(perMillion: $0) },
         ]
-        return [
+        let cells = [
             state.isWorking ? ScreenLine(word) : ScreenLine(state.presence.word, .warning),
             ScreenLine(
                 screen.report.memory(used: state.memoryUsedMebibytes, of: state.memoryMebibytes)),
             ScreenLine(node.roundTrip.map { decimal($0.seconds * 1_000, 0) + " ms" } ?? "-"),
-            ScreenLine(notes.compactMap(\.self).joined(separator: ", "), .faint),
         ]
+        return cells + notes.compactMap(\.self).map { ScreenLine($0, .faint) }
     }
 }
