@@ -96,7 +96,7 @@ import Testing
         let chain = /\(chain: (one|two) layers 0-1, (one|two) layers 2-3\)/
         #expect(run.code == 0 && run.output.contains(chain), "\(run.output)")
         _ = kill(first.processID, SIGTERM)
-        #expect(try first.finish().code == 0)
+        #expect(first.finish().code == 0)
     }
 
     @Test func `a model is fetched, imported and ready, and leaves nothing else`() throws {
