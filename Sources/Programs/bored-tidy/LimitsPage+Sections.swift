@@ -15,6 +15,8 @@ extension LimitsPage {
         "pipedLineByteCount": "A line that is piped to `bored chat`",
         "typedCharacterCount": "Characters typed or pasted into one message; the rest are dropped",
         "historyLineCount": "Earlier messages that the arrow keys recall; the oldest are dropped",
+        "keptChatCount": "Chats that are kept; the least recently used are erased",
+        "keptChatByteCount": "All kept chats",
         "stopStringCount": "Stop strings",
         "stopStringByteCount": "One stop string",
         "logitBiasCount": "Logit biases",
