@@ -18,6 +18,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from lab import wide_model
 from lab.commands import JSON, Process, attempt, output
 from lab.core import Lab, command
+from lab.errors import expect
 from lab.household import PROMPT, check
 from lab.isolation import isolated
 from lab.waiting import until
@@ -90,7 +91,7 @@ def main() -> None:
         wide_model.write(file := lab.directory / "big.gguf", 2, 256)
         command(lab, "desk", "model", "import", str(file), "--name", "big")
         lab.start_node("desk", "--name", "desk", "--layers", "64", "--wake-on-lan")
-        lab.start_node("laptop", "--name", "laptop")
+        lab.start_node("laptop", "--name", "laptop", "--no-shared-models")
         command(lab, "laptop", "join", command(lab, "desk", "invite"))
         model_once_desk_is(lab, "ready", "working")
         check("an idle node takes no lock", not is_locked(holder))
@@ -113,10 +114,10 @@ def main() -> None:
         lab.nodes["desk"].kill()
         until("the lock has gone with its node", lambda: not is_locked(holder))
         lab.nodes["laptop"].stop()
-        lab.start_node("laptop", "--name", "laptop")
-        done = lab.run("laptop", *prompt, "--wait", "5")
-        is_explained = "desk did not wake" in done.stdout + done.stderr
-        check("a computer that stays off is named", done.returncode and is_explained)
+        lab.start_node("laptop", "--name", "laptop", "--no-shared-models")
+        done = lab.run("laptop", *prompt, "--wait", "10")
+        expect("desk did not wake" in done.stderr, f"the prompt said: {done.stderr}")
+        check("a computer that stays off fails the prompt", done.returncode)
 
         lab.start_node("desk", "--name", "desk")
         model_once_desk_is(lab, "ready", "working")
