@@ -44,7 +44,8 @@ RUN apt-get update \
  && echo libnvidia-opencl.so.1 > /etc/OpenCL/vendors/nvidia.icd \
  && useradd --system --uid 10001 --home-dir /data --create-home --shell /usr/sbin/nologin node \
  && chmod 0700 /data
-ENV BORED_DATA=/data
+# The locale lets `bored health` draw with Unicode.
+ENV BORED_DATA=/data LANG=C.UTF-8
 USER node
 VOLUME /data
 # UDP is for peer traffic, and TCP is for the HTTP API of `bored serve`.
