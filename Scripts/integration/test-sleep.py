@@ -100,7 +100,8 @@ def main() -> None:
         suspend_desk(lab)
         model = model_once_desk_is(lab, "offline")
         check("a sleeping computer's model is available", model["state"] == "not loaded")
-        done = lab.run("laptop", *prompt)
+        # This is too short to hear of desk's return by chance.
+        done = lab.run("laptop", *prompt, "--wait", "30")
         check("a prompt wakes it", "waking desk" in done.stderr and output(done))
         until("the node holds the lock", lambda: is_locked(holder))
 

@@ -30,6 +30,8 @@ extension AnswerLoop {
                 || $0.model == nil && models.isAskingPeers(for: $0.modelName)
         }
         guard !stalled.isEmpty, hasWakeTargets else { return }
+        // Nobody tells a client that a computer is back, unless it has a chain to complete.
+        if isWaking { session.loop.with { $0.askStates(at: $1, into: &$2) } }
         let fleet = settings.report(on: FleetSnapshot(session.loop.node, at: now))
         for request in stalled where !wake(for: request, in: fleet, at: now) {
             if request.wakeWait.take()?.needsSearch == true {
