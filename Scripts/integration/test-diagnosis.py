@@ -214,6 +214,13 @@ def a_computer_whose_memory_is_needed_is_paused(home: Home) -> None:
     home.run("attic", "pause")
 
 
+@state("this computer's node is not running", "fails")
+def this_node_is_stopped_while_its_memory_is_needed(home: Home) -> None:
+    home.start(desk=HALF, laptop=HALF)
+    home.load()
+    home.lab.nodes["laptop"].stop()
+
+
 @state("Run bored resume on laptop.", "fails")
 def this_computer_is_paused_while_its_memory_is_needed(home: Home) -> None:
     home.start(desk=HALF, laptop=HALF)
@@ -382,6 +389,8 @@ def check_requests(home: Home, expected: State) -> None:
     error = f"notes can't run{finding['sentence'].partition(' run')[2]} {finding['remedy']}"
     expect(done.returncode == 1 and error in done.stderr, f"the terminal should say '{error}': {done.stderr}")
     expect(error == reply.get("error", {}).get("message"), f"the API should say '{error}': {reply}")
+    lookup = home.call("/v1/models/notes")
+    expect("id" in lookup or lookup["error"]["message"] == error, f"looking it up gives {lookup}")
 
 
 def check(expected: State, bored: Path, model: Path) -> str:

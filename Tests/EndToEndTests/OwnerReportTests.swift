@@ -18,6 +18,7 @@ import Testing
         try mesh.start(0)
         try mesh.waitForLayers(0)
         let peer = try mesh.address(0)
+        #expect(try mesh.run(["health", "--here"] + data).output.contains("6 layers: complete"))
         try #require(try mesh.run(["pause"] + data).code == 0)
         #expect(try mesh.health(of: peer) { $0.code == 1 }.field("complete") == "false")
         for way in [["--here"], ["--swarm", mesh.swarm]] {

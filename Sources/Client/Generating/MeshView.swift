@@ -14,4 +14,9 @@ public struct MeshView: Sendable {
     public var offered: [String] = []
     public var fleet = FleetReport()
     public var images = ImageCounters()
+
+    /// Why a model of the user's is not among `models`. Nil if it is, or if there is no such model.
+    public func failure(of name: String) -> String? {
+        models.model(meantBy: name) == nil ? fleet.failure(of: name) : nil
+    }
 }

@@ -444,6 +444,9 @@ public struct GatewayServer: ~Copyable {
             }
         case .models(let name?, let reply):
             service.look { [reader, inner = settings.service] view in
+                if customer == nil, let sentence = view.failure(of: name) {
+                    return complete(.failure(GatewayError(.unavailable, sentence)))
+                }
                 let isTaken = reader.submit(id, of: client, byteCount: 0) {
                     let models = view.models(for: customer).map { inner.described($0, if: name) }
                     complete(Result { () throws(GatewayError) in try reply(models) })

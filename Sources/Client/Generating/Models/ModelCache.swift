@@ -470,13 +470,10 @@ struct ModelCache {
         }
         // The fleet remembers the models of computers that are off.
         let fleet = settings.report(on: FleetSnapshot(node, at: SystemClock.now()))
-        if failure.concernsPeers, let model = fleet.models(meantBy: name).first,
-            let obstacle = model.obstacle, obstacle.isLasting || !obstacle.offlineComputers.isEmpty
+        if failure.concernsPeers, fleet.models(meantBy: name).first?.obstacle != .unknown,
+            let sentence = fleet.failure(of: name)
         {
-            return .unavailable(obstacle.failure(of: model.about.name))
-        }
-        if failure.concernsPeers, let lost = fleet.lost.first(where: { $0.about.name == name }) {
-            return .unavailable(FleetModel.Obstacle.lost(lost).failure(of: name))
+            return .unavailable(sentence)
         }
         switch failure {
         case .unknown(let stored):

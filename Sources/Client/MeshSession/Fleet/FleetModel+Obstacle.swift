@@ -1,4 +1,5 @@
 import Circle
+import Identity
 import Presence
 import Primitives
 public import Store
@@ -11,6 +12,8 @@ extension FleetModel {
         public struct Absence: Hashable, Sendable {
             enum Cause: Hashable, Sendable {
                 case offline, paused
+                /// It is this computer, which is on, but runs no node.
+                case stopped
                 case busy(String)
             }
 
@@ -141,8 +144,10 @@ extension FleetModel.Obstacle {
     private static func remedy(for absences: [Absence]) -> String {
         let offline = absences.filter { $0.cause == .offline }.map(\.name)
         let paused = absences.filter { $0.cause == .paused }.map(\.name)
-        let busy = absences.filter { ![.offline, .paused].contains($0.cause) }.map(\.name)
+        let busy = absences.filter { ![.offline, .paused, .stopped].contains($0.cause) }.map(\.name)
+        let stopped = absences.filter { $0.cause == .stopped }.map(\.name)
         return [
+            (stopped, "Start it with \(Installation.startCommand)."),
             (offline, "Turn on \(list(offline))."),
             (paused, "Run bored resume on \(list(paused))."),
             (busy, "Run bored presence on \(list(busy)) to see when it serves."),
@@ -157,17 +162,17 @@ extension FleetModel.Obstacle {
 }
 
 extension FleetModel.Obstacle.Absence {
-    init(_ member: FleetSnapshot.Member) {
-        let presence = member.state?.presence
-        self.init(
-            name: member.inventory.name,
-            cause: presence == nil ? .offline : presence?.reason.map(Cause.busy) ?? .paused)
+    init(_ member: FleetSnapshot.Member, in fleet: FleetSnapshot) {
+        let isOwn = member.listed != nil && member.listed?.id == fleet.ownMember
+        let cause = member.state.map { $0.presence.reason.map(Cause.busy) ?? .paused }
+        self.init(name: member.inventory.name, cause: cause ?? (isOwn ? .stopped : .offline))
     }
 
     fileprivate var clause: String {
         switch cause {
         case .offline: "\(name) is offline"
         case .paused: "\(name) is paused"
+        case .stopped: "this computer's node is not running"
         case .busy(let reason): "\(name) is busy (\(reason))"
         }
     }

@@ -133,7 +133,7 @@ public struct FleetModel: Sendable {
         let working = fleet.members.filter { $0.state?.isWorking == true }
         if case let lack = missing(of: working.map(fitting)), lack > 0 {
             let absent = fleet.members.filter { $0.state?.isWorking != true }
-            return .memory(missing: lack, absences: absent.map(Obstacle.Absence.init))
+            return .memory(missing: lack, absences: absent.map { .init($0, in: fleet) })
         }
         let storable = working.map { min(fitting(on: $0), $0.room(for: about, layer: layer)) }
         if missing(of: storable) > 0,

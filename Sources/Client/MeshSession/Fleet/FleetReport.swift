@@ -76,6 +76,16 @@ public struct FleetReport: Sendable {
         return found.filter(\.isLatest) + found.filter { !$0.isLatest }
     }
 
+    /// The error for a name that the fleet knows, but whose model can't run. Nil for any other.
+    public func failure(of word: String) -> String? {
+        guard let model = models(meantBy: word).first else {
+            return lost.first { $0.about.name == word }.map {
+                FleetModel.Obstacle.lost($0).failure(of: word)
+            }
+        }
+        return model.obstacle?.failure(of: model.about.name)
+    }
+
     /// The report as docs/reference/http-api.md describes it.
     public var json: JSONLine {
         var line = JSONLine()

@@ -42,15 +42,16 @@ extension AnswerService: ChatBackend {
     /// unknown model lists the available ones.
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {
         let doorbell = try Doorbell()
-        let answers = Mailbox<[ModelTraits]>(capacity: 1, doorbell: doorbell)
-        look { view in answers.post(view.models.filter(\.generatesText)) }
+        let answers = Mailbox<MeshView>(capacity: 1, doorbell: doorbell)
+        look { answers.post($0) }
         _ = signals.wait(orFor: doorbell, milliseconds: 3_000)
-        let models = answers.next() ?? []
+        let view = answers.next()
+        let models = view?.models.filter(\.generatesText) ?? []
         let names = Set(models.map(\.name) + [EmbeddedModel.name])
         if let name = ModelName.find(typed, among: names) { return name }
         guard let model = models.model(meantBy: typed) else {
             let error = RequestError.unknownModel(typed, available: Array(names), isAlone: false)
-            throw CommandError("\(error)")
+            throw CommandError(view?.failure(of: typed) ?? "\(error)")
         }
         return ModelName.selects(typed, digest: model.digest) ? ModelName.folded(typed) : model.name
     }

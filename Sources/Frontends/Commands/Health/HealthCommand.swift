@@ -27,8 +27,8 @@ enum HealthCommand: Command {
             .config, .json,
         ],
         notes: [
-            "It reaches the verdict of bored status. Outside a home fleet, layers that no idle node",
-            "holds are a problem too. With --peer or --join, this computer is not examined.",
+            "It reaches the verdict of bored status. Outside a home fleet, layers that no idle",
+            "node holds are a problem too. With --peer or --join, it judges only that mesh.",
             "exit codes: 0 it is working, 1 something is wrong, 2 no node responded.",
         ])
 
@@ -43,7 +43,9 @@ enum HealthCommand: Command {
     }
 
     private static func show(_ view: HealthView, _ settings: Settings) throws -> Int32 {
-        let contacts = try settings.bootstrapPeers(try? settings.dataDirectory())
+        let contacts =
+            try (settings.swarm.isFleet ? settings.ownComputers() : nil)
+            ?? settings.bootstrapPeers(try? settings.dataDirectory())
         let isSurvey = settings.flag(.all)
         // If this computer's fleet membership has ended, no node can respond.
         if let membership = try settings.membership(),

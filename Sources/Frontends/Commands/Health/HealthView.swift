@@ -36,7 +36,7 @@ struct HealthView {
 
     func table(of sight: MeshSight, _ node: borrowing Node) -> String {
         sight.health.table(
-            names: memberNames(node), answeredHere: answeredHere(sight.fleet),
+            names: memberNames(node), answeredHere: answeredHere(sight),
             fleet: node.isInFleet ? sight.fleet : nil)
     }
 
@@ -88,7 +88,7 @@ struct HealthView {
             }.map(\.name)
         }
         let loadsOnDemand = node.isInFleet || sight.fleet.localNode?.isClosed == true
-        let here = answeredHere(sight.fleet)
+        let here = answeredHere(sight)
         screen.restingModels = sight.fleet.models.compactMap { model in
             let explanation: String? =
                 if !loadsOnDemand {
@@ -108,10 +108,12 @@ struct HealthView {
         return screen
     }
 
-    /// The models that this computer runs by itself. With `--peer`, prompts run only on that mesh.
-    private func answeredHere(_ fleet: FleetReport) -> Set<Digest> {
+    /// The models that lack layers in the mesh, but that this computer runs by itself. With
+    /// `--peer`, prompts run only on that mesh.
+    private func answeredHere(_ sight: MeshSight) -> Set<Digest> {
         guard settings.mesh.peers.isEmpty else { return [] }
-        return Set(fleet.models.filter { $0.runsHere && $0.about.kind == .chat }.map(\.about.model))
+        return Set(sight.fleet.models.filter(\.runsHere).map(\.about.model))
+            .intersection(sight.health.models.filter { !$0.missing.isEmpty }.map(\.digest))
     }
 
     /// The fleet member that each connected node joined as, by name or else by ID. Empty unless the

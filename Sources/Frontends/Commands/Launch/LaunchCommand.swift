@@ -145,6 +145,14 @@ enum LaunchCommand: Command {
         let models = (try server.call("/v1/models")["data"]?.array ?? [])
             .filter { $0["kind"]?.string == "text" }.compactMap { $0["id"]?.string }
             .filter { $0 != EmbeddedModel.name }
+        if models.isEmpty,
+            let blocked = server.mesh()?.listing.models.first(where: {
+                $0.text("kind") == "chat" && !$0.isBuiltIn
+            })
+        {
+            // Asking for it says why it can't run.
+            return blocked.name
+        }
         guard models.count == 1 else {
             throw CommandError(
                 models.isEmpty

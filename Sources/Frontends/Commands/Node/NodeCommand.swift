@@ -75,11 +75,9 @@ enum NodeCommand: Command {
         ) { events, loop in
             curated.advance(beside: &loop)
             if let failure = hub.advance(&loop) { log.write("hub", failure) }
-            notice.note(curated: curated.report, holding: lock)
             if !swarmSwitch.isDue { access.advance(loop, running) }
-            notice.note(access, holding: lock)
             sleep.advance(&loop)
-            notice.note(sleep, holding: lock)
+            notice.note(curated: curated.report, access, sleep, holding: lock)
             notice.note(local?.problem, of: loop.node, in: log, holding: lock)
             notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
@@ -90,6 +88,11 @@ enum NodeCommand: Command {
         sleep.finish()
         try leave(&loop, local, log: log)
         directory.withdraw(holding: lock)
+        return try finish(loop)
+    }
+
+    /// A node that nobody has told to stop has left its swarm for another, and starts again.
+    private static func finish(_ loop: consuming NodeLoop) throws -> Int32 {
         let isStopped = loop.isSignalled
         loop.finish()
         guard isStopped else { throw Restart() }

@@ -100,20 +100,18 @@ struct NodeNotice {
         write(holding: lock)
     }
 
-    mutating func note(curated latest: Finding?, holding lock: borrowing DataLock) {
-        replace(.curatedSwarm, with: latest, holding: lock)
-    }
-
-    mutating func note(_ access: AccessPatrol, holding lock: borrowing DataLock) {
+    /// Records what the node's caretakers have found.
+    mutating func note(
+        curated: Finding?, _ access: AccessPatrol, _ sleep: borrowing SleepWatch,
+        holding lock: borrowing DataLock
+    ) {
+        replace(.curatedSwarm, with: curated, holding: lock)
         replace(.accessFiles, with: access.warning, holding: lock)
+        replace(.sleep, with: sleep.inhibitorWarning, holding: lock)
+        replace(.wakeOnLAN, with: sleep.wakeWarning, holding: lock)
         if exchange(&running.closeCommand, with: access.closeCommand) != access.closeCommand {
             write(holding: lock)
         }
-    }
-
-    mutating func note(_ sleep: borrowing SleepWatch, holding lock: borrowing DataLock) {
-        replace(.sleep, with: sleep.inhibitorWarning, holding: lock)
-        replace(.wakeOnLAN, with: sleep.wakeWarning, holding: lock)
     }
 
     /// Records that two of a household's computers have the same key, until that is revoked.
