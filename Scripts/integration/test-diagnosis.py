@@ -190,7 +190,7 @@ def the_models_computer_loses_power_after_serving(home: Home) -> None:
     home.lab.nodes["desk"].kill()
 
 
-@state("If it is on, check its network and firewall.", "fails")
+@state("If it is on, check the network and both firewalls.", "fails")
 def the_models_computer_has_a_closed_port(home: Home) -> None:
     home.start(desk=(), laptop=NONE)
     home.lab.nft("desk", "table inet wall { chain in { type filter hook input priority 0; udp dport 7777 drop; }; }")
@@ -214,7 +214,7 @@ def a_computer_whose_memory_is_needed_is_paused(home: Home) -> None:
     home.run("attic", "pause")
 
 
-@state("this computer's node is not running", "fails")
+@state("this computer's node does not respond", "fails")
 def this_node_is_stopped_while_its_memory_is_needed(home: Home) -> None:
     home.start(desk=HALF, laptop=HALF)
     home.load()

@@ -148,7 +148,7 @@ import Testing
         let unkept = try terminal(["--max-tokens", "2", "--no-history"])
         try say("About secrets", to: unkept)
         #expect(Files.text(mesh.clientData + "/chat-history")?.contains("secrets") == false)
-        for extra in [["About birds"], ["--continue", "And then?"]] {
+        for extra in [["About birds"], ["--continue", "Thanks"]] {
             let options = ["--alone", "--max-tokens", "2", "--data", mesh.clientData]
             #expect(try mesh.run(["run"] + options + extra).code == 0)
         }

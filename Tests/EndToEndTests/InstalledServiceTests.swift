@@ -167,7 +167,7 @@ struct InstalledServiceTests {
         try #require(parts.count > 2, "\(run.output)")
         for part in parts.suffix(3).prefix(2) {
             #expect(part.contains("node") && part.contains("Responding.\n"), "\(part)")
-            #expect(part.contains("Serving local API clients and browsers"), "\(part)")
+            #expect(part.contains("Serving API clients and browsers"), "\(part)")
             #expect(part.contains("None known.") && part.contains("\nfine"), "\(part)")
         }
         #expect(run.output.contains("sudo adduser ann bored"), "\(run.output)")

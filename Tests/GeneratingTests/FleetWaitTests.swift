@@ -79,6 +79,24 @@ import Wire
         #expect(look(at: 0, 3_600) == [offline, .wait])
     }
 
+    @Test mutating func `a client that no node has answered blames no computer`() {
+        var part = fleet.members[0].inventory.copies[0]
+        part.hasPiece[3] = false
+        fleet.members = fleet.members.map { .init(Inventory(of: $0.inventory.node), state: nil) }
+        let report = FleetReport(fleet, here: .init(copies: [part]))
+        let steps = [0, 60].map {
+            wait.look(
+                at: report, for: model, hasResponded: false, isLoading: false,
+                at: .origin + .seconds($0))
+        }
+        #expect(steps.last == .wait && wait.obstacle == .unknown)
+    }
+
+    @Test mutating func `a full disk that may not matter is only suspected`() {
+        fleet.members[1].inventory.freeByteCount = 0
+        #expect(look(at: 0, 60) == [.wait, .wait] && wait.suspect == .disk("laptop", isFull: true))
+    }
+
     @Test mutating func `nothing is concluded where a stranger may have the model`() {
         (fleet.isPrivate, fleet.members[0].state) = (false, nil)
         #expect(look(at: 0, 60) == [.wait, .wait])

@@ -51,6 +51,7 @@ public struct ComputerCondition: Sendable {
     /// The running node's model directory, or the service's, which is readable even by users who
     /// cannot query its node.
     let modelsPath: String
+    private let otherPath: String
     public var place: NodePlace
     public var swarm = Swarm.public
     public var membership = Membership.none
@@ -64,6 +65,8 @@ public struct ComputerCondition: Sendable {
     /// The lowest sequence number that the node may sign next, which is a past time.
     private(set) var firstSequence: UInt64 = 0
     private(set) var exposure: Exposure?
+    /// The API server, if other computers can reach it.
+    private(set) var openServer: RunningServer?
     /// Whether strangers can run a curated swarm's models here.
     private(set) var isLent = false
     /// The models that the local node should serve, but does not store.
@@ -75,7 +78,7 @@ public struct ComputerCondition: Sendable {
     ///   - other: Where to look if none runs on `directory`.
     ///   - announced: The node that is known to run if it can't be asked.
     public init(_ directory: DataDirectory?, other: ControlClient, announced: RunningNode?) {
-        self.directory = directory
+        (self.directory, otherPath) = (directory, other.path)
         if let directory, let own = directory.runningNode() {
             (control, node) = (ControlClient(path: directory.path), own)
             modelsPath = ModelStore(in: directory).path
@@ -111,6 +114,8 @@ public struct ComputerCondition: Sendable {
             findings += Diagnosis.damage(in: store, found: damaged)
             add([Diagnosis.store(store.models())])
         }
+        openServer = [directory?.path, otherPath].compactMap { $0.flatMap(RunningServer.init) }
+            .first(where: \.servesNetwork)
         guard let node else { return }
         let folder = control?.path ?? Installation.path
         exposure = Exposure(of: node, in: folder)

@@ -9,8 +9,29 @@ public import Store
 
 /// The findings about who can use this computer, and about those who have left its fleet.
 extension Diagnosis {
-    /// Says in one line who can use this computer. Nil if it runs no node.
+    /// Says in one line who can use this computer, through its node or its API server.
     static func access(to computer: ComputerCondition, _ fleet: FleetReport, _ naming: Naming)
+        -> Finding?
+    {
+        var finding = nodeAccess(to: computer, fleet, naming)
+        guard let server = computer.openServer else { return finding }
+        guard !server.isKeyless else {
+            return Finding(
+                .access, .hint,
+                "Anyone who can reach this computer can use its API server, which has --no-key.",
+                Installation.isPresent
+                    ? "To close it, run sudo bored service unset api-listen no-key."
+                    : "To close it, start bored serve without --listen.")
+        }
+        let keyed = "The API server also serves other computers that have one of its keys."
+        finding?.sentence += " " + keyed
+        return finding
+    }
+
+    /// Nil if the computer runs no node.
+    private static func nodeAccess(
+        to computer: ComputerCondition, _ fleet: FleetReport, _ naming: Naming
+    )
         -> Finding?
     {
         guard let node = computer.node, let exposure = computer.exposure else { return nil }

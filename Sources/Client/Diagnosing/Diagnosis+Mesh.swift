@@ -40,7 +40,7 @@ extension Diagnosis {
                     + "run bored node --listen [::]:7778.")
         }
         return Finding(
-            .node, .fault, "Running, but not responding.", "Restart the node and check its log."
+            .node, .fault, "Running, but not responding.", Installation.restartRemedy
         )
     }
 

@@ -17,7 +17,9 @@ public struct FleetBackup {
     public typealias Access = ((DataDirectory) throws -> Void) throws -> Void
 
     private static let databases = DataFile.all.filter { $0.backup == .database }.map(\.name)
-    private static let names = DataFile.all.filter { $0.backup != .omitted }.map(\.name)
+    private static let names =
+        databases
+        + DataFile.all.filter { [.secret, .readable].contains($0.backup) }.map(\.name)
         .filter { !isMemberList($0) }
 
     /// The fixed names, and those of the member lists in a directory.

@@ -101,6 +101,8 @@ extension AnswerLoop {
     func blockage(of id: ClientRequestID, named model: String) -> RequestError? {
         // A batch decides from the chain's own error whether to try again.
         guard requests[id]?.asked.isBackground == false else { return nil }
-        return fleetWatch.waits[id]?.obstacle.map { .unavailable($0.failure(of: model)) }
+        return fleetWatch.waits[id].flatMap { $0.obstacle ?? $0.suspect }.map {
+            .unavailable($0.failure(of: model))
+        }
     }
 }

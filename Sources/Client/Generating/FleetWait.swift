@@ -19,6 +19,8 @@ public struct FleetWait: Sendable {
 
     /// Why the request's model can't run. Nil if waiting may help.
     public private(set) var obstacle: FleetModel.Obstacle?
+    /// What probably keeps it from running, if it times out without an obstacle.
+    public private(set) var suspect: FleetModel.Obstacle?
     private var blockedSince: Instant?
     private var shown: String?
     private var forecast = CopyForecast()
@@ -45,9 +47,13 @@ public struct FleetWait: Sendable {
         let isCopying = exchange(&storedByteCount, with: stored).map { $0 < stored } ?? false
         // A response that has begun wakes nobody.
         let found = model?.obstacle ?? (hasResponded ? model?.sleepers?.obstacle : nil)
-        obstacle = fleet.isConclusive ? found : nil
+        obstacle = fleet.isConclusive || found == .unknown && fleet.snapshot.isPrivate ? found : nil
         // Memory that is being filled is on offer again once the layers are loaded.
         if case .memory = obstacle, isLoading, obstacle?.offlineComputers == [] { obstacle = nil }
+        suspect = fleet.snapshot.members.first {
+            $0.problem != nil && $0.inventory.copy(of: digest)?.isWhole != true
+                && fleet.isConclusive
+        }.map { .disk($0.inventory.name, isFull: $0.inventory.isWritable) }
         hasBegun = hasBegun || hasResponded || isCopying && obstacle == nil
         let progress = forecast.progress(of: digest, in: fleet.snapshot, at: now)
         guard let obstacle, let name = model?.about.name else {
@@ -58,7 +64,10 @@ public struct FleetWait: Sendable {
         let since = blockedSince ?? now
         blockedSince = since
         let mayRestart = hasBegun && !obstacle.isLasting
-        if !isPatient, since + (mayRestart ? NodeSettings.rebootTime : Self.patience) <= now {
+        // The first node may take long to find.
+        if !isPatient, obstacle != .unknown,
+            since + (mayRestart ? NodeSettings.rebootTime : Self.patience) <= now
+        {
             return .fail
         }
         let awaited = obstacle.offlineComputers

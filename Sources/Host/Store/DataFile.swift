@@ -85,6 +85,7 @@ public struct DataFile: Sendable {
     ]
 
     private static let server: [DataFile] = [
+        .init("server.json", "Where the server listens, if it is installed or serves the network"),
         .init("api-keys.db", "Customers' keys, limits and usage", .database),
         .init("api-keys.seal", "Checksums that reveal a lost, damaged or outdated `api-keys.db`"),
         .init("api-keys.journal/", "Recent usage. A backup first moves it into `api-keys.db`"),

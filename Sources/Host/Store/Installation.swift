@@ -36,6 +36,11 @@ public enum Installation {
         isPresent ? "sudo systemctl start bored-node" : "bored node"
     }
 
+    /// What to do about a local node that is stopped or hangs.
+    public static var restartRemedy: String {
+        isPresent ? "Run sudo systemctl restart bored-node." : "Start bored node again."
+    }
+
     /// Lets a group write to the store. The node calls this when it starts.
     ///
     /// A login keeps the groups that it began with, so the members are also named in ACLs. The user

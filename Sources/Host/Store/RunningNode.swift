@@ -49,7 +49,7 @@ public struct RunningNode: Hashable, Sendable {
         line.add("id", id.description)
         line.add("models", models)
         line.add("chosenMesh", hasChosenMesh)
-        line.add("network", Files.linkTarget(Self.networkLink) ?? "")
+        line.add("network", Self.ownNetwork)
         line.add("outside", outside.first?.description ?? "")
         if isClosed { line.add("closed", true) }
         if let closeCommand { line.add("closeCommand", closeCommand) }
@@ -66,7 +66,7 @@ public struct RunningNode: Hashable, Sendable {
             let id = value["id"]?.string.flatMap({ Bytes32(hexadecimal: $0) })
         else { return nil }
         let network = value["network"]?.string ?? ""
-        let isNear = network.isEmpty || network == Files.linkTarget(Self.networkLink)
+        let isNear = network.isEmpty || network == Self.ownNetwork
         let outside = value["outside"]?.string.flatMap { PeerAddress($0) }
         self.init(
             address: isNear ? bound : outside ?? bound, processID: processID,
@@ -80,8 +80,8 @@ public struct RunningNode: Hashable, Sendable {
         warnings = (value["warnings"]?.array ?? []).map(Finding.init(json:))
     }
 
-    /// The symbolic link whose target identifies this process's network namespace (namespaces(7)).
-    private static let networkLink = "/proc/self/ns/net"
+    /// Identifies this process's network namespace (namespaces(7)).
+    static var ownNetwork: String { Files.linkTarget("/proc/self/ns/net") ?? "" }
 }
 
 extension DataDirectory {

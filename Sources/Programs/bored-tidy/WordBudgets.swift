@@ -18,7 +18,7 @@ struct WordBudgets {
         "docs/getting-started/windows-and-macos.md": 600,
         "docs/how-it-works.md": 750,
         "docs/operating/access.md": 600,
-        "docs/operating/api-server.md": 750,
+        "docs/operating/api-server.md": 800,
         "docs/operating/containers.md": 650,
         "docs/operating/curators-guide.md": 500,
         "docs/operating/gpu.md": 550,

@@ -12,7 +12,7 @@ extension FleetModel {
         public struct Absence: Hashable, Sendable {
             enum Cause: Hashable, Sendable {
                 case offline, paused
-                /// It is this computer, which is on, but runs no node.
+                /// It is this computer, which is on, but whose node is stopped or hangs.
                 case stopped
                 case busy(String)
             }
@@ -112,15 +112,15 @@ extension FleetModel.Obstacle {
 
     /// The error of a request for the model.
     public func failure(of model: String) -> String {
-        "\(model) can't run: \(reason). \(advice(.real))"
+        "\(model) can't run: \(reason). \(self == .unknown ? "See bored status." : advice(.real))"
     }
 
     /// The remedy in full. From here, a closed port can't be told from a computer that is off.
     fileprivate func advice(_ naming: Naming) -> String {
         if case .lost(let model) = self { return model.remedy(naming) }
         guard !offlineComputers.isEmpty else { return remedy }
-        let (it, its) = offlineComputers.count == 1 ? ("it is", "its") : ("they are", "their")
-        return "\(remedy) If \(it) on, check \(its) network and firewall."
+        let (it, both) = offlineComputers.count == 1 ? ("it is", "both") : ("they are", "all")
+        return "\(remedy) If \(it) on, check the network and \(both) firewalls."
     }
 
     fileprivate func renamed(_ naming: Naming) -> Self {
@@ -147,7 +147,7 @@ extension FleetModel.Obstacle {
         let busy = absences.filter { ![.offline, .paused, .stopped].contains($0.cause) }.map(\.name)
         let stopped = absences.filter { $0.cause == .stopped }.map(\.name)
         return [
-            (stopped, "Start it with \(Installation.startCommand)."),
+            (stopped, Installation.restartRemedy),
             (offline, "Turn on \(list(offline))."),
             (paused, "Run bored resume on \(list(paused))."),
             (busy, "Run bored presence on \(list(busy)) to see when it serves."),
@@ -172,7 +172,7 @@ extension FleetModel.Obstacle.Absence {
         switch cause {
         case .offline: "\(name) is offline"
         case .paused: "\(name) is paused"
-        case .stopped: "this computer's node is not running"
+        case .stopped: "this computer's node does not respond"
         case .busy(let reason): "\(name) is busy (\(reason))"
         }
     }

@@ -100,7 +100,7 @@ public struct FleetModel: Sendable {
         let missing = Set(about.hasPiece.indices).subtracting(indices(own))
             .subtracting(fleet.members.filter { $0.state != nil }.flatMap(indices(on:)))
         guard !missing.isEmpty, fleet.omittedCount == 0 else { return nil }
-        guard !fleet.members.isEmpty else { return .unknown }
+        guard fleet.members.contains(where: \.isHeardOf) else { return .unknown }
         let holders = fleet.members.filter { !missing.isDisjoint(with: indices(on: $0)) }
         guard missing.isSubset(of: holders.flatMap(indices(on:))) else {
             return .incomplete(pull: ModelCopy.pullCommand(of: origin, as: about.name))
@@ -150,6 +150,11 @@ public struct FleetModel: Sendable {
 }
 
 extension FleetSnapshot.Member {
+    /// False if only its name is known, from the member list.
+    fileprivate var isHeardOf: Bool {
+        state != nil || inventory.takenAt > 0 || !inventory.copies.isEmpty
+    }
+
     /// How many layers of a model its disk has or can take, at most.
     fileprivate func room(for model: ModelCopy, layer layerByteCount: UInt64) -> UInt64 {
         guard inventory.takenAt > 0 else { return .max }

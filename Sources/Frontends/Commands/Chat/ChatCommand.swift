@@ -90,6 +90,8 @@ enum ChatCommand: Command {
         guard let entry = chats.entries.first else {
             throw CommandError("There is no chat to continue. Omit --continue to start one.")
         }
-        return (entry, try chats.read(entry).model)
+        do { return (entry, try chats.read(entry).model) } catch {
+            throw CommandError("\(error) Omit --continue, and type /chats to pick another chat.")
+        }
     }
 }

@@ -67,8 +67,12 @@ struct KeptChats {
     }
 
     /// Erases every chat, including what an interrupted write has left.
-    func erase() throws(SystemError) {
+    func erase() throws {
         for name in Files.list(path) { try Files.remove(path + "/" + name) }
+        // A directory that can't be read looks empty. The C string outlives the call.
+        guard unsafe rmdir(path) == 0 || errno == ENOENT else {
+            throw CommandError("Cannot erase \(path): \(SystemError.last("rmdir").reason).")
+        }
     }
 
     /// A numbered table of the chats.

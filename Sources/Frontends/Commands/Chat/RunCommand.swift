@@ -40,15 +40,17 @@ enum RunCommand: ModelManagingCommand {
     }
 
     /// Whether the only operand is a prompt for the default model. A mistyped name or path must
-    /// remain an error, so the operand has to read like a sentence, or follow `--model`.
+    /// remain an error, so the operand has to read like a sentence, or have a model
+    /// chosen for it by `--model` or `--continue`.
     private static func isPrompt(_ word: String, _ settings: Settings) throws -> Bool {
         let isSentence =
             word.trimmingSpaces.contains(where: \.isWhitespace)
             || !word.contains("/") && word.contains(where: "?!？！。，".contains)
         let isPath =
             ["/", "./", "../", "~/"].contains(where: word.hasPrefix) || word.hasSuffix(".gguf")
+        let hasModel = settings.typedNames.contains(.model) || settings.flag(.continue)
         guard settings.operands.count == 1, !isPath, !ModelReference.isLocal(word),
-            isSentence || settings.typedNames.contains(.model) && !word.contains("/")
+            isSentence || hasModel && !word.contains("/")
         else { return false }
         guard ModelStore.isUsableName(word) else { return true }
         return try !EmbeddedModel.isMeant(by: word)

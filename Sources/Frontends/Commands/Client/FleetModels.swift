@@ -133,6 +133,11 @@ extension Settings {
         var progress = CopyProgress(of: word)
         let result = Result { () -> ModelManifest? in
             let report = try visit.report()
+            if !isPull, let listed = report.models(meantBy: word).first, listed.about.kind != .chat,
+                let obstacle = listed.obstacle, obstacle.isLasting
+            {
+                throw ModelManagementError.unavailable(model: listed.about.name, obstacle)
+            }
             guard let listed = report.models(meantBy: word).first,
                 isSuitable(listed.about),
                 !listed.computers.isEmpty, listed.obstacle?.isLasting != true

@@ -8,7 +8,10 @@ import Store
 
 /// The API server on this computer, as commands call it.
 struct LocalServer {
-    var address = PeerAddress(127, 0, 0, 1, port: 7777)
+    static let usualAddress = PeerAddress(127, 0, 0, 1, port: 7777)
+
+    /// By default, where the installed server listens.
+    var address = dialing(RunningServer(in: Installation.path)?.addresses.first ?? usualAddress)
     var key = environmentValue("BORED_KEY")
     var ownerToken: String?
 
@@ -80,11 +83,13 @@ extension LocalServer {
 
     init(listeningOn named: PeerAddress) {
         self.init()
-        if named.high == 0, named.low == 0 {
-            address = PeerAddress(high: 0, low: 1, port: named.port)
-        } else {
-            address = named.host == "0.0.0.0" ? PeerAddress(127, 0, 0, 1, port: named.port) : named
-        }
+        address = Self.dialing(named)
+    }
+
+    /// Replaces a wildcard by loopback.
+    private static func dialing(_ bound: PeerAddress) -> PeerAddress {
+        if bound.high == 0, bound.low == 0 { return PeerAddress(high: 0, low: 1, port: bound.port) }
+        return bound.host == "0.0.0.0" ? PeerAddress(127, 0, 0, 1, port: bound.port) : bound
     }
 }
 

@@ -207,9 +207,16 @@ extension Settings {
         if let own = directory.runningNode() { return own }
         guard mesh.data == nil else { return nil }
         if let service = ControlClient.service.runningNode() { return service }
+        return ControlClient.service.refusal == nil ? nil : .ofRunningService
+    }
+}
+
+extension RunningNode {
+    /// The installed service's node if its process exists, even if it does not respond.
+    static var ofRunningService: RunningNode? {
         // A killed node leaves its file behind. Signal 0 only tests whether the process exists.
-        guard ControlClient.service.refusal != nil, let node = RunningNode.ofInstalledService(),
-            node.processID > 0, kill(pid_t(clamping: node.processID), 0) == 0 || errno == EPERM
+        guard let node = ofInstalledService(), node.processID > 0,
+            kill(pid_t(clamping: node.processID), 0) == 0 || errno == EPERM
         else { return nil }
         return node
     }

@@ -87,7 +87,8 @@ extension ComputerCondition {
         let directory = try? settings.dataDirectory()
         self.init(
             directory, other: settings.mesh.data.map { ControlClient(path: $0) } ?? .service,
-            announced: directory.flatMap(settings.askedNode))
+            announced: directory.flatMap(settings.askedNode)
+                ?? (settings.isBesideService ? .ofRunningService : nil))
         guard directory != nil || node != nil else {
             examine()
             return

@@ -40,7 +40,7 @@ enum DoctorCommand: Command {
         return diagnosis.isUnanswered ? 2 : diagnosis.faults.isEmpty ? 0 : 1
     }
 
-    /// Says what is listening on the API server's default port.
+    /// Says what is listening at the API server's address.
     private static var gateway: Finding {
         let answer = HTTPProbe.get("/health", at: LocalServer().address, patience: .seconds(1))
         guard let answer else {
@@ -51,7 +51,7 @@ enum DoctorCommand: Command {
                     : "For API clients and the web UI, start it with bored serve.")
         }
         return answer.contains(#""status":"ok""#)
-            ? Finding(.gateway, .good, "Serving local API clients and browsers.")
+            ? Finding(.gateway, .good, "Serving API clients and browsers.")
             : Finding(
                 .gateway, .hint, "Another program is using the default port.",
                 "Use another port: bored serve --listen 127.0.0.1:7778")

@@ -34,6 +34,10 @@ enum HealthCommand: Command {
 
     static func run(_ given: Settings) throws -> Int32 {
         if given.flag(.swarmWide) || given.isSet(.html) { return try SwarmHealth.run(given) }
+        if given.isGuest, given.swarm.isFleet, !given.wantsJSON, !given.flag(.watch) {
+            Console.note("(This user sees the fleet only through the API server.)")
+            return try StatusCommand.run(given)
+        }
         let settings = try resolvingHere(given)
         let view = HealthView(given, of: settings.swarm)
         do { return try show(view, settings) } catch {

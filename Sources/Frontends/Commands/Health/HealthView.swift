@@ -60,6 +60,10 @@ struct HealthView {
             session.loop.with { $0.askInventories(at: $1, into: &$2) }
             let surveyed = try session.watch(isSurvey: isSurvey)
             let sight = sight(session.loop.node, surveyed: surveyed)
+            // Joining again gives the computer new keys, which this session does not have.
+            guard !sight.fleet.snapshot.isRevoked else {
+                throw CommandError("A computer that is out of its fleet can't watch it.")
+            }
             history.add(sight.health, at: .now())
             var screen = screen(of: sight, session.loop.node)
             (screen.history, screen.faults) = (history, diagnosis(seeing: sight).faults)

@@ -103,6 +103,10 @@ enum ServeCommand: Command {
             Console.note("(the web UI cannot manage models: \(error))")
         }
         defer { token.withdraw(in: data.path, for: bound) }
+        let running = RunningServer(
+            addresses: bound, isKeyless: key == nil && settings.flag(.noKey))
+        if gateway.isInstalled || running.servesNetwork { running.announce(in: data.path) }
+        defer { running.withdraw(from: data.path) }
         for address in bound {
             if settings.wantsJSON {
                 var line = JSONLine()

@@ -81,7 +81,7 @@ struct InstalledServices {
             // less, because it might come from another server.
             let first = file["BORED_LISTEN"]?.split(separator: ",").first
             let address =
-                first.flatMap { PeerAddress(String($0.trimmingSpaces)) } ?? LocalServer().address
+                first.flatMap { PeerAddress(String($0.trimmingSpaces)) } ?? LocalServer.usualAddress
             var token: String? { OwnerToken.find(for: address, in: [Installation.path]) }
             let before = token
             return Systemd.restart(service.unit)

@@ -49,7 +49,9 @@ enum StatusCommand: Command {
         let computers = listing.computers
         guard !computers.isEmpty else {
             return isGuest
-                ? "This user sees the nodes only through the API server, which does not respond."
+                ? "This user sees the nodes only through the API server, which "
+                    + (LocalServer().isRunning
+                        ? "needs its key in BORED_KEY." : "does not respond.")
                 : "None of your nodes responds, so prompts run on this computer."
         }
         guard listing.isPrivate, !isOut else { return "This computer is in no fleet." }
