@@ -17,5 +17,5 @@ mapfile -t files < <(git ls-files '*.py' | grep -Ev "$older")
 mapfile -t programs < <(printf '%s\n' "${files[@]}" | grep -v '^Tests/')
 
 "$tools/ruff" check --quiet --config 'src = ["Tests/Clients"]' --config 'line-length = 100' "${files[@]}"
-"$tools/mypy" --strict --no-error-summary "${programs[@]}"
+MYPYPATH=Tests/Clients "$tools/mypy" --strict --no-error-summary "${programs[@]}"
 echo "Python: ${#files[@]} files, nothing to say"

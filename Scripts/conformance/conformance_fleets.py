@@ -117,8 +117,18 @@ def model_copy(reader: Reader) -> object:
 
 
 def inventory(reader: Reader) -> object:
-    head = reader.take(32), plain(reader, 64), amounts(reader, 3), reader.u8() & 3
-    return *head, reader.list(256, model_copy)
+    head, flags = (reader.take(32), plain(reader, 64), amounts(reader, 3)), reader.u8()
+    copies = reader.list(256, model_copy)
+    wake = [(reader.take(6).hex(), list(reader.take(4)), amounts(reader, 1))] if flags & 8 else []
+    return *head, flags & 3, copies, *wake
+
+
+def stage_activity(reader: Reader) -> object:
+    number, model, lower, upper = reader.varint(), reader.take(32), reader.varint(), reader.varint(1024)
+    tokens, origin, flags = reader.varint(2**20), reader.u8(), reader.u8()
+    check(lower < upper and origin <= 2, "no layers, or an unknown origin")
+    following = reader.take(32) if flags & 2 else None
+    return number, model, range(lower, upper), tokens, origin, bool(flags & 1), following
 
 
 def circle_message(reader: Reader, secret: bytes, sender: bytes, recipient: bytes) -> object:
@@ -218,6 +228,14 @@ def check_circle() -> None:
         for name, fields in expected.items():
             vectors.verifies(name, lambda r: circle_message(r, secret, one, other), (name, *fields))
             vectors.rejects(name, lambda r: circle_message(r, secret, other, one))
+        target = "00005e005301", [192, 0, 2, 7], [4096]
+        desk = one, "desk", [1_800_000_000, 1_800_000_060, 1 << 40], 1, [copy, head], target
+        vectors.verifies(
+            "wakeableInventories", lambda r: circle_message(r, secret, one, other),
+            ("inventories", [desk]))
+    stages = [(300, model, range(2), 200, 0, True, other), (301, model, range(2, 130), 0, 1, False, None)]
+    with checklist("activity.json") as vectors:
+        vectors.verifies("activity", lambda r: (r.u8(), r.list(128, stage_activity)), (0x5F, stages))
 
 
 # "Policies"

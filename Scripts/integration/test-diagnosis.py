@@ -20,13 +20,14 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "Tests/Clients"))
-from chromium import Browser
 from lab import wide_model
 from lab.commands import JSON, Result, attempt, output_of
 from lab.core import Lab, command
 from lab.errors import Failure, expect
 from lab.isolation import isolated
 from lab.waiting import until
+
+from chromium import Browser
 
 SERVER = "http://127.0.0.1:7777"
 # The model has four layers of 8 MiB. Beside the built-in model, this much memory holds two.

@@ -123,9 +123,11 @@ public struct ComputerCondition: Sendable {
     }
 
     /// Asks systemd whether the installed services run.
-    public mutating func examineServices() {
+    ///
+    /// - Parameter isUserInFleet: Whether this user's own data directory has joined a fleet.
+    public mutating func examineServices(isUserInFleet: Bool) {
         add(["bored-node", "bored-serve"].compactMap(Diagnosis.service))
-        if RunningNode.ofInstalledService()?.swarm.isFleet == false, swarm.isFleet,
+        if RunningNode.ofInstalledService()?.swarm.isFleet == false, isUserInFleet,
             node?.warnings.contains(where: { $0.subject == .accessFiles && $0.isFault }) != true
         {
             add([Diagnosis.servicesOutsideFleet])

@@ -105,7 +105,7 @@ extension ComputerCondition {
         if settings.isBesideService && directory?.runningNode() == nil
             || directory?.path == Installation.path
         {
-            examineServices()
+            examineServices(isUserInFleet: settings.swarm.isFleet)
         }
         unstoredModels = (node?.models ?? []).filter { (try? store?.model(named: $0)) == nil }
         add(ledgerFindings + serverFindings)
