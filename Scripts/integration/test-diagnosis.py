@@ -169,6 +169,13 @@ def this_computer_is_paused(home: Home) -> None:
 
 
 @state()
+def this_node_is_stopped_but_its_layers_are_stored(home: Home) -> None:
+    home.start(desk=HALF, laptop=HALF)
+    home.load()
+    home.lab.nodes["laptop"].stop()
+
+
+@state()
 def the_last_computer_of_a_fleet(home: Home) -> None:
     home.start(stored_on="laptop")
     home.lab.nodes["desk"].stop()
@@ -218,7 +225,6 @@ def a_computer_whose_memory_is_needed_is_paused(home: Home) -> None:
 @state("this computer's node does not respond", "fails")
 def this_node_is_stopped_while_its_memory_is_needed(home: Home) -> None:
     home.start(desk=HALF, laptop=HALF)
-    home.load()
     home.lab.nodes["laptop"].stop()
 
 
@@ -388,7 +394,7 @@ def check_requests(home: Home, expected: State) -> None:
         return
     finding = next(each for each in findings if each["subject"] == "notes")
     error = f"notes can't run{finding['sentence'].partition(' run')[2]} {finding['remedy']}"
-    expect(done.returncode == 1 and error in done.stderr, f"the terminal should say '{error}': {done.stderr}")
+    expect(done.returncode == 1 and error in done.stderr, f"the terminal should say '{error}': {done}")
     expect(error == reply.get("error", {}).get("message"), f"the API should say '{error}': {reply}")
     lookup = home.call("/v1/models/notes")
     expect("id" in lookup or lookup["error"]["message"] == error, f"looking it up gives {lookup}")

@@ -153,7 +153,7 @@ def check_repairs(home: Home, text: str) -> None:
     path = Path(home.lab.data("desk"), "models/pieces", path.name)
     rot(path)
     home.hub.sent_bytes = 0
-    check("a repair is not called up to date", "what was missing" in home.run("desk", *PULL))
+    check("a repair is not called up to date", "what was missing" in home.run("desk", *PULL[:-1]))
     is_small = home.hub.sent_bytes < 2 * LAYER_BYTES
     check("a pull repairs it, and downloads no other", path.read_bytes() == right and is_small)
     rot(path)

@@ -1,5 +1,4 @@
 import Circle
-import Identity
 import Presence
 import Primitives
 public import Store
@@ -163,7 +162,7 @@ extension FleetModel.Obstacle {
 
 extension FleetModel.Obstacle.Absence {
     init(_ member: FleetSnapshot.Member, in fleet: FleetSnapshot) {
-        let isOwn = member.listed != nil && member.listed?.id == fleet.ownMember
+        let isOwn = fleet.isOwn(member)
         let cause = member.state.map { $0.presence.reason.map(Cause.busy) ?? .paused }
         self.init(name: member.inventory.name, cause: cause ?? (isOwn ? .stopped : .offline))
     }

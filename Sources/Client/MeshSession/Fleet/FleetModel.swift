@@ -73,7 +73,7 @@ public struct FleetModel: Sendable {
         default: break
         }
         if about.kind == .chat, !isHeld, !runsHere {
-            obstacle = obstacle ?? missingRoom(in: fleet)
+            obstacle = obstacle ?? missingRoom(in: fleet, own: own, here.memoryByteCount)
         }
         sleepers = Sleepers(removing: obstacle, in: fleet) {
             Self(about, in: $0, here: here, loss: loss).obstacle == nil
@@ -110,7 +110,9 @@ public struct FleetModel: Sendable {
         return .storedOffline(names, isOneEnough: !sufficient.isEmpty)
     }
 
-    private func missingRoom(in fleet: FleetSnapshot) -> Obstacle? {
+    private func missingRoom(in fleet: FleetSnapshot, own: ModelCopy?, _ ownMemory: UInt64)
+        -> Obstacle?
+    {
         guard fleet.omittedCount == 0, !fleet.members.contains(where: \.readsExperts) else {
             return nil
         }
@@ -118,8 +120,12 @@ public struct FleetModel: Sendable {
         func offer(_ state: NodeState) -> UInt64 {
             UInt64(min(state.memoryMebibytes, 1 << 30)) << 20
         }
+        // While its node is away, a client runs the layers that its computer stores.
+        let isOwnAway = fleet.members.contains { fleet.isOwn($0) && $0.state?.isWorking != true }
+        let storedCount = UInt64(own?.hasPiece.dropFirst().count { $0 } ?? 0)
+        let standIn = isOwnAway ? min(storedCount, ownMemory / layer) : 0
         func missing(of layerCounts: [UInt64]) -> UInt64 {
-            let room = layerCounts.reduce(0, +)
+            let room = layerCounts.reduce(standIn, +)
             return (max(room, UInt64(about.layerCount)) - room) * layer
         }
         // A node holds only whole layers.

@@ -97,6 +97,9 @@ public struct FleetSnapshot: Sendable {
         }
     }
 
+    /// Whether a member of a household is this computer.
+    func isOwn(_ member: Member) -> Bool { member.listed.map { $0.id == ownMember } ?? false }
+
     private static func copy(of holding: Holding, _ node: borrowing Node) -> ModelCopy? {
         guard let manifest = node.manifest(holding.model)?.manifest else { return nil }
         let isComplete = manifest.pieces.indices.map { index in
