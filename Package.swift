@@ -137,7 +137,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
                 "Tasks", "Accounting", "Trust", "MeshNode", "Pieces", "Circle", "Presence",
-                "Policies",
+                "Policies", "Groups",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O
@@ -405,6 +405,15 @@ let package = Package(
         support("TestProcesses", ["Primitives", "Platform"]),
         support("TestVectors", ["Primitives"]),
         support("TestNetwork", ["Primitives", "Identity"]),
+        support(
+            "TestNodes",
+            [
+                "Primitives", "Identity", "Wire", "Sessions", "Placement", "Pieces", "Pipelines",
+                "Tasks", "Circle", "Policies", "MeshNode", "Simulation", "TestNetwork",
+            ]),
+        .executableTarget(
+            name: "bored-trace", dependencies: ["TestNodes"], path: "Tests/TraceProgram",
+            swiftSettings: settings),
         support("TestModels", ["JSON", "Checkpoints", "TestFigures"]),
         support("ModelFiles", ["Checkpoints"]),
         tests("JSON", ["Primitives", "JSON"]),
