@@ -60,7 +60,7 @@ extension Node {
                 hiddenSize: manifest.hiddenSize, imageValueCount: request.load.imageValueCount,
                 positionLimit: request.positionLimit,
                 precision: request.load.precision, isLocal: request.isLocal,
-                layerPatience: settings.circle.isHome
+                layerPatience: authority.hasFixedMembers
                     || stages.allSatisfy { $0.node == request.load.localNode }
                     ? manifest.layerTime(at: NodeSettings.slowDiskRate) : .zero,
                 customer: request.load.customer, at: now, into: &outgoing)
@@ -204,7 +204,7 @@ extension Node {
         let fitsHere =
             canLoadAllLayers(of: request.model)
             && (layout == .impossible
-                || layersByteCount(of: request.model) <= settings.memoryByteCount / 2)
+                || settings.fit(ofByteCount: layersByteCount(of: request.model)) == .ample)
         if layout != .unneeded, !fitsHere { router.postponeOwnLayers(of: id, at: now) }
         stall.isLoadingHere = loadOwnLayers(missing, for: id, at: now)
         stall.isCircleLoading = isCircleLoading(missing, of: request.model)
@@ -253,7 +253,7 @@ extension Node {
             catalog[model]?.isLoading == true || isLocalNodeLoading(for: request, at: now)
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
             // Provider records outlive a household's computer, whose absence is the real cause.
-            guard case .failed(.stageLost(let loss)) = obstacle, settings.circle.isHome,
+            guard case .failed(.stageLost(let loss)) = obstacle, authority.hasFixedMembers,
                 loss.node != id,
                 gossip.known[loss.node]?.signed.state.presence ?? .leaving == .leaving
             else { return obstacle }
@@ -322,8 +322,8 @@ extension Node {
     private mutating func askForMemory(_ missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard let layers = missing.first, let request = router.takeMemoryTurn(of: id, at: now)
         else { return }
-        let isHome = settings.circle.isHome
-        for node in planner(for: request, at: now).sharingNodes(includesAll: isHome) {
+        let planner = planner(for: request, at: now)
+        for node in planner.sharingNodes(includesAll: authority.hasFixedMembers) {
             pipelines.client.askToHold(layers, of: request.model, by: node, into: &outgoing)
         }
     }

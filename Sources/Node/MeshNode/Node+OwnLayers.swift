@@ -58,8 +58,8 @@ extension Node {
 
     func canLoadAllLayers(of model: Digest) -> Bool {
         guard let entry = catalog[model] else { return false }
-        return entry.window(around: 0, byteLimit: settings.memoryByteCount)?.count
-            == entry.manifest.manifest.layerCount
+        return entry.isComplete(LayerRange(0, entry.manifest.manifest.layerCount))
+            && settings.fit(ofByteCount: layersByteCount(of: model)) > .tooLarge
     }
 
     /// Where a client starts loading layers for a request, and how many bytes of them. Beside a
@@ -79,7 +79,7 @@ extension Node {
         let planned = state?.pending.first { $0.model == request.model }?.layers
         let used = UInt64(state?.memoryUsedMebibytes ?? 0) << 20
         let added = entry.byteCount(of: [held, planned, layers]) - entry.byteCount(of: [held])
-        guard entry.isComplete(layers), used + added <= settings.ownLayersByteCount else {
+        guard entry.isComplete(layers), settings.fit(ofByteCount: used + added) > .tight else {
             return nil
         }
         return (layers.lower, entry.byteCount(of: [layers]))
@@ -93,7 +93,7 @@ extension Node {
             let own = entry.holding
             guard
                 own.layers.count < own.layerCount
-                    || entry.loadedByteCount > settings.ownLayersByteCount,
+                    || settings.fit(ofByteCount: entry.loadedByteCount) < .comfortable,
                 !router.ids.contains(where: { router[$0]?.model == own.model })
             else { continue }
             let peers = holders(of: own.model, at: now).candidates.filter {

@@ -43,7 +43,7 @@ extension Node {
 
     /// Tells layer placement which layers the household's other computers last had on disk.
     mutating func updateStoredLayers() {
-        guard settings.circle.isHome else { return }
+        guard authority.hasFixedMembers else { return }
         for holding in catalog.servedEntries.map(\.holding) {
             let copies = stock.table.inventories.compactMap { $0.copy(of: holding.model) }
                 .filter { $0.layerCount == holding.layerCount }
@@ -66,8 +66,7 @@ extension Node {
     mutating func updateDiskRooms(at now: Instant) {
         guard settings.diskByteLimit != nil else { return }
         for (model, var room) in catalog.diskRooms(holderCount: pieceSources(at: now).count) {
-            // A volunteer need not serve every model of a catalog.
-            room.reportsShortage = !isCurated
+            room.reportsShortage = authority.expectsEveryModel
             placement.setDiskRoom(model, room)
         }
     }
@@ -102,8 +101,7 @@ extension Node {
         guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed else {
             return
         }
-        // In a curated swarm, a stranger's word must not make a node drop one model for another.
-        if !isCurated { placement.noteRequest(for: model, at: now) }
+        if authority.favorsRequests { placement.noteRequest(for: model, at: now) }
         // Such a client plans no layout, so the nodes have to close the gap by themselves.
         circle.setShare(nil, of: model)
         if hasCircle { makeRoomBesideOwner(for: model) }

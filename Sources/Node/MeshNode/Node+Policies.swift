@@ -29,12 +29,14 @@ extension Node {
             .map(\.digest)
     }
 
-    /// Whether an operator decides what nodes load. A household's policy may only set limits or
-    /// turn on rendezvous.
-    var isManaged: Bool {
-        policy != nil
-            && (!settings.circle.isHome || accounting.journal.terms != nil || !policyModels.isEmpty)
+    var authority: Authority {
+        guard policy != nil else { return settings.circle.isHome ? .household : .circle }
+        guard settings.circle.isHome else { return isCurated ? .curator : .fleetOperator }
+        let setsOnlyLimits = accounting.journal.terms == nil && policyModels.isEmpty
+        return setsOnlyLimits ? .household : .managedHousehold
     }
+
+    var isManaged: Bool { authority.isManaged }
 
     /// Whether a connected peer may have a newer policy of the fleet than this node.
     public var isCatchingUpWithPolicy: Bool { policies.isCatchingUp }

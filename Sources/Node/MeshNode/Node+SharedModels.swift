@@ -162,7 +162,7 @@ extension Node {
     mutating func updatePins() {
         let pins = circle.models.pins.filter(\.isPinned).map(\.model) + duties.models.map(\.digest)
         placement.setPinned(pins.map { sharing.aliases.resolve($0) })
-        let followsShares = !isManaged
+        let followsShares = !authority.isManaged
         placement.setShares { [models = circle.models, first = upkeep.firstLayers] in
             followsShares ? models.share(of: $0) ?? first[$0] : nil
         }

@@ -129,9 +129,9 @@ public struct NodeSettings: Sendable {
         ]
     }
 
-    /// The size of the layers that a client's computer runs well. Layers that nearly fill its
-    /// memory are read from disk for every token.
-    public var ownLayersByteCount: UInt64 { memoryByteCount / 4 * 3 }
+    public func fit(ofByteCount byteCount: UInt64) -> Fit {
+        Fit(byteCount: byteCount, in: memoryByteCount)
+    }
 
     var completedPlacement: PlacementSettings {
         var completed = placement

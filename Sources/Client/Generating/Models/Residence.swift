@@ -27,7 +27,8 @@ struct Residence: Sendable {
         }
         let byteCount = model.layerPieces.reduce(0) { $0 + $1.byteCount }
         let canRunHere =
-            settings.loop.node.runsOwnLayers && byteCount <= settings.loop.node.ownLayersByteCount
+            settings.loop.node.runsOwnLayers
+            && settings.loop.node.fit(ofByteCount: byteCount) >= .comfortable
             && pieces[1...model.layerCount].allSatisfy { $0 == .complete }
         audience = settings.audience(of: .prompt(canRunHere: canRunHere))
     }

@@ -35,7 +35,7 @@ extension Node {
             circle.send(.layers(.capacity(capacity(for: model))), to: peer, into: &outgoing)
         case .holdLayers(let layers, let model, .owner): holdForOwner(layers, of: model, by: peer)
         case .holdLayers(let layers, let model, let purpose):
-            guard settings.circle.isHome, !isManaged else { return }
+            guard authority.followsLayouts else { return }
             hold(layers, of: sharing.aliases.resolve(model), purpose, for: peer, at: now)
         case .keepModel(let model, let seconds):
             keep(sharing.aliases.resolve(model), for: .seconds(seconds), at: now)

@@ -16,7 +16,7 @@ extension Node {
     func localNode(for request: RoutedRequest, at now: Instant) -> NodeID? {
         guard request.loadsHere, !request.isLocal, let node = request.load.localNode,
             let record = sessions.record(of: node), record.capabilities.contains(.takesLayers),
-            circle.member(node) != nil, !isStranger(node), isInRegion(node), !isManaged,
+            circle.member(node) != nil, !isStranger(node), isInRegion(node), !authority.isManaged,
             settings.trust.privateLayerCount == 0, !isSuspected(record, at: now)
         else { return nil }
         guard canLoadAllLayers(of: request.model) else { return node }

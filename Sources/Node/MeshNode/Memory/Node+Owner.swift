@@ -38,7 +38,7 @@ extension Node {
 
     /// Handles `holdLayers` for the owner. With no layers, the client only makes itself known.
     mutating func holdForOwner(_ layers: LayerRange, of model: Digest, by client: NodeID) {
-        guard isOnThisComputer(client), !isManaged,
+        guard isOnThisComputer(client), !authority.isManaged,
             owner.clients.contains(client) || owner.clients.count < Limits.circleMemberCount
         else { return tell(client, refusal: (model, .declined)) }
         if !owner.clients.contains(client) {
