@@ -66,7 +66,7 @@ extension Node {
         into outbox: inout Outbox
     ) {
         if let manifest = pieceCore.manifest(model) {
-            let shared = sharedModels.first { $0.model == model }
+            let shared = claims.shared(on: model)
             // A shared model can be displaced while the driver is still looking at its pieces.
             guard
                 isTransient || shared != nil || catalog[model] != nil
@@ -264,7 +264,7 @@ extension Node {
             if !active.isEmpty { emit(.storeManifest(manifest)) }
         case .serve(let manifest):
             if presence == .idle { placement.want(settings.wanted(manifest), at: now) }
-            updatePins()
+            followClaims()
         case .layersOnDisk(let model, let layers):
             placement.setOnDisk(model, layers: layers)
             updateStoredLayers()

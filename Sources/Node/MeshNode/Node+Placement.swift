@@ -59,7 +59,7 @@ extension Node {
         placement.unwant(manifest.digest)
         placement.want(settings.wanted(manifest), at: now)
         apply(catalog.diskReport(of: manifest.digest), at: now)
-        updatePins()
+        followClaims()
     }
 
     /// Tells layer placement how much of the disk quota is available for each model.

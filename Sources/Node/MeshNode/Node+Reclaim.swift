@@ -94,6 +94,6 @@ extension Node {
             placement.want(settings.wanted(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
         }
-        updatePins()
+        followClaims()
     }
 }

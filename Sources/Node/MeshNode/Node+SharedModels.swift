@@ -31,7 +31,7 @@ extension Node {
         into outbox: inout Outbox
     ) {
         circle.restore(saved)
-        for entry in sharedModels {
+        for entry in claims.shared {
             if let manifest = stored(entry.model) { pieceCore.offer(manifest) }
             adopt(entry.model, from: nil, at: now)
         }
@@ -67,14 +67,14 @@ extension Node {
         let model = manifest.manifest.digest
         pieceCore.keepHeard(manifest)
         circle.request(model, isServed: false)
-        while !sharedModels.contains(where: { $0.model == model }), displaces,
-            let unused = sharedModels.last(where: { isDispensable($0.model) })
+        while claims.shared(on: model) == nil, displaces,
+            let unused = claims.dispensable.first(where: { stageCount(of: $0) == 0 })
         {
-            circle.forgetModel(unused.model)
+            circle.forgetModel(unused)
             circle.request(model, isServed: false)
         }
         dropUnwantedModels(at: now)
-        guard sharedModels.contains(where: { $0.model == model }) else { return }
+        guard claims.shared(on: model) != nil else { return }
         apply(
             catalog.add(manifest, pieces: pieces, isServed: false, isKept: isKept, isShared: true),
             at: now)
@@ -88,35 +88,40 @@ extension Node {
 
     // MARK: following the circle
 
-    /// The models that the fleet's policy and the circle want this node to have.
-    var sharedModels: [SharedModels.Entry] {
-        sharing.wantedModels(ofPolicy: duties.servedModels, circle: circle.models, in: catalog)
-    }
-
-    private func isDispensable(_ model: Digest) -> Bool {
-        catalog[model]?.isShared != false && stageCount(of: model) == 0
-            && !circle.models.isPinned(model) && !duties.servedModels.contains(model)
+    var claims: Claims {
+        var sources = Claims.Sources()
+        sources.authority = authority
+        sources.takesModels = settings.circle.takesModels && !isTransient
+        sources.configured = catalog.entries.filter { !$0.isShared }.map {
+            Claim($0.manifest.manifest.digest, .configured, isServed: $0.isServed)
+        }
+        sources.soughtCount = catalog.searches.servedCount
+        sources.policy = duties.models
+        sources.formerPolicy = duties.formerModels
+        sources.circle = circle.models
+        sources.updates = upkeep.firstLayers
+        return Claims(sources)
     }
 
     /// Whether the store or the circle wants a model whose manifest has just arrived.
     func isAwaited(_ manifest: ModelManifest) -> Bool {
         upkeep.manifests.contains(manifest.digest)
             || !isTransient && catalog[manifest.digest] == nil
-                && sharedModels.contains { $0.model == manifest.digest && $0.isServed }
+                && claims.shared(on: manifest.digest)?.isServed == true
     }
 
     /// Starts serving or offering a model that the circle wants, fetching its manifest if
     /// necessary.
     mutating func adopt(_ model: Digest, from sponsor: NodeID?, at now: Instant) {
         let events = sharing.adopt(
-            model, manifest: pieceCore.manifest(model), from: sponsor, wanted: sharedModels,
+            model, manifest: pieceCore.manifest(model), from: sponsor, wanted: claims.shared,
             in: catalog)
         apply(events, at: now)
     }
 
     mutating func dropUnwantedModels(at now: Instant) {
-        apply(sharing.keepOnly(sharedModels, in: catalog), at: now)
-        updatePins()
+        apply(sharing.keepOnly(claims.shared, in: catalog), at: now)
+        followClaims()
     }
 
     private mutating func apply(_ events: [SharingEvent], at now: Instant) {
@@ -145,7 +150,7 @@ extension Node {
     /// Tries again to get the manifests of shared models that this node should serve but lacks.
     mutating func adoptMissingModels(at now: Instant) {
         guard !isTransient, !circle.models.entries.isEmpty else { return }
-        for entry in sharedModels where entry.isServed && catalog[entry.model] == nil {
+        for entry in claims.shared where entry.isServed && catalog[entry.model] == nil {
             adopt(entry.model, from: nil, at: now)
         }
     }
@@ -158,17 +163,15 @@ extension Node {
         updateAliases()
     }
 
-    /// Passes the pins, the shares and the replica counts of the fleet's policy to layer placement.
-    mutating func updatePins() {
-        let pins = circle.models.pins.filter(\.isPinned).map(\.model) + duties.models.map(\.digest)
-        placement.setPinned(pins.map { sharing.aliases.resolve($0) })
-        let followsShares = !authority.isManaged
-        placement.setShares { [models = circle.models, first = upkeep.firstLayers] in
-            followsShares ? models.share(of: $0) ?? first[$0] : nil
-        }
+    /// Tells layer placement what the claims demand.
+    mutating func followClaims() {
+        let claims = claims
+        let pins = claims.all.filter(\.reason.protectsMemory)
+        placement.setPinned(pins.map { sharing.aliases.resolve($0.model) })
+        placement.setShares(claims.layers)
         if !owner.entries.isEmpty { updateBudget() }
-        placement.setReplicaCounts { [duties, sharing] model in
-            duties.models.first { sharing.aliases.resolve($0.digest) == model }?.replicaCount
+        placement.setReplicaCounts { [sharing] model in
+            pins.first { sharing.aliases.resolve($0.model) == model }?.replicaCount
         }
     }
 
@@ -206,7 +209,7 @@ extension Node {
             return
         }
         stateChanged = true
-        updatePins()
+        followClaims()
     }
 
     /// The number of requests that are running on a model's layers, under any of its names.

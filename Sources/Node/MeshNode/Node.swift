@@ -52,7 +52,7 @@ public struct Node: ~Copyable, Core {
     var statusPoll: StatusPoll?
     /// The nodes that an observer follows with `watch`.
     public internal(set) var watched = OrderedTable<NodeID, WatchedNode>()
-    var sharing: ModelSharing
+    var sharing = ModelSharing()
     var stock = Stocktaking()
     @Indirect var upkeep = Upkeep()
     /// Nil if the node's budget is fixed.
@@ -144,7 +144,6 @@ public struct Node: ~Copyable, Core {
         groups = GroupCore(entropy: entropy)
         policies = PolicyCore(fleet: settings.policySigner, suite: settings.suite)
         duties = FleetDuties(own: keys.id, settings: settings)
-        sharing = ModelSharing(takesModels: settings.circle.takesModels && !isClient)
         directory = PeerDirectory(random: random.split(), isClient: isClient)
         self.random = random.split()
         accounting = NodeAccounts(

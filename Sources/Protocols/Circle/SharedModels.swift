@@ -51,9 +51,10 @@ public struct SharedModels: Hashable, Sendable {
         }
     }
 
-    private struct Share: Hashable, Sendable {
-        var model: Digest
-        var layers: LayerRange
+    /// The layers of one model that a household's layout assigns to this node.
+    public struct Share: Hashable, Sendable {
+        public var model: Digest
+        public var layers: LayerRange
     }
 
     /// The circle's decisions to pin or release models, latest first. All members converge on the
@@ -62,8 +63,7 @@ public struct SharedModels: Hashable, Sendable {
     /// The models that this node was asked for or has run, most recent first. One that is only
     /// offered never displaces one that is served.
     private var recent: [Entry] = []
-    /// The layers that a household's layouts assign to this node.
-    private var shares: [Share] = []
+    public private(set) var shares: [Share] = []
 
     /// Identifies the swarm and circle that the list belongs to, so that no other inherits it.
     public let circle: Digest
@@ -85,7 +85,7 @@ public struct SharedModels: Hashable, Sendable {
         shares.first { $0.model == model }?.layers
     }
 
-    mutating func setShare(_ layers: LayerRange?, of model: Digest) {
+    package mutating func setShare(_ layers: LayerRange?, of model: Digest) {
         shares.removeAll { $0.model == model }
         if let layers { shares.append(Share(model: model, layers: layers)) }
         dropUnservedShares()

@@ -148,7 +148,7 @@ package struct ModelCatalog: Sendable {
     /// - Parameter shared: What the circle wants of the model, if anything.
     mutating func manifestStored(
         _ manifest: SignedManifest, pieces: [PieceStatus], isKept: Bool,
-        shared: SharedModels.Entry?
+        shared: Claim?
     ) -> [CatalogEvent] {
         let isConfigured = searches.finish(with: manifest.manifest)
         return add(

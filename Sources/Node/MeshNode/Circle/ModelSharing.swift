@@ -23,33 +23,15 @@ enum SharingEvent: Sendable {
 /// caller must apply.
 struct ModelSharing: Sendable {
     private(set) var aliases = ModelAliases()
-    private let takesModels: Bool
     /// For each shared model, the member of the circle that last asked for it and may have it.
     private var sponsors = OrderedTable<Digest, NodeID>()
-
-    init(takesModels: Bool) { self.takesModels = takesModels }
-
-    /// The models that the fleet's policy and then the circle want here, as far as they fit beside
-    /// the configured ones.
-    func wantedModels(ofPolicy listed: [Digest], circle: SharedModels, in catalog: ModelCatalog)
-        -> [SharedModels.Entry]
-    {
-        let configured = catalog.entries.filter { !$0.isShared }.map(\.manifest.manifest.digest)
-        var wanted = listed.map { SharedModels.Entry(model: $0, isServed: true) }
-        wanted += circle.entries.filter { !listed.contains($0.model) }.map {
-            SharedModels.Entry(model: $0.model, isServed: $0.isServed && takesModels)
-        }
-        let room = max(0, Limits.modelsPerNode - configured.count - catalog.searches.servedCount)
-        return wanted.filter { configured.contains($0.model) }
-            + wanted.filter { !configured.contains($0.model) }.prefix(room)
-    }
 
     /// Starts serving or offering a model if it is among the wanted ones.
     ///
     /// - Parameter manifest: The model's manifest, if the node has it in memory.
     mutating func adopt(
         _ model: Digest, manifest: SignedManifest?, from sponsor: NodeID?,
-        wanted: [SharedModels.Entry], in catalog: ModelCatalog
+        wanted: [Claim], in catalog: ModelCatalog
     ) -> [SharingEvent] {
         guard let request = wanted.first(where: { $0.model == model }) else { return [] }
         if let sponsor { sponsors[model] = sponsor }
@@ -62,7 +44,7 @@ struct ModelSharing: Sendable {
 
     /// Stops serving the shared models that the circle has released, and forgets those that newer
     /// ones have displaced.
-    mutating func keepOnly(_ wanted: [SharedModels.Entry], in catalog: ModelCatalog)
+    mutating func keepOnly(_ wanted: [Claim], in catalog: ModelCatalog)
         -> [SharingEvent]
     {
         sponsors.removeAll { model, _ in !wanted.contains { $0.model == model } }

@@ -55,8 +55,7 @@ extension Node {
         capacity.usableByteCount =
             memory.map { deviceBudget.added(to: $0.usable).less(pinned) } ?? .max
         capacity.layerLimit = settings.layerLimit ?? Limits.layerCount
-        capacity.share =
-            circle.models.share(of: model) ?? upkeep.firstLayers[model] ?? capacity.share
+        capacity.share = claims.layers(of: model) ?? capacity.share
         // A download takes its disk space when it begins.
         let begun = catalog.awaitedPieces.filter { $0.model == model }.reduce(0) {
             $0 + $1.piece.byteCount

@@ -101,7 +101,7 @@ extension Node {
             handOver(old, to: new, at: now)
         }
         settleFirstLayers(of: needs.superseded.map(\.by.manifest.digest))
-        if before != upkeep.firstLayers.keys { updatePins() }
+        if before != upkeep.firstLayers.keys { followClaims() }
         upkeep.manifests = Array(needs.manifests.prefix(Limits.modelsPerNode))
         for model in upkeep.manifests {
             if let known = manifest(model) {
