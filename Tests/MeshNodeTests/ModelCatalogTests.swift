@@ -30,7 +30,7 @@ import Wire
     @Test func `chosen layers are loaded once their last piece is stored`() {
         var catalog = catalog(present: [1])
         let layers = LayerRange(0, 3)
-        let load = CatalogEvent.load(model: model.digest, layers)
+        let load = CatalogEvent.layers(.load(model: model.digest, layers))
         let chosen = catalog.hold(layers, of: model.digest) { _, _ in 0 }
         #expect(fetchedIndices(chosen) == [2, 3])
         let first = catalog.pieceStored(2, of: model.digest, isWhole: true) { _, _ in 0 }
@@ -72,7 +72,7 @@ import Wire
         var catalog = catalog(present: [1, 2], quotaPieceCount: 2)
         let events = catalog.hold(LayerRange(3, 4), of: model.digest) { _, _ in 1 }
         #expect(removedPieces(events).isEmpty && fetchedIndices(events).isEmpty)
-        #expect(events.contains(.layersUnavailable(model: model.digest)))
+        #expect(events.contains(.layers(.unavailable(model: model.digest))))
     }
 
     @Test func `a failed write is reported to the driver that requested the piece`() {

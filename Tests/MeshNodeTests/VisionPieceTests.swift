@@ -54,7 +54,7 @@ import Wire
         for model in [Self.text, wider] {
             let pieces = model.pieces.map { _ in PieceStatus.absent }
             let events = catalog.add(model.signed, pieces: pieces, isServed: true, isKept: false)
-            #expect(events.contains(.serve(model.signed.manifest)))
+            #expect(events.contains(.layers(.serve(model.signed.manifest))))
         }
         _ = catalog.hold(LayerRange(0, 2), of: Self.text.digest) { _, _ in 0 }
         let events = catalog.hold(LayerRange(2, 4), of: wider.digest) { _, _ in 0 }

@@ -170,14 +170,14 @@ extension CoreWiring {
 
     @inline(__always) private static var placement: CoreWiring {
         CoreWiring(
-            timers: Timers(nextDeadline: { $0.placement.nextDeadline }) { node, now, _ in
+            timers: Timers(nextDeadline: { $0.hosting.placement.nextDeadline }) { node, now, _ in
                 // Flush pending neighborhood changes, so that placement doesn't act on stale data.
                 if node.deadlines.placement != .never { node.updatePlacement(at: now) }
-                node.placement.fire(at: now)
+                node.hosting.placement.fire(at: now)
             },
             events: Events { node, now, _ in
-                guard let event = node.placement.nextEvent() else { return false }
-                node.handle(event, at: now)
+                guard let event = node.hosting.placement.nextEvent() else { return false }
+                node.host(at: now) { $0.handle(event, given: $1) }
                 return true
             })
     }

@@ -44,7 +44,7 @@ extension Node {
         let describe = settings.layerWork
         return accounting.layerWork(of: model) {
             let signed =
-                pieceCore.manifest(model) ?? pieceCore.manifest(sharing.aliases.resolve(model))
+                pieceCore.manifest(model) ?? pieceCore.manifest(hosting.aliases.resolve(model))
             return signed.flatMap { describe($0.manifest) }
         }
     }
@@ -86,7 +86,7 @@ extension Node {
     mutating func account(for work: StageWork, at now: Instant) {
         switch work {
         case .openCache(let offer)
-        where offer.request.entry != id && !owner.entries.contains(offer.model):
+        where offer.request.entry != id && !hosting.ownerClaims.contains(offer.model):
             let layers = layerWork(of: offer.model)
             guard offer.layers.upper <= layers.count else { return }
             let entry = offer.request.entry
@@ -96,7 +96,7 @@ extension Node {
             accounting.stage.open(
                 .init(offer.request), seat: offer.seat, payer: payer,
                 meter: WorkMeter(layers[offer.layers.range]),
-                groupModel: knowsGroups ? sharing.aliases.resolve(offer.model) : nil)
+                groupModel: knowsGroups ? hosting.aliases.resolve(offer.model) : nil)
         case .closeCache(let request):
             accounting.stage.close(
                 .init(request), isConnected: sessions.isEstablished(request.entry),

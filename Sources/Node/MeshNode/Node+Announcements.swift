@@ -19,16 +19,9 @@ extension Node {
         }
         updateDiskRooms(at: now)
         var state = gossip.ownState
-        // Peers must not count on layers that will arrive only tomorrow.
-        let plans = catalog.isOverBudget ? [] : placement.holdings.filter { !$0.isReady }
-        catalog.describe(
-            in: &state, memory: { placement.byteCount(of: $0, layers: $1) },
-            pendingLayers: { model in plans.first { $0.model == model }?.layers })
-        sharing.aliases.announce(in: &state)
+        hosting.describe(in: &state)
         state.presence = announcedPresence
         state.activeRequestCount = stageCount
-        state.memoryMebibytes = Int(offeredByteCount >> 20)
-        state.memoryUsedMebibytes += Int((ownerByteCount + 0xF_FFFF) >> 20)
         let changed = state != gossip.ownState
         var atOldLoad = state
         atOldLoad.activeRequestCount = gossip.ownState.activeRequestCount
@@ -42,8 +35,8 @@ extension Node {
     mutating func updateHoldings(_ announced: [Holding]? = nil) {
         pipelines.server.setHoldings(
             announced ?? gossip.ownState.holdings,
-            acceptsStages: !isLeaving && (presence == .idle || !owner.clients.isEmpty))
-        pipelines.server.reserved = (owner.ready, owner.clients)
+            acceptsStages: !isLeaving && (presence == .idle || !hosting.owners.isEmpty))
+        pipelines.server.reserved = (hosting.layersReadyForOwner, hosting.owners)
     }
 
     /// Publishes provider records in the DHT, under each block of layers and under the model's
@@ -53,7 +46,7 @@ extension Node {
             deadlines.publish = now + NodeSettings.adGatherTime
             return
         }
-        let isFar = placement.isPartOfMore
+        let isFar = hosting.placement.isPartOfMore
         let interval =
             isFar ? NodeSettings.farAdPublishInterval : NodeSettings.adPublishInterval
         deadlines.publish = now + random.jittered(interval)
@@ -67,7 +60,7 @@ extension Node {
             let chance = Double(NodeSettings.advertisersPerLayer) / Double(max(1, holderCount))
             topicLoad.publicationCount += mayBeRare ? 1 : min(1, chance)
             guard
-                let (sequence, topics, isOptional) = catalog.advertise(
+                let (sequence, topics, isOptional) = hosting.catalog.advertise(
                     holding.model, expectedHolderCount: holderCount, mayBeRare: mayBeRare,
                     random: &random)
             else { continue }
@@ -95,15 +88,7 @@ extension Node {
 
     /// Samples the number of running requests for each model, for layer placement and gossip.
     mutating func measureDemand(at now: Instant) {
-        updateStageCounts(at: now)
-        for model in catalog.digests {
-            let active = stageCount(of: model)
-            if catalog.measureDemand(of: model, activeRequestCount: active) {
-                deadlines.load.hasChanged = true
-            }
-            placement.setDemand(
-                model, activeRequestCount: active, tenths: catalog[model]?.demand.told ?? 0)
-        }
+        if host(at: now, { $0.measureDemand(given: $1) }) { deadlines.load.hasChanged = true }
         let announced = gossip.ownState.activeRequestCount
         guard deadlines.load.hasChanged || announced != stageCount else { return }
         if hasLargeNeighborhood {

@@ -38,7 +38,7 @@ extension Node {
     /// Removes and returns the models for which a client has disputed this node's results. The
     /// driver should compare their loaded weights with the hashes.
     public mutating func takeDisputedModels() -> [Digest] {
-        pipelines.server.takeDisputedModels().map(sharing.aliases.resolve)
+        pipelines.server.takeDisputedModels().map(hosting.aliases.resolve)
     }
 
     /// Reports a request's progress to whoever opened the request: the driver, or the verifier if
@@ -135,7 +135,7 @@ extension Node {
             stageCount > 0 || catalog[model]?.isLoading == true
                 || router.ids.contains { router[$0]?.isLocal == true }
         }
-        if let settled { giveBackOwnLayers(of: settled, at: now) }
+        if let settled { host(at: now) { $0.endStandIn(for: settled, given: $1) } }
         return settled != nil
     }
 

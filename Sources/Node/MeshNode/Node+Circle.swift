@@ -75,7 +75,7 @@ extension Node {
         into outbox: inout Outbox
     ) {
         if let share, hasLayouts(model), layoutNodes(for: model, at: now) != nil {
-            circle.send(.layers(.holdLayers(share, of: model, .next)), to: node, into: &outgoing)
+            send(.holdLayers(share, of: model, .next), to: node)
         }
         circle.send(.serveModel(model), to: node, into: &outgoing)
         settle(at: now, into: &outbox)
@@ -113,17 +113,12 @@ extension Node {
         case .modelsChanged:
             keepRunningVersions()
             emit(.keepSharedModels(circle.models))
-            dropUnwantedModels(at: now)
+            host(at: now) { $0.dropUnclaimedModels(given: $1) }
         case .modelWanted(let model, let member): adopt(model, from: member, at: now)
         case .layers(let message, let peer): receive(message, from: peer, at: now)
         case .modelReleased(let model):
-            dropOwnerLayers(of: model)
-            if isTransient {
-                giveBackOwnLayers(of: model, at: now)
-                emit(event: .modelUnloaded(model))
-            }
-            guard !duties.servedModels.contains(model) else { return }
-            stopServing(sharing.aliases.resolve(model), at: now)
+            host(at: now) { $0.release(model, given: $1) }
+            if isTransient { emit(event: .modelUnloaded(model)) }
         case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)
         case .pieceAnswered(let root, let node, let isKept):
             emit(event: .pieceHandedOff(root: root, to: node, isKept: isKept))

@@ -106,7 +106,7 @@ extension Node {
         guard !isTransient else { return }
         duties.serveOnly(
             listed.admits(settings.software) ? listed.models.map(\.manifest.digest) : [])
-        dropUnwantedModels(at: now)
+        host(at: now) { $0.dropUnclaimedModels(given: $1) }
         tendPolicyModels(at: now)
     }
 
@@ -140,7 +140,7 @@ extension Node {
             let events = catalog.evictLayers(forEndsOf: entry.manifest.manifest.digest)
         else { return false }
         apply(events, at: now)
-        chooseLayersAnew(of: entry.manifest.manifest, at: now)
+        host(at: now) { $0.chooseLayersAnew(of: entry.manifest.manifest, given: $1) }
         return true
     }
 

@@ -48,8 +48,7 @@ extension Node {
 
     /// Keeps up the group for a model whose loaded layers have work.
     mutating func leadLayers(of model: Digest, at now: Instant) {
-        guard !isTransient, let layers = catalog[model]?.loaded ?? owner.entries[model]?.layers
-        else { return }
+        guard !isTransient, let layers = hosting.layers(of: model) else { return }
         lead(GroupWeights(model: model, pieces: layers.lower + 1..<layers.upper + 1), at: now)
     }
 
@@ -161,7 +160,7 @@ extension Node {
         stopLeading(model)
         groups.downloads.forgo(model)
         for (leader, weights, _) in groups.helped
-        where weights.model == model || sharing.aliases.resolve(weights.model) == model {
+        where weights.model == model || hosting.aliases.resolve(weights.model) == model {
             groups.decline(leader, .lacksWeights, into: &outgoing)
         }
     }
@@ -196,7 +195,7 @@ extension Node {
             let address = sessions.directAddress(of: leader)
         else { return .withheld(.refuses) }
         guard announcedPresence == .idle, !isCrowded else { return .withheld(.busy) }
-        let model = sharing.aliases.resolve(wanted.model)
+        let model = hosting.aliases.resolve(wanted.model)
         let mayFetch = mayDownload(model, for: leader)
         guard let manifest = pieceCore.manifest(wanted.model)?.manifest else {
             guard mayFetch else { return .withheld(.lacksWeights) }
@@ -240,7 +239,7 @@ extension Node {
     /// Requests the next batch of the weights that leaders have asked for, if one is due.
     mutating func downloadToHelp(at now: Instant) {
         for wanted in groups.downloads.takeDue(at: now) {
-            let model = sharing.aliases.resolve(wanted.model)
+            let model = hosting.aliases.resolve(wanted.model)
             guard let entry = catalog[model] else { continue }
             let missing = wanted.pieces.filter { entry.pieces[$0] != .complete }
             guard !missing.isEmpty, announcedPresence == .idle,
@@ -269,14 +268,14 @@ extension Node {
         guard !wanted.pieces.allSatisfy(loaded.contains) else { return Share.whole }
         // Layers that are still on their way have taken their memory too.
         var used = max(
-            catalog.entries.reduce(0) { $0 + $1.loadedByteCount }, takenByteCount())
+            catalog.entries.reduce(0) { $0 + $1.loadedByteCount }, hosting.takenByteCount())
         for (_, weights, limit) in groups.helped where weights.model != wanted.model {
             let pieces = pieceCore.manifest(weights.model)?.manifest.pieces[weights.pieces] ?? []
             used += pieces.reduce(0) { $0 + $1.byteCount } / UInt64(Share.whole) * UInt64(limit)
         }
         let needed = (0...manifest.layerCount).filter { !loaded.contains($0) }
             .reduce(0) { $0 + manifest.pieces[$1].byteCount }
-        let spare = offeredRAMByteCount.less(used)
+        let spare = hosting.offer.ramByteCount.less(used)
         return Int(min(1, Double(spare) / Double(needed)) * Double(Share.whole))
     }
 }

@@ -14,7 +14,7 @@ extension Node {
     /// Restores what an earlier run knew of the circle's other nodes.
     public mutating func restore(_ saved: InventoryTable, at now: Instant) {
         stock.table = saved
-        updateStoredLayers()
+        host(at: now) { $0.updateStoredLayers(given: $1) }
         for inventory in saved.inventories {
             circle.recall(CircleMember(id: inventory.node, name: inventory.name), at: now)
             sessions.admission?.members?.remember(
@@ -183,7 +183,7 @@ extension Node {
     }
 
     mutating func sendInventories(to client: NodeID) {
-        if settings.circle.takesLayers { tell(client) }
+        if settings.circle.takesLayers { send(.ownerLayers(hosting.ownerReport()), to: client) }
         // A node that has just crashed still counts as running, so the first reply lists all.
         let isFirst = stock.isNewAsker(client)
         let listed = inventories.filter {
@@ -211,7 +211,7 @@ extension Node {
         if old?.copies != new?.copies || old?.name != new?.name
             || old?.wakeTarget != new?.wakeTarget
         {
-            updateStoredLayers()
+            host(at: now) { $0.updateStoredLayers(given: $1) }
             saveInventories()
         }
     }
@@ -234,8 +234,10 @@ extension Node {
     mutating func forget(deleted model: Digest, at now: Instant) {
         if !isTransient { circle.forgetModel(model) }
         upkeep.manifests = []
-        stopServing(model, at: now)
-        dropOwnerLayers(of: model)
+        host(at: now) {
+            $0.stopServing(model, given: $1)
+            $0.endOwnerClaim(on: model)
+        }
         endGroups(of: model)
         apply(catalog.delete(model), at: now)
         pieceCore.withdraw(manifest: model)

@@ -9,7 +9,7 @@ internal import Sessions
 public import Wire
 
 /// The methods with which a driver adds, finds and removes a node's models, and reports the results
-/// of disk I/O and of loading layers.
+/// of disk I/O.
 extension Node {
     /// Registers a model from the store, so that peers can download its pieces.
     ///
@@ -45,8 +45,8 @@ extension Node {
     public mutating func forgetModel(
         _ model: Digest, at now: Instant, into outbox: inout Outbox
     ) {
-        if catalog[model]?.isServed == true { placement.unwant(model) }
-        giveBackOwnLayers(of: model, at: now)
+        if catalog[model]?.isServed == true { hosting.placement.unwant(model) }
+        host(at: now) { $0.endStandIn(for: model, given: $1) }
         settle(at: now, into: &outbox)
         apply(catalog.remove(model), at: now)
         settle(at: now, into: &outbox)
@@ -54,7 +54,7 @@ extension Node {
 
     /// Makes a client forget a model that has left its store, so that it can't bring it back.
     public mutating func modelDeleted(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
-        giveBackOwnLayers(of: model, at: now)
+        host(at: now) { $0.endStandIn(for: model, given: $1) }
         forget(deleted: model, at: now)
         settle(at: now, into: &outbox)
     }
@@ -66,23 +66,13 @@ extension Node {
         into outbox: inout Outbox
     ) {
         if let manifest = pieceCore.manifest(model) {
-            let shared = claims.shared(on: model)
-            // A shared model can be displaced while the driver is still looking at its pieces.
-            guard
-                isTransient || shared != nil || catalog[model] != nil
-                    || catalog.searches.awaits(manifest.manifest)
-            else { return }
-            if shared?.isServed == true, catalog[model]?.isServed != true {
-                let name = manifest.manifest.name
-                note(
-                    duties.servedModels.contains(model) ? .policyModel(name) : .shared(model: name))
-            }
             let isNew = catalog[model] == nil
+            let isWanted = host(at: now) {
+                $0.manifestStored(manifest, pieces: pieces, isKept: isKept, given: $1)
+            }
+            guard isWanted else { return }
             deposits.claim(manifest.manifest)
-            let events = catalog.manifestStored(
-                manifest, pieces: pieces, isKept: isKept, shared: shared)
-            apply(events, at: now)
-            updateAliases()
+            updateAliases(at: now)
             if isNew { tendCuratedEnds(at: now) }
             emit(event: .manifestFound(manifest))
         }
@@ -139,56 +129,6 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Tells the node that the driver has finished loading layers into memory, which completes a
-    /// `load` effect.
-    ///
-    /// - Parameter layerMicroseconds: The time per layer and token, or nil if loading failed.
-    public mutating func layersLoaded(
-        model: Digest, layers: LayerRange, layerMicroseconds: Int?, at now: Instant,
-        into outbox: inout Outbox
-    ) {
-        if catalog[model]?.work != .loading(layers) {
-            ownerLayersLoaded(layers, of: model, isLoaded: layerMicroseconds != nil, at: now)
-        }
-        let sources = pieceSources(at: now)
-        let events = catalog.layersLoaded(
-            layers, of: model, layerMicroseconds: layerMicroseconds, holderCount: sources.count)
-        apply(events, at: now)
-        if layerMicroseconds != nil, !events.isEmpty, let manifest = manifest(model)?.manifest {
-            let resident = settings.layerByteCounts(of: manifest)[layers.range].reduce(0, +)
-            let whole = layers.range.reduce(0) { $0 + manifest.piece(ofLayer: $1).byteCount }
-            let entry = NodeLogEntry.expertsOnDisk(
-                model: manifest.name, resident: resident, of: whole)
-            if resident < whole { apply([CatalogEvent.log(entry)], at: now) }
-        }
-        settle(at: now, into: &outbox)
-    }
-
-    /// Replaces the time per layer and token that was measured when a model's layers were loaded.
-    /// The node gossips every change, so the driver should report only large ones.
-    public mutating func setLayerTime(
-        microseconds: Int, of model: Digest, at now: Instant, into outbox: inout Outbox
-    ) {
-        guard catalog[model]?.loaded != nil else { return }
-        catalog.setLayerTime(microseconds: microseconds, of: model)
-        placement.setLayerTime(microseconds: microseconds, of: model)
-        stateChanged = true
-        settle(at: now, into: &outbox)
-    }
-
-    /// Reports that loaded layers have become unreadable. The node releases them and chooses again.
-    public mutating func layersLost(model: Digest, at now: Instant, into outbox: inout Outbox) {
-        dropOwnerLayers(of: model, because: .declined)
-        guard let entry = catalog[model] else { return settle(at: now, into: &outbox) }
-        note(.layersLost(model: entry.name))
-        giveBackOwnLayers(of: model, at: now)
-        if entry.isServed, presence == .idle {
-            chooseLayersAnew(of: entry.manifest.manifest, at: now)
-        }
-        stateChanged = true
-        settle(at: now, into: &outbox)
-    }
-
     /// Reports which of a model's pieces are on disk after its layers failed to load. Pieces that
     /// turn out to be incomplete will be downloaded again.
     public mutating func piecesFound(
@@ -241,13 +181,13 @@ extension Node {
     }
 }
 
-/// Connects a node's catalog of models to piece transfer, layer placement, the DHT and the driver.
+/// Connects a node's catalog of models to piece transfer, the DHT and the driver.
 extension Node {
     mutating func apply(_ events: [CatalogEvent], at now: Instant) {
         for event in events { apply(event, at: now) }
     }
 
-    private mutating func apply(_ event: CatalogEvent, at now: Instant) {
+    mutating func apply(_ event: CatalogEvent, at now: Instant) {
         switch event {
         case .changed: stateChanged = true
         case .log(let entry): note(entry)
@@ -262,45 +202,13 @@ extension Node {
             let active = pieces.filter { pieceCore.missingChunkCount(of: $0.root) != nil }
             for piece in active { pieceCore.cancel(root: piece.root) }
             if !active.isEmpty { emit(.storeManifest(manifest)) }
-        case .serve(let manifest):
-            if presence == .idle { placement.want(settings.wanted(manifest), at: now) }
-            followClaims()
-        case .layersOnDisk(let model, let layers):
-            placement.setOnDisk(model, layers: layers)
-            updateStoredLayers()
-        case .layersUnavailable(let model): placement.loadFailed(model: model, at: now)
-        case .loadFinished(let model, let layers, let layerMicroseconds):
-            if let layerMicroseconds {
-                placement.held(
-                    model: model, layers: layers, layerMicroseconds: layerMicroseconds, at: now)
-                if owner.entries.remove(model) != nil {
-                    tellOwners()
-                } else {
-                    endDisplacedStages(of: model, at: now)
-                }
-                deadlines.publish = min(deadlines.publish, now + NodeSettings.adGatherTime)
-            } else {
-                placement.loadFailed(model: model, at: now)
-            }
-            // Gossip doesn't tell a client about its own layers.
-            if isTransient || catalog[model]?.isServed == false { neighborsChanged = true }
+        case .layers(let change): host(at: now) { $0.handle(change, given: $1) }
         case .rescan(let manifest): emit(.storeManifest(manifest))
         case .removePiece(let piece): emit(.removePiece(piece))
-        case .load(let model, let layers):
-            replaceOwnerLayers(of: model, with: layers)
-            emit(.load(model: model, layers: layers))
-        case .unload(let model):
-            if let kept = owner.entries[model] {
-                note(.readyForOwner(model: kept.manifest.manifest.name, kept.layers))
-                return updateBudget()
-            }
-            endDisplacedStages(of: model, at: now)
-            stopLeading(model)
-            emit(.unload(model: model))
         case .pieceReady(let model, let index):
             emit(event: .pieceReady(model: model, pieceIndex: index))
         case .pieceFailed(let model, let index):
-            if layersToStore?.model == model { layersToStore = nil }
+            hosting.stopStoring(model)
             emit(event: .pieceFailed(model: model, pieceIndex: index))
         }
     }
@@ -310,7 +218,9 @@ extension Node {
         case .manifestArrived where isCurated: break
         case .manifestArrived(let manifest):
             // An unrequested manifest stays in memory for its name, but is not stored.
-            guard catalog.searches.accept(manifest.manifest) || isAwaited(manifest.manifest) else {
+            guard
+                catalog.searches.accept(manifest.manifest) || isAwaited(manifest.manifest, at: now)
+            else {
                 pieceCore.keepHeard(manifest)
                 // It may turn out to be another name for a model that is needed here.
                 if ModelAliases.isTwin(manifest.manifest, of: catalog.entries) {
@@ -451,15 +361,6 @@ extension Node {
     private mutating func prepare(_ piece: PieceEntry, chunkDigests: [Digest]) {
         emit(.storeChunkList(piece, chunkDigests))
         emit(.readChunkList(pieceCore.checkList(of: piece.root), piece))
-    }
-}
-
-extension WantedModel {
-    init(_ manifest: ModelManifest) {
-        self.init(
-            model: manifest.digest, layerCount: manifest.layerCount,
-            layerByteCounts: manifest.layerPieces.map(\.byteCount),
-            endsByteCount: manifest.pieces[0].byteCount)
     }
 }
 

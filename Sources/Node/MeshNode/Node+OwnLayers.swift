@@ -13,7 +13,9 @@ extension Node {
     public mutating func loadAllLayers(
         of model: Digest, at now: Instant, into outbox: inout Outbox
     ) {
-        apply(catalog.loadOwnLayers(around: 0, of: model, memoryByteCount: .max), at: now)
+        if let layers = catalog[model]?.window(around: 0, byteLimit: .max) {
+            host(at: now) { $0.standIn(with: layers, of: model, given: $1) }
+        }
         settle(at: now, into: &outbox)
     }
 
@@ -51,9 +53,10 @@ extension Node {
             return router.postponeOwnLayers(of: request.id, at: now)
         }
         guard isWhole || ownerView.refusal(of: model, at: now) != .noMemory,
-            let (layer, byteCount) = room(for: missing, of: request)
+            let (layer, byteCount) = room(for: missing, of: request),
+            let layers = catalog[model]?.window(around: layer, byteLimit: byteCount)
         else { return }
-        apply(catalog.loadOwnLayers(around: layer, of: model, memoryByteCount: byteCount), at: now)
+        host(at: now) { $0.standIn(with: layers, of: model, given: $1) }
     }
 
     func canLoadAllLayers(of model: Digest) -> Bool {
@@ -89,18 +92,13 @@ extension Node {
     /// A model that runs well on this computer alone stays.
     mutating func endStandingIn(at now: Instant) {
         guard settings.runsOwnLayers else { return }
-        for entry in catalog.entries where entry.loaded != nil {
-            let own = entry.holding
-            guard
-                own.layers.count < own.layerCount
-                    || settings.fit(ofByteCount: entry.loadedByteCount) < .comfortable,
-                !router.ids.contains(where: { router[$0]?.model == own.model })
-            else { continue }
+        for own in hosting.burdensomeStandIns
+        where !router.ids.contains(where: { router[$0]?.model == own.model }) {
             let peers = holders(of: own.model, at: now).candidates.filter {
                 gossip.known[$0.id] != nil
             }
             guard peers.covers([LayerRange(0, own.layerCount)]) else { continue }
-            giveBackOwnLayers(of: own.model, at: now)
+            host(at: now) { $0.endStandIn(for: own.model, given: $1) }
         }
     }
 
@@ -113,11 +111,5 @@ extension Node {
         state.layerMicroseconds = entry.layerMicroseconds
         state.activeRequestCount = stageCount
         return state
-    }
-
-    /// Unloads the layers that a client loaded for its own requests.
-    mutating func giveBackOwnLayers(of model: Digest, at now: Instant) {
-        guard isTransient || catalog[model]?.isServed == false else { return }
-        apply(catalog.unloadOwnLayers(of: model), at: now)
     }
 }

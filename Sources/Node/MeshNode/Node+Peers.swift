@@ -124,10 +124,10 @@ extension Node {
     public var nodeCountEstimate: Int { kademlia.nodeCountEstimate }
     package var routingTableCount: Int { kademlia.tableCount }
     /// The number of times that placement has chosen layers, including initial choices.
-    public var placementMoveCount: Int { placement.moveCount }
+    public var placementMoveCount: Int { hosting.placement.moveCount }
     public func roundTrip(to peer: NodeID) -> Interval? { sessions.roundTrip(to: peer) }
     public func manifest(_ model: Digest) -> SignedManifest? {
-        pieceCore.manifest(model) ?? owner.entries[model]?.manifest
+        pieceCore.manifest(model) ?? hosting.ownerClaims[model]?.manifest
     }
     public func hasPeer(_ peer: NodeID) -> Bool { sessions.isEstablished(peer) }
 
@@ -332,7 +332,7 @@ extension Node {
         circle.peerClosed(peer)
         forgetClosedMembers()
         ownerView.forget(peer)
-        owner.clients.removeAll { $0 == peer }
+        hosting.owners.removeAll { $0 == peer }
         groups.peerLost(peer)
         if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
         tasks.peerLost(peer, at: now)

@@ -8,8 +8,7 @@ internal import Placement
 internal import Primitives
 internal import Wire
 
-/// Tells layer placement which layers the nearby nodes hold, and applies its choice of layers for
-/// this node.
+/// Tells layer placement which layers the nearby and the distant nodes hold.
 extension Node {
     /// Reacts to a change in the states of nearby nodes. Downloads and waiting requests react at
     /// once, and layer placement gets a batched update.
@@ -34,48 +33,21 @@ extension Node {
             if isServingCircle(known[index].signed.state) { neighbor.presence = .idle }
             neighbors.append(neighbor)
         }
-        updateAliases()
+        updateAliases(at: now)
         adoptMissingModels(at: now)
-        // Which pieces may be evicted depends on the neighbors that hold them.
         updateDiskRooms(at: now)
-        placement.neighborsChanged(neighbors, at: now)
+        hosting.placement.neighborsChanged(neighbors, at: now)
     }
 
-    /// Tells layer placement which layers the household's other computers last had on disk.
-    mutating func updateStoredLayers() {
-        guard authority.hasFixedMembers else { return }
-        for holding in catalog.servedEntries.map(\.holding) {
-            let copies = stock.table.inventories.compactMap { $0.copy(of: holding.model) }
-                .filter { $0.layerCount == holding.layerCount }
-            let layers = (0..<holding.layerCount).map { layer in
-                copies.contains { $0.hasPiece[layer + 1] }
-            }
-            placement.setStoredElsewhere(holding.model, layers: layers)
-        }
-    }
-
-    /// Releases a model's layers, and lets placement start over.
-    mutating func chooseLayersAnew(of manifest: ModelManifest, at now: Instant) {
-        placement.unwant(manifest.digest)
-        placement.want(settings.wanted(manifest), at: now)
-        apply(catalog.diskReport(of: manifest.digest), at: now)
-        followClaims()
-    }
-
-    /// Tells layer placement how much of the disk quota is available for each model.
     mutating func updateDiskRooms(at now: Instant) {
-        guard settings.diskByteLimit != nil else { return }
-        for (model, var room) in catalog.diskRooms(holderCount: pieceSources(at: now).count) {
-            room.reportsShortage = authority.expectsEveryModel
-            placement.setDiskRoom(model, room)
-        }
+        if settings.diskByteLimit != nil { host(at: now) { $0.updateDiskRooms(given: $1) } }
     }
 
     /// When the neighborhood can't hold a whole model, asks the DHT for distant holders of the
     /// missing layers, and passes the results of earlier lookups to placement.
     mutating func askFar(at now: Instant) {
         deadlines.far = now + NodeSettings.farQuestionInterval
-        let questions = placement.farQuestions
+        let questions = hosting.placement.farQuestions
         if !questions.isEmpty {
             let soon = now + NodeSettings.farAdPublishInterval
             deadlines.publish = min(deadlines.publish, soon)
@@ -87,7 +59,7 @@ extension Node {
             }
             let isFar = directory.adHolders.heldLayers(
                 of: model, layerCount: count, except: id, at: now)
-            placement.setFar(model, layers: isFar)
+            hosting.placement.setFar(model, layers: isFar)
             for block in LayerBlock.covering(missing.filter { !isFar[$0] }, of: model) {
                 findHolders(of: block, isUrgent: false, at: now)
             }
@@ -97,14 +69,14 @@ extension Node {
     /// Handles a client's report that layers are missing. The node probes their supposed holders,
     /// and reconsiders its own layers once those have had time to reply.
     mutating func layersWanted(_ wanted: Digest, _ layers: LayerRange, at now: Instant) {
-        let model = sharing.aliases.resolve(wanted)
+        let model = hosting.aliases.resolve(wanted)
         guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed else {
             return
         }
-        if authority.favorsRequests { placement.noteRequest(for: model, at: now) }
-        // Such a client plans no layout, so the nodes have to close the gap by themselves.
+        if authority.favorsRequests { hosting.placement.noteRequest(for: model, at: now) }
+        // A client that reports a gap plans no layout, so the nodes must close it by themselves.
         circle.setShare(nil, of: model)
-        if hasCircle { makeRoomBesideOwner(for: model) }
+        if hasCircle { host(at: now) { $0.makeRoom(for: model, given: $1) } }
         guard entry.loaded?.contains(layers) != true else { return }
         let holders = holders(of: model, at: now).idlePeers(holding: layers)
         for peer in directory.probeHolders(holders, of: model, at: now) {
@@ -112,26 +84,9 @@ extension Node {
         }
     }
 
-    /// Tells layer placement how many requests are running on this node's layers of each model.
-    mutating func updateStageCounts(at now: Instant) {
-        for model in catalog.digests {
-            placement.setStageCount(stageCount(of: model), of: model, at: now)
-        }
-    }
-
     mutating func lookAtWantedLayers(at now: Instant) {
         guard let model = directory.takeProbedModel(at: now) else { return }
         updatePlacement(at: now)
-        placement.urge(model, at: now)
-    }
-
-    mutating func handle(_ event: PlacementEvent, at now: Instant) {
-        switch event {
-        case .announce: stateChanged = true
-        case .hold(let model, let layers):
-            let sources = pieceSources(at: now)
-            apply(catalog.hold(layers, of: model, holderCount: sources.count), at: now)
-        case .release(let model): apply(catalog.release(model), at: now)
-        }
+        hosting.placement.urge(model, at: now)
     }
 }

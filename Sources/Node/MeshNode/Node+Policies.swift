@@ -73,7 +73,7 @@ extension Node {
     /// What this node reports to `bored fleet status`, or nil for a client and outside a fleet.
     public var memberStatus: MemberStatus? {
         guard !isTransient, settings.sessions.door != nil else { return nil }
-        var status = duties.status(of: catalog, aliases: sharing.aliases)
+        var status = duties.status(of: catalog, aliases: hosting.aliases)
         (status.name, status.presence) = (settings.circle.name, presence)
         status.clonedNodes = findings.clonedPeers
         status.revocationSequence = revocations.sequence
@@ -130,11 +130,6 @@ extension Node {
 
     // MARK: obeying
 
-    /// The part of a node's offered RAM that other models leave for one model and its tasks.
-    public func spareMemoryByteCount(for model: Digest) -> UInt64 {
-        offeredRAMByteCount.less(takenByteCount(besides: model))
-    }
-
     private mutating func obey(_ policy: SignedPolicy, at now: Instant) {
         guard duties.obey(policy, in: catalog, at: now) else {
             return note(.policyUnreadable(sequence: policy.sequence))
@@ -142,25 +137,28 @@ extension Node {
         note(.policy(sequence: policy.sequence, isPreviousRules: duties.followsPreviousRules))
         tasks.limitSlots(to: duties.rules.threadLimit)
         emit(.policy(.limit(duties.rules)))
-        updateBudget()
-        dropUnwantedModels(at: now)
+        hosting.offer.limit = duties.memoryByteCount
+        host(at: now) {
+            $0.updateBudget()
+            $0.dropUnclaimedModels(given: $1)
+        }
         tendPolicyModels(at: now)
     }
 
     /// Starts serving the models that a fleet's policy lists, and stops serving those that have
     /// left it once they are no longer needed.
     mutating func tendPolicyModels(at now: Instant) {
-        for model in duties.takeMissingModels(in: catalog, aliases: sharing.aliases, at: now) {
+        for model in duties.takeMissingModels(in: catalog, aliases: hosting.aliases, at: now) {
             if pieceCore.manifest(model) == nil { emit(.policy(.findManifest(model))) }
             adopt(model, from: nil, at: now)
         }
         guard !duties.formerModels.isEmpty else { return }
         let retired = duties.takeRetiredModels(
             running: duties.formerModels.filter { stageCount(of: $0) > 0 },
-            states: workingStates.map(\.state), aliases: sharing.aliases,
+            states: workingStates.map(\.state), aliases: hosting.aliases,
             layerCount: { pieceCore.manifest($0)?.manifest.layerCount },
-            isCrowdedOut: { placement.isCrowdedOut($0, at: now) }, at: now)
+            isCrowdedOut: { hosting.placement.isCrowdedOut($0, at: now) }, at: now)
         for model in retired { circle.stopServing(model) }
-        if !retired.isEmpty { dropUnwantedModels(at: now) }
+        if !retired.isEmpty { host(at: now) { $0.dropUnclaimedModels(given: $1) } }
     }
 }

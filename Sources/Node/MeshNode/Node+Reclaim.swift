@@ -1,5 +1,4 @@
 internal import Pipelines
-internal import Placement
 public import Primitives
 internal import Tasks
 internal import Trust
@@ -23,7 +22,7 @@ extension Node {
             dismissLeaders()
             if self.presence == .idle { dismissStages(at: now) }
             if wasIdle, self.presence != .idle { reclaim(at: now) }
-            if !wasIdle, self.presence == .idle { resume(at: now) }
+            if !wasIdle, self.presence == .idle { host(at: now) { $0.resume(given: $1) } }
             stateChanged = true
         }
         settle(at: now, into: &outbox)
@@ -59,7 +58,7 @@ extension Node {
     private mutating func dismissStages(at now: Instant) {
         let unwanted = Set(
             pipelines.server.entries.filter {
-                !permits(.continueWork, by: $0) && !owner.clients.contains($0)
+                !permits(.continueWork, by: $0) && !hosting.owners.contains($0)
             })
         pipelines.server.migrate(
             computeUntil: now + NodeSettings.reclaimServeTime,
@@ -68,32 +67,12 @@ extension Node {
     }
 
     private mutating func reclaim(at now: Instant) {
-        keepLayersForOwner(at: now)
+        host(at: now) { $0.claimRunningLayersForOwner(given: $1) }
         updateHoldings()
         pipelines.server.migrate(
             computeUntil: now + NodeSettings.reclaimServeTime,
             until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing
-        ) { [clients = owner.clients] in !clients.contains($0) }
-        apply(catalog.suspendServedModels(), at: now)
-        // Stages that still serve need their layers for a moment.
-        deadlines.release = stageCount > 0 ? now + NodeSettings.reclaimServeTime : now
-        releaseLayers(at: now)
-    }
-
-    /// Unloads all layers that a node serves, once it has stopped being idle and no stage needs
-    /// them.
-    mutating func releaseLayers(at now: Instant) {
-        guard deadlines.release <= now else { return }
-        deadlines.release = .never
-        for entry in catalog.servedEntries { placement.unwant(entry.manifest.manifest.digest) }
-    }
-
-    private mutating func resume(at now: Instant) {
-        deadlines.release = .never
-        for entry in catalog.servedEntries {
-            placement.want(settings.wanted(entry.manifest.manifest), at: now)
-            apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
-        }
-        followClaims()
+        ) { [clients = hosting.owners] in !clients.contains($0) }
+        host(at: now) { $0.suspend(given: $1) }
     }
 }

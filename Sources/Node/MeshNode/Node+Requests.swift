@@ -255,7 +255,7 @@ extension Node {
                 return
             }
             account(for: asked, at: now)
-            let work = sharing.aliases.resolve(asked)
+            let work = hosting.aliases.resolve(asked)
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):
@@ -271,24 +271,15 @@ extension Node {
         switch work {
         case .openCache(let offer):
             note(ofPeer: .stageOpened(offer.layers), at: now)
-            catalog.noteUse(of: offer.model)
-            noteOpenedStage(of: offer.model, at: now)
-            if let entry = catalog[offer.model], entry.isShared, entry.isServed,
-                !duties.servedModels.contains(offer.model)
-            {
-                circle.request(offer.model, isServed: true)
-            }
-            updateStageCounts(at: now)
+            host(at: now) { $0.stageOpened(on: offer.model, given: $1) }
             leadLayers(of: offer.model, at: now)
             respectPrivacy()
         case .compute(let offer, _): leadLayers(of: offer.model, at: now)
         case .closeCache(let request):
             blockFetcher.cancel(request)
             respectPrivacy()
-            updateStageCounts(at: now)
+            host(at: now) { $0.stageClosed(given: $1) }
             note(ofPeer: .stageClosed, at: now)
-            // With the last stage gone, a pending release of layers can happen now.
-            if stageCount == 0, deadlines.release != .never { deadlines.release = now }
         case .exportCache, .importCache, .tagRows: break
         }
     }

@@ -31,7 +31,7 @@ extension Node {
         into outbox: inout Outbox
     ) {
         circle.restore(saved)
-        for entry in claims.shared {
+        for entry in claims(at: now).shared {
             if let manifest = stored(entry.model) { pieceCore.offer(manifest) }
             adopt(entry.model, from: nil, at: now)
         }
@@ -67,14 +67,14 @@ extension Node {
         let model = manifest.manifest.digest
         pieceCore.keepHeard(manifest)
         circle.request(model, isServed: false)
-        while claims.shared(on: model) == nil, displaces,
-            let unused = claims.dispensable.first(where: { stageCount(of: $0) == 0 })
+        while claims(at: now).shared(on: model) == nil, displaces,
+            let unused = claims(at: now).dispensable.first(where: { stageCount(of: $0) == 0 })
         {
             circle.forgetModel(unused)
             circle.request(model, isServed: false)
         }
-        dropUnwantedModels(at: now)
-        guard claims.shared(on: model) != nil else { return }
+        host(at: now) { $0.dropUnclaimedModels(given: $1) }
+        guard claims(at: now).shared(on: model) != nil else { return }
         apply(
             catalog.add(manifest, pieces: pieces, isServed: false, isKept: isKept, isShared: true),
             at: now)
@@ -88,61 +88,23 @@ extension Node {
 
     // MARK: following the circle
 
-    var claims: Claims {
-        var sources = Claims.Sources()
-        sources.authority = authority
-        sources.takesModels = settings.circle.takesModels && !isTransient
-        sources.configured = catalog.entries.filter { !$0.isShared }.map {
-            Claim($0.manifest.manifest.digest, .configured, isServed: $0.isServed)
-        }
-        sources.soughtCount = catalog.searches.servedCount
-        sources.policy = duties.models
-        sources.formerPolicy = duties.formerModels
-        sources.circle = circle.models
-        sources.updates = upkeep.firstLayers
-        return Claims(sources)
-    }
-
     /// Whether the store or the circle wants a model whose manifest has just arrived.
-    func isAwaited(_ manifest: ModelManifest) -> Bool {
+    func isAwaited(_ manifest: ModelManifest, at now: Instant) -> Bool {
         upkeep.manifests.contains(manifest.digest)
             || !isTransient && catalog[manifest.digest] == nil
-                && claims.shared(on: manifest.digest)?.isServed == true
+                && claims(at: now).shared(on: manifest.digest)?.isServed == true
     }
 
     /// Starts serving or offering a model that the circle wants, fetching its manifest if
     /// necessary.
     mutating func adopt(_ model: Digest, from sponsor: NodeID?, at now: Instant) {
-        let events = sharing.adopt(
-            model, manifest: pieceCore.manifest(model), from: sponsor, wanted: claims.shared,
-            in: catalog)
-        apply(events, at: now)
-    }
-
-    mutating func dropUnwantedModels(at now: Instant) {
-        apply(sharing.keepOnly(claims.shared, in: catalog), at: now)
-        followClaims()
-    }
-
-    private mutating func apply(_ events: [SharingEvent], at now: Instant) {
-        for event in events {
-            switch event {
-            case .findManifest(let model):
-                pieceCore.findManifest(
-                    .digest(model), from: circlePeers(for: model), at: now, into: &outgoing)
-            case .storeManifest(let manifest):
-                pieceCore.offer(manifest)
-                emit(.storeManifest(manifest))
-            case .sourcesChanged: offerSources(at: now)
-            case .stopServing(let model): stopServing(model, at: now)
-            case .discard(let model): apply(catalog.discard(model), at: now)
-            }
-        }
+        let manifest = pieceCore.manifest(model)
+        host(at: now) { $0.adopt(model, manifest: manifest, from: sponsor, given: $1) }
     }
 
     /// The members of the circle that may have a model on disk without announcing it.
     func circlePeers(for model: Digest?) -> [NodeID] {
-        sharing.sources(
+        hosting.sources(
             of: model, among: circle.members, state: { gossip.known[$0]?.signed.state },
             isConnected: { sessions.isEstablished($0) })
     }
@@ -150,39 +112,8 @@ extension Node {
     /// Tries again to get the manifests of shared models that this node should serve but lacks.
     mutating func adoptMissingModels(at now: Instant) {
         guard !isTransient, !circle.models.entries.isEmpty else { return }
-        for entry in claims.shared where entry.isServed && catalog[entry.model] == nil {
+        for entry in claims(at: now).shared where entry.isServed && catalog[entry.model] == nil {
             adopt(entry.model, from: nil, at: now)
-        }
-    }
-
-    mutating func stopServing(_ model: Digest, at now: Instant) {
-        guard catalog[model]?.isServed == true else { return }
-        placement.unwant(model)
-        while let event = placement.nextEvent() { handle(event, at: now) }
-        apply(catalog.stopServing(model), at: now)
-        updateAliases()
-    }
-
-    /// Tells layer placement what the claims demand.
-    mutating func followClaims() {
-        let claims = claims
-        let pins = claims.all.filter(\.reason.protectsMemory)
-        placement.setPinned(pins.map { sharing.aliases.resolve($0.model) })
-        placement.setShares(claims.layers)
-        if !owner.entries.isEmpty { updateBudget() }
-        placement.setReplicaCounts { [sharing] model in
-            pins.first { sharing.aliases.resolve($0.model) == model }?.replicaCount
-        }
-    }
-
-    /// Gives pinned models the memory that others took while this node was off or busy. Their
-    /// holders also get the piece that clients need, so that the importer can be off.
-    mutating func restorePins(at now: Instant) {
-        for pin in circle.models.pins where pin.isPinned {
-            let (model, sources) = (sharing.aliases.resolve(pin.model), pieceSources(at: now))
-            placement.claimMemory(forPinned: model, at: now)
-            guard presence == .idle else { continue }
-            apply(catalog.seekEnds(of: model, holderCount: sources.count), at: now)
         }
     }
 
@@ -204,17 +135,15 @@ extension Node {
     // MARK: aliases
 
     /// Looks for other names of the served models among those of this node and its neighbors.
-    mutating func updateAliases() {
-        guard !isTransient, sharing.updateAliases(of: catalog, among: nearbyModels()) else {
-            return
-        }
-        stateChanged = true
-        followClaims()
+    mutating func updateAliases(at now: Instant) {
+        guard !isTransient else { return }
+        let nearby = nearbyModels()
+        host(at: now) { $0.updateAliases(among: nearby, given: $1) }
     }
 
     /// The number of requests that are running on a model's layers, under any of its names.
     func stageCount(of model: Digest) -> Int {
-        sharing.aliases.digests(of: model).reduce(0) { $0 + pipelines.server.stageCount(of: $1) }
+        hosting.aliases.digests(of: model).reduce(0) { $0 + pipelines.server.stageCount(of: $1) }
     }
 
     /// The manifests of this node's models and of those that its neighbors announce.

@@ -14,8 +14,6 @@ struct NodeDeadlines: Sendable {
     /// When layer placement next receives the batched changes in the states of nearby nodes.
     var placement = Instant.never
     var far: Instant
-    /// When the node releases its layers after it stops being idle.
-    var release = Instant.never
     /// When the node last gossiped a change of its load alone, and whether there is another.
     var load = (toldAt: Instant.origin, hasChanged: false)
     /// When the node had its first session.
@@ -30,14 +28,14 @@ struct NodeDeadlines: Sendable {
         far = start + NodeSettings.farQuestionInterval
     }
 
-    var earliest: Instant {
-        min(min(min(measure, placement), min(far, release)), min(publish, seeds))
-    }
+    var earliest: Instant { min(min(min(measure, placement), far), min(publish, seeds)) }
 }
 
 /// The node's own timers: measurements, announcements and searches.
 extension Node {
-    var ownDeadline: Instant { min(directory.nextDeadline, searchDeadline, deadlines.earliest) }
+    var ownDeadline: Instant {
+        min(min(directory.nextDeadline, hosting.releaseTime), searchDeadline, deadlines.earliest)
+    }
 
     /// Notices from an overdue timer that the computer was suspended, or the process stopped. The
     /// clock keeps running in both cases, and peers must not be blamed for that time.
@@ -64,10 +62,12 @@ extension Node {
             keepStageStates(at: now)
             apply(deposits.expire(at: now), at: now)
             tendPolicyModels(at: now)
-            restorePins(at: now)
+            host(at: now) { $0.restorePins(given: $1) }
             endStandingIn(at: now)
-            tendLoadedModels(at: now)
-            tendLayersToStore(at: now)
+            host(at: now) {
+                $0.unloadExpiredModels(given: $1)
+                $0.storeMoreLayers(given: $1)
+            }
             for id in router.ids { reviewLayout(for: id, at: now) }
             tendCuratedEnds(at: now)
             tendPieceRaces(at: now)
@@ -85,7 +85,7 @@ extension Node {
         refreshClientStates(at: now)
         if deadlines.publish <= now { publishAds(at: now) }
         if deadlines.far <= now { askFar(at: now) }
-        releaseLayers(at: now)
+        hosting.releaseLayersIfDue(at: now)
         if deadlines.seeds <= now {
             deadlines.seeds = now + NodeSettings.seedInterval
             let members = directory.household.all

@@ -40,7 +40,7 @@ extension Node {
             to: peer, at: sessions.directAddress(of: peer), ownAddresses: record.addresses,
             isOnInternet: sessions.hasMetStrangers)
         relation.isInCircle = circle.contains(peer)
-        relation.isOwner = owner.clients.contains(peer)
+        relation.isOwner = hosting.owners.contains(peer)
         // Some offices' networks have public addresses. So has a data center's, with strangers.
         if relation.isInCircle, settings.circle.isHome, !relation.isNearby,
             let address = sessions.directAddress(of: peer), address.isIPv4

@@ -23,7 +23,7 @@ public import Wire
 /// `CoreWiring` lists the cores with their messages, timers and events. Inputs end in `settle`,
 /// which turns messages into datagrams and passes each core's events to the others until all are
 /// quiet. Work for the driver is queued in `effects`. The types in this module's directories, such
-/// as `ModelCatalog` and `Verifier`, own the state and the rules that belong to no one protocol.
+/// as `Hosting` and `Verifier`, own the state and the rules that belong to no one protocol.
 public struct Node: ~Copyable, Core {
     public let keys: NodeKeys
     public internal(set) var record: NodeRecord
@@ -31,7 +31,7 @@ public struct Node: ~Copyable, Core {
     var sessions: SessionCore
     var kademlia: KademliaCore
     var gossip: GossipCore
-    var placement: PlacementCore
+    var hosting: Hosting
     var pieceCore: PieceCore
     var pipelines: PipelineCore
     var blockFetcher = BlockFetcher()
@@ -52,20 +52,12 @@ public struct Node: ~Copyable, Core {
     var statusPoll: StatusPoll?
     /// The nodes that an observer follows with `watch`.
     public internal(set) var watched = OrderedTable<NodeID, WatchedNode>()
-    var sharing = ModelSharing()
     var stock = Stocktaking()
     @Indirect var upkeep = Upkeep()
-    /// Nil if the node's budget is fixed.
-    var memory: MemoryBudget?
-    var deviceBudget: DeviceBudget
-    var owner = OwnerLayers()
     var ownerView = OwnerLayersView()
-    /// How long clients have asked for loaded models to stay after their last use.
-    var keepTimes = OrderedTable<Digest, (time: Interval, usedAt: Instant)>()
     var capacities = CapacityRounds()
-    var layersToStore: (model: Digest, layers: LayerRange)?
     var deposits = PieceDeposits() {
-        didSet { catalog.depositedByteCount = deposits.byteCount }
+        didSet { hosting.catalog.depositedByteCount = deposits.byteCount }
     }
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
@@ -73,7 +65,6 @@ public struct Node: ~Copyable, Core {
     var reachability: ReachabilityCore
     var rendezvous: RendezvousCore
     var uplink = UplinkMonitor()
-    var catalog: ModelCatalog
     var rateLimiter = PeerRateLimiter()
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
@@ -85,7 +76,9 @@ public struct Node: ~Copyable, Core {
     /// Whether the node ignores all other computers.
     public internal(set) var isSecluded = false
     /// The latest verdict of the idle sensors, or `.leaving` once a shutdown has begun.
-    var sensedPresence = Presence.idle
+    var sensedPresence = Presence.idle {
+        didSet { hosting.isLending = presence == .idle }
+    }
     var isLineSpared = false
     var random: SeededRandom
     var deadlines: NodeDeadlines
@@ -122,14 +115,9 @@ public struct Node: ~Copyable, Core {
             keys: keys, record: record, settings: settings.gossip,
             puzzleBitCount: settings.puzzleBitCount, initialSequence: settings.firstSequence,
             seed: random.next())
-        placement = PlacementCore(
-            own: keys.id, settings: settings.completedPlacement, seed: random.next(), at: now)
-        placement.setDomain(FailureDomain(of: record))
-        memory = settings.memoryBudget
-        deviceBudget = DeviceBudget(byteCount: settings.deviceByteCount)
-        placement.setBudget(
-            memoryByteCount: deviceBudget.added(to: memory?.offer ?? settings.memoryByteCount),
-            layerLimit: settings.layerLimit)
+        hosting = Hosting(
+            own: keys.id, domain: FailureDomain(of: record), settings: settings,
+            seed: random.next(), at: now)
         pieceCore = PieceCore(suite: settings.suite, seed: random.next())
         pipelines = PipelineCore(
             keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,
@@ -150,8 +138,6 @@ public struct Node: ~Copyable, Core {
             journal: Journal(
                 keys: keys, member: settings.sessions.door?.member, swarm: settings.swarm),
             settings: settings.accounting, seed: random.next())
-        catalog = ModelCatalog(
-            diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
         verifier = Verifier(own: keys.id, settings: settings.trust, entropy: entropy)
         router = RequestRouter(
             runsOwnLayers: settings.runsOwnLayers, outagePatience: settings.outagePatience)

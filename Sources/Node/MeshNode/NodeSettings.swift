@@ -147,6 +147,10 @@ public struct NodeSettings: Sendable {
         return residentByteCounts(manifest, expertMemoryPercent) ?? sizes
     }
 
+    func byteCount(of layers: LayerRange, in manifest: ModelManifest) -> UInt64 {
+        layerByteCounts(of: manifest)[layers.range].reduce(0, +)
+    }
+
     func needs(of manifest: ModelManifest, positionCount: Int) -> [LayerNeeds] {
         layerNeeds(manifest, positionCount)
             ?? manifest.layerPieces.map {

@@ -115,4 +115,10 @@ public struct OwnerHolding: Hashable, Sendable {
     public init(_ holding: Holding, _ state: State) {
         (self.holding, self.state) = (holding, state)
     }
+
+    /// A refusal, which lists no layers.
+    public init(refusing model: Digest, _ state: State) {
+        self.init(
+            Holding(model: model, layers: LayerRange(0, 0), layerCount: 0, hasEnds: false), state)
+    }
 }

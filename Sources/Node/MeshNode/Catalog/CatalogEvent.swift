@@ -2,8 +2,24 @@ package import Primitives
 package import Wire
 
 /// An action that follows from a decision about a node's models, such as downloading a piece or
-/// loading layers. `Node` applies these events in the order in which `ModelCatalog` returns them.
+/// loading layers. They are applied in the order in which `ModelCatalog` returns them.
 package enum CatalogEvent: Hashable, Sendable {
+    /// The events that `Hosting` handles.
+    package enum Layers: Hashable, Sendable {
+        /// The node now serves a model, so layer placement should choose layers of it to hold.
+        case serve(ModelManifest)
+        /// Says for each layer of a model whether its piece is on disk.
+        case onDisk(model: Digest, [Bool])
+        /// The pieces of the layers that the node chose to hold could not be downloaded or stored.
+        case unavailable(model: Digest)
+        /// The layers that were chosen are on disk.
+        case load(model: Digest, LayerRange)
+        /// `layerMicroseconds` is the time per layer and token, or nil if loading failed.
+        case loadFinished(model: Digest, LayerRange, layerMicroseconds: Int?)
+        case unload(model: Digest)
+    }
+
+    case layers(Layers)
     /// The layers, pieces or request load that this node gossips for its models may have changed.
     case changed
     case log(NodeLogEntry)
@@ -22,25 +38,11 @@ package enum CatalogEvent: Hashable, Sendable {
     /// are on disk.
     case abandonFetches([PieceEntry], SignedManifest)
 
-    // MARK: placement
-
-    /// The node now serves a model, so layer placement should choose layers of it to hold.
-    case serve(ModelManifest)
-    /// Tells layer placement, for each layer of a model, whether its piece is already on disk.
-    case layersOnDisk(model: Digest, [Bool])
-    /// The pieces of the layers that the node chose to hold could not be downloaded or stored.
-    case layersUnavailable(model: Digest)
-    /// Loading a model's layers into memory has ended. `layerMicroseconds` is the time per layer
-    /// and token, or nil if loading failed.
-    case loadFinished(model: Digest, LayerRange, layerMicroseconds: Int?)
-
     // MARK: driver
 
     /// Check which chunks of a model's pieces are on disk, so that they are not downloaded again.
     case rescan(SignedManifest)
     case removePiece(PieceEntry)
-    case load(model: Digest, LayerRange)
-    case unload(model: Digest)
     /// A piece that the driver requested is on disk.
     case pieceReady(model: Digest, index: Int)
     /// A piece that the driver requested could not be downloaded or stored.

@@ -99,7 +99,7 @@ package struct ModelCatalog: Sendable {
     func diskReport(of model: Digest) -> [CatalogEvent] {
         guard let entry = models[model] else { return [] }
         let layers = entry.pieces[1...entry.manifest.manifest.layerCount]
-        return [.layersOnDisk(model: model, layers.map { $0 == .complete })]
+        return [.layers(.onDisk(model: model, layers.map { $0 == .complete }))]
     }
 
     // MARK: models
@@ -138,7 +138,7 @@ package struct ModelCatalog: Sendable {
                 entry.pieces[index] = pieces[index]
             }
         }
-        if isServed, !wasServed { events.append(.serve(manifest.manifest)) }
+        if isServed, !wasServed { events.append(.layers(.serve(manifest.manifest))) }
         return events + diskReport(of: digest) + [.changed]
     }
 
@@ -211,28 +211,20 @@ package struct ModelCatalog: Sendable {
         models.update(model) { ($0.loaded, $0.chosen, $0.work) = (nil, nil, .none) }
         return [
             abandonFetches(of: entry, except: LayerRange(0, 0)),
-            .log(.released(model: entry.name)), .unload(model: model), .changed,
+            .log(.released(model: entry.name)), .layers(.unload(model: model)), .changed,
         ]
     }
 
-    /// Loads as many layers around `layer` as are on disk and fit in memory, for a client's own
-    /// requests. Does nothing if they are already loaded, or other layers of the model are being
-    /// downloaded or loaded.
-    mutating func loadOwnLayers(around layer: Int, of model: Digest, memoryByteCount: UInt64)
-        -> [CatalogEvent]
-    {
-        guard let entry = models[model], entry.work == .none,
-            let window = entry.window(around: layer, byteLimit: memoryByteCount),
-            entry.loaded?.contains(window) != true
-        else { return [] }
-        return load(window, of: model)
+    /// Loads layers that are on disk for a client's own requests, unless that is in vain.
+    mutating func loadOwnLayers(_ layers: LayerRange, of model: Digest) -> [CatalogEvent] {
+        models[model]?.wouldGain(by: layers) == true ? load(layers, of: model) : []
     }
 
     /// Unloads the layers of a model that a client loaded for its own requests.
     mutating func unloadOwnLayers(of model: Digest) -> [CatalogEvent] {
         guard models[model]?.loaded != nil else { return [] }
         models.update(model) { $0.loaded = nil }
-        return [.unload(model: model)]
+        return [.layers(.unload(model: model))]
     }
 
     /// Records the result of loading a model's layers into memory. `layerMicroseconds` is the time
@@ -250,8 +242,8 @@ package struct ModelCatalog: Sendable {
             layerMicroseconds == nil
             ? .loadFailed(model: entry.name, layers) : .ready(model: entry.name, layers)
         let events: [CatalogEvent] = [
-            .loadFinished(model: model, layers, layerMicroseconds: layerMicroseconds), .log(line),
-            .changed,
+            .layers(.loadFinished(model: model, layers, layerMicroseconds: layerMicroseconds)),
+            .log(line), .changed,
         ]
         return events + advance(model, holderCount: holderCount)
     }
@@ -290,7 +282,7 @@ package struct ModelCatalog: Sendable {
         if entry.isComplete(chosen) { return events + load(chosen, of: model) }
         guard let victims = victims(toFit: chosen, of: model, holderCount: holderCount) else {
             return events + [
-                .log(.diskFull(model: entry.name)), .layersUnavailable(model: model), .changed,
+                .log(.diskFull(model: entry.name)), .layers(.unavailable(model: model)), .changed,
             ]
         }
         events += evict(victims)
@@ -305,7 +297,7 @@ package struct ModelCatalog: Sendable {
 
     private mutating func load(_ layers: LayerRange, of model: Digest) -> [CatalogEvent] {
         models.update(model) { ($0.chosen, $0.work) = (nil, .loading(layers)) }
-        return [.load(model: model, layers)]
+        return [.layers(.load(model: model, layers))]
     }
 
     /// Cancels the download of every piece of a model that neither the given layers, the driver nor
@@ -411,7 +403,7 @@ package struct ModelCatalog: Sendable {
         if isChosen || isRequested { events.append(.rescan(entry.manifest)) }
         guard isChosen else { return events }
         models.update(model) { $0.work = .none }
-        return events + [.layersUnavailable(model: model), .changed]
+        return events + [.layers(.unavailable(model: model)), .changed]
     }
 
     /// Ends the driver's request to download a model piece, and returns whether there was one.

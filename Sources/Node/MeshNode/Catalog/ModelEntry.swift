@@ -107,6 +107,11 @@ struct ModelEntry: Sendable {
         layers.range.allSatisfy { pieces[$0 + 1] == .complete }
     }
 
+    /// Whether some of the layers are not loaded yet, and no others are on their way.
+    func wouldGain(by layers: LayerRange) -> Bool {
+        work == .none && loaded?.contains(layers) != true
+    }
+
     /// Whether a piece belongs to the layers that are being downloaded.
     func isFetching(piece index: Int) -> Bool {
         if case .fetching(let layers) = work { layers.contains(index - 1) } else { false }

@@ -123,7 +123,7 @@ extension Node {
     ) {
         capacities.begin(model, asking: nodes, isWaiting: isWaiting, at: now)
         for node in nodes {
-            circle.send(.layers(.askCapacity(model)), to: node, into: &outgoing)
+            send(.askCapacity(model), to: node)
             // A state that comes second-hand may expire, and its node would lose its share.
             gossip.askOwnState(of: node, into: &outgoing)
         }
@@ -199,8 +199,7 @@ extension Node {
             // Layers beyond the current layout stay, since they help to read long prompts.
             let isNews = share != old && !layout.isCurrent
             guard isNews || purpose == .now && !share.isEmpty else { continue }
-            circle.send(
-                .layers(.holdLayers(share, of: model, purpose)), to: computer.id, into: &outgoing)
+            send(.holdLayers(share, of: model, purpose), to: computer.id)
         }
     }
 }

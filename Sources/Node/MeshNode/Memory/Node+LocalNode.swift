@@ -47,7 +47,7 @@ extension Node {
     mutating func ask(_ node: NodeID, toLoad layers: LayerRange, of model: Digest, at now: Instant)
     {
         ownerView.asked(node, at: now)
-        circle.send(.layers(.holdLayers(layers, of: model, .owner)), to: node, into: &outgoing)
+        send(.holdLayers(layers, of: model, .owner), to: node)
     }
 
     /// The local node, unless it has refused a request's model or failed at the request.
@@ -90,7 +90,7 @@ extension Node {
         if willingLocalNode(for: request, at: now) != nil
             || localNodeServes(request, \.holdings, at: now)
         {
-            giveBackOwnLayers(of: request.model, at: now)
+            host(at: now) { $0.endStandIn(for: request.model, given: $1) }
         }
     }
 }

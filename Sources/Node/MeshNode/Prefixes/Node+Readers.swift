@@ -185,8 +185,7 @@ extension Node {
         guard capacities.takeRecruitingTurn(model, at: now) else { return }
         askToOffer(model, at: now)
         for stage in stages {
-            circle.send(
-                .layers(.holdLayers(stage.layers, of: model, .now)), to: stage.id, into: &outgoing)
+            send(.holdLayers(stage.layers, of: model, .now), to: stage.id)
         }
     }
 }

@@ -277,6 +277,14 @@ package struct RequestRouter: Sendable {
         requests.update(id) { if $0.loadsHere { $0.ownLayersAt = now + wait } }
     }
 
+    /// Ends the wait for the local node, which has refused some models.
+    mutating func localNodeRefused(_ models: [Digest], at now: Instant) {
+        for request in requests.values
+        where request.ownLayersAt != .never && models.contains(request.model) {
+            postponeOwnLayers(of: request.id, by: .zero, at: now)
+        }
+    }
+
     /// Returns true, once per wait, when this node should load a request's missing layers itself.
     package mutating func takeOwnLayersTurn(of id: RequestID, at now: Instant) -> Bool {
         guard let request = requests[id], request.ownLayersAt <= now else { return false }

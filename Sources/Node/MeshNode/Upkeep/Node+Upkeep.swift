@@ -61,7 +61,8 @@ extension Node {
 
     /// The models whose weights may be in memory.
     public var openModels: [ModelManifest] {
-        catalog.entries.map(\.manifest.manifest) + owner.entries.values.map(\.manifest.manifest)
+        catalog.entries.map(\.manifest.manifest)
+            + hosting.ownerClaims.values.map(\.manifest.manifest)
     }
 
     public mutating func exemptFromUpdates(_ model: Digest) { upkeep.fixed.append(model) }
@@ -101,7 +102,7 @@ extension Node {
             handOver(old, to: new, at: now)
         }
         settleFirstLayers(of: needs.superseded.map(\.by.manifest.digest))
-        if before != upkeep.firstLayers.keys { followClaims() }
+        if before != upkeep.firstLayers.keys { host(at: now) { $0.followClaims(given: $1) } }
         upkeep.manifests = Array(needs.manifests.prefix(Limits.modelsPerNode))
         for model in upkeep.manifests {
             if let known = manifest(model) {
