@@ -66,16 +66,17 @@ import Testing
     }
 
     @Test mutating func `local layers are loaded once, after peers have had a chance`() {
-        let turns = [0, 1, 2].map { router.takeOwnLayersTurn(of: id, at: .origin + .seconds($0)) }
-        #expect(turns == [false, true, false])
+        #expect(router[id]?.ownLayersAt == .origin + .milliseconds(600))
+        router.follow(.load(missing[0]), for: id, at: .origin + .seconds(1))
+        #expect(router[id]?.ownLayersAt == .never)
     }
 
     @Test mutating func `peers get their chance from when a slow client has reached them`() {
         router.joiningProgressed(at: .origin + .seconds(1))
-        let turns = [1, 2].map { router.takeOwnLayersTurn(of: id, at: .origin + .seconds($0)) }
+        #expect(router[id]?.ownLayersAt == .origin + .milliseconds(1_600))
+        router.follow(.pass, for: id, at: .origin + .seconds(2))
         router.joiningProgressed(at: .origin + .seconds(3))
-        let again = router.takeOwnLayersTurn(of: id, at: .origin + .seconds(9))
-        #expect(turns == [false, true] && !again)
+        #expect(router[id]?.ownLayersAt == .never)
     }
 
     @Test mutating func `no node is recruited twice`() {

@@ -13,7 +13,7 @@ internal import Wire
 /// Finds stages for this node's own requests, both initially and when a stage is lost or leaves.
 ///
 /// This extension only gathers inputs and applies decisions. `ChainPlanner` and `FailoverSearch`
-/// choose the nodes, `RequestRouter` decides what to do if there are none, and the pipeline client
+/// choose the nodes, `Remedy` and `RequestRouter` decide what to do if there are none, and the pipeline client
 /// installs the chain.
 extension Node {
     /// Retries the search for stages of every request that lacks some, or has a stage that is
@@ -24,9 +24,7 @@ extension Node {
                 chooseSuccessor(of: stage.node, stage.layers, in: id, at: now)
             }
             guard let request = router[id] else { continue }
-            if ownerView.localNode != request.load.localNode {
-                greetLocalNode(for: request, at: now)
-            }
+            greetLocalNode(for: request, at: now)
             guard request.needsStages, !request.awaitsRoom || request.nextDeadline <= now else {
                 continue
             }
@@ -200,13 +198,16 @@ extension Node {
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
         let layout = arrange(for: request, isWaiting: true, at: now)
-        // A model that leaves half of this computer's memory need not wait for a layout.
-        let fitsHere =
-            canLoadAllLayers(of: request.model)
-            && (layout == .impossible
-                || settings.fit(ofByteCount: layersByteCount(of: request.model)) == .ample)
-        if layout != .unneeded, !fitsHere { router.postponeOwnLayers(of: id, at: now) }
-        stall.isLoadingHere = loadOwnLayers(missing, for: id, at: now)
+        let remedy = Remedy(
+            for: missing, layout: layout, options: localOptions(for: request, at: now), at: now)
+        router.follow(remedy.local, for: id, at: now)
+        switch remedy.local {
+        case .askNode(let node, let layers): ask(node, toLoad: layers, of: request.model, at: now)
+        case .load(let layers):
+            host(at: now) { $0.standIn(with: layers, of: request.model, given: $1) }
+        case .notDue, .postpone, .pass: break
+        }
+        stall.isLoadingHere = remedy.isLoadingHere
         stall.isCircleLoading = isCircleLoading(missing, of: request.model)
         if stall.isCircleLoading, let manifest = pieceCore.manifest(request.model)?.manifest {
             stall.copyTime =
@@ -225,13 +226,14 @@ extension Node {
             case .releaseSeats: pipelines.client.giveBack(id, into: &outgoing)
             case .reportWaiting: report(.waiting(missing: missing), of: id)
             case .recruitHolders:
-                guard layout == .unneeded else {
-                    router.stopRecruiting(for: id)
-                    break
+                if remedy.remote.isEmpty { router.stopRecruiting(for: id) }
+                for step in remedy.remote {
+                    switch step {
+                    case .recruitHolders: askForLayers(missing, id, at: now)
+                    case .askCircle: askCircle(for: id, isLoading: stall.isCircleLoading, at: now)
+                    case .askForMemory: askForMemory(missing, id, at: now)
+                    }
                 }
-                askForLayers(missing, id, at: now)
-                askCircle(for: id, isLoading: stall.isCircleLoading, at: now)
-                if !stall.isLoadingHere { askForMemory(missing, id, at: now) }
             case .searchHolders:
                 searchHolders(of: request.model, missing: missing, at: now)
                 meetRegion(for: request, at: now)
@@ -250,7 +252,7 @@ extension Node {
     func obstacle(to request: RoutedRequest, missing: [LayerRange], at now: Instant) -> RequestEnd {
         let (model, planner) = (request.model, planner(for: request, at: now))
         let isLoading =
-            catalog[model]?.isLoading == true || isLocalNodeLoading(for: request, at: now)
+            catalog[model]?.isLoading == true || localOptions(for: request, at: now).isNodeLoading
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
             // Provider records outlive a household's computer, whose absence is the real cause.
             guard case .failed(.stageLost(let loss)) = obstacle, authority.hasFixedMembers,

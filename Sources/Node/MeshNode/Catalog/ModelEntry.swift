@@ -107,6 +107,13 @@ struct ModelEntry: Sendable {
         layers.range.allSatisfy { pieces[$0 + 1] == .complete }
     }
 
+    /// How well the whole model fits some memory. One with layers missing on disk does not.
+    func fit(in memoryByteCount: UInt64) -> Fit {
+        let all = LayerRange(0, manifest.manifest.layerCount)
+        return isComplete(all)
+            ? Fit(byteCount: byteCount(of: [all]), in: memoryByteCount) : .tooLarge
+    }
+
     /// Whether some of the layers are not loaded yet, and no others are on their way.
     func wouldGain(by layers: LayerRange) -> Bool {
         work == .none && loaded?.contains(layers) != true

@@ -3,15 +3,6 @@ internal import Wire
 
 /// A client's rounds of asking a household's nodes what they can do for a model.
 struct CapacityRounds: Sendable {
-    /// What a round has found out about a model.
-    enum Verdict: Sendable {
-        /// The nodes have been told their shares, or are still being asked.
-        case arranged
-        case impossible
-        /// The household does without a layout.
-        case unneeded
-    }
-
     /// The latest round for one model.
     struct Round: Sendable {
         var askedAt: Instant
@@ -20,7 +11,7 @@ struct CapacityRounds: Sendable {
         var isOpen = true
         var isForWaiting: Bool
         var hasRecruited = false
-        var verdict = Verdict.arranged
+        var verdict = LayoutVerdict.arranged
     }
 
     /// The time between rounds while a request waits, and while the model has a chain.
@@ -73,7 +64,7 @@ struct CapacityRounds: Sendable {
         return true
     }
 
-    mutating func conclude(_ model: Digest, _ verdict: Verdict) {
+    mutating func conclude(_ model: Digest, _ verdict: LayoutVerdict) {
         rounds.update(model) { ($0.isOpen, $0.verdict) = (false, verdict) }
     }
 }

@@ -63,7 +63,7 @@ extension Node {
     /// Keeps the layout of a request's model up to date, and says what became of it.
     @discardableResult
     mutating func arrange(for request: RoutedRequest, isWaiting: Bool, at now: Instant)
-        -> CapacityRounds.Verdict
+        -> LayoutVerdict
     {
         let model = request.model
         guard isTransient, hasLayouts(model), !request.isLocal, !request.isAuxiliary,

@@ -45,10 +45,11 @@ package struct RequestRouter: Sendable {
         self.outagePatience = outagePatience
     }
 
-    subscript(id: RequestID) -> RoutedRequest? { requests[id] }
+    package subscript(id: RequestID) -> RoutedRequest? { requests[id] }
     func contains(_ id: RequestID) -> Bool { requests.contains(id) }
     var ids: [RequestID] { requests.keys }
     var isEmpty: Bool { requests.isEmpty }
+    func requestCount(of model: Digest) -> Int { requests.values.count { $0.model == model } }
     /// Whether the driver has as many open requests as allowed. Extra requests that only verify
     /// results don't count.
     var isFull: Bool { requests.values.count { !$0.isAuxiliary } >= Limits.entryRequestCount }
@@ -271,9 +272,7 @@ package struct RequestRouter: Sendable {
         }
     }
 
-    mutating func postponeOwnLayers(
-        of id: RequestID, by wait: Interval = NodeSettings.ownLayersWait, at now: Instant
-    ) {
+    private mutating func postponeOwnLayers(of id: RequestID, by wait: Interval, at now: Instant) {
         requests.update(id) { if $0.loadsHere { $0.ownLayersAt = now + wait } }
     }
 
@@ -285,11 +284,14 @@ package struct RequestRouter: Sendable {
         }
     }
 
-    /// Returns true, once per wait, when this node should load a request's missing layers itself.
-    package mutating func takeOwnLayersTurn(of id: RequestID, at now: Instant) -> Bool {
-        guard let request = requests[id], request.ownLayersAt <= now else { return false }
-        requests.update(id) { $0.ownLayersAt = .never }
-        return true
+    /// Sets when this computer next tries to supply a request's missing layers.
+    package mutating func follow(_ local: Remedy.Local, for id: RequestID, at now: Instant) {
+        switch local {
+        case .notDue: break
+        // The next turn finds out whether the local node has refused or died.
+        case .postpone, .askNode: postponeOwnLayers(of: id, by: NodeSettings.ownLayersWait, at: now)
+        case .load, .pass: requests.update(id) { $0.ownLayersAt = .never }
+        }
     }
 
     /// Returns a request if the nodes that could replace its stages should be probed for liveness

@@ -19,7 +19,7 @@ package struct RoutedRequest: Sendable {
     let hiddenSize: Int
     package var load = RequestLoad()
     /// The size of the prompt's KV cache for all layers, or 0 if there is no local node to fit it.
-    var cacheByteCount: UInt64 = 0
+    package var cacheByteCount: UInt64 = 0
     /// Whether this node must run all layers of the request itself, so that no peer sees it.
     package var isLocal = false
     /// The only peers that may run layers of the request or of its replicas, or nil for any peer.
@@ -69,7 +69,7 @@ package struct RoutedRequest: Sendable {
     var nextCircleAsk = Instant.origin
     var circleAskedAt: Instant?
     /// When this node stops waiting for peers and tries to load a request's missing layers itself.
-    var ownLayersAt = Instant.never
+    package var ownLayersAt = Instant.never
     var loadsHere = false
     /// The earliest time for the next liveness probe of the nodes that could replace a request's
     /// stages.

@@ -1,0 +1,105 @@
+package import Circle
+internal import Pipelines
+internal import Placement
+package import Primitives
+package import Wire
+
+/// What a client's own computer can do for a request, so that its owner gets a response even when
+/// peers are busy, hold too little of the model, or don't exist. The layers run in the node on
+/// that computer if possible, and otherwise in the client.
+package struct LocalOptions: Sendable {
+    /// What the client knows of the node on its computer.
+    package struct LocalNode: Sendable {
+        package let id: NodeID
+        package var state: NodeState?
+        /// Whether it is connected, trusted and able to compute for its owner.
+        package var isUsable = true
+        package var cacheByteCount = UInt64.max
+        /// The layers that it is loading for its owner.
+        package var loading: [Holding] = []
+
+        package init(_ id: NodeID) { self.id = id }
+    }
+
+    let request: RoutedRequest
+    let entry: ModelEntry?
+    private let memoryByteCount: UInt64
+    private let prefersNode: Bool
+    /// Whether this process runs layers for the request at all.
+    let runsLayers: Bool
+    package var node: LocalNode?
+    /// Why the local node does not run the model, or nil if it may.
+    package var refusal: OwnerHolding.State?
+    package var hasOtherRequests = false
+
+    package init(for request: RoutedRequest, catalog: ModelCatalog, settings: NodeSettings) {
+        self.request = request
+        entry = catalog[request.model]
+        memoryByteCount = settings.memoryByteCount
+        prefersNode = settings.usesLocalNode
+        runsLayers = settings.runsOwnLayers || request.isLocal
+    }
+
+    var fit: Fit { entry?.fit(in: memoryByteCount) ?? .tooLarge }
+
+    // MARK: the local node
+
+    /// The local node, if it is the better place for the request's layers.
+    var suitableNode: LocalNode? {
+        guard request.loadsHere, !request.isLocal, let node, node.isUsable else { return nil }
+        guard fit > .tooLarge else { return node }
+        let hasRoom =
+            request.cacheByteCount <= node.cacheByteCount
+            && request.positionLimit <= Limits.longCachePositionCount
+        return prefersNode && hasRoom ? node : nil
+    }
+
+    /// The same, unless it has refused the model or failed at the request.
+    var willingNode: LocalNode? {
+        guard let node = suitableNode, refusal == nil else { return nil }
+        guard let loss = request.lastLoss, loss.node == node.id else { return node }
+        switch loss.cause {
+        case .refused(.memory), .failed(.memory): return hasOtherRequests ? node : nil
+        case .stuck, .failed(.computeFailed), .refused(.badOffer): return nil
+        default: return node
+        }
+    }
+
+    /// Whether the local node is loading the model: for its owner, or whole and for all.
+    var isNodeLoading: Bool {
+        includesWholeModel(suitableNode?.state?.pending)
+            || willingNode?.loading.contains { $0.model == request.model } == true
+    }
+
+    /// Whether the client has no need for layers of its own.
+    var canRelyOnNode: Bool {
+        willingNode != nil || includesWholeModel(suitableNode?.state?.holdings)
+    }
+
+    private func includesWholeModel(_ holdings: [Holding]?) -> Bool {
+        holdings?.contains {
+            $0.model == request.model && $0.hasAllPieces && $0.layers.count == request.layerCount
+        } == true
+    }
+
+    // MARK: the client
+
+    /// The layers that the client can load for a gap in its chain, as far as they are on disk and
+    /// fit in memory. Beside a node, it takes a part of a model only if that closes the gap and the
+    /// computer has room for both. The layers that both map count once.
+    func window(for gap: LayerRange) -> LayerRange? {
+        guard let entry else { return nil }
+        if request.isLocal { return entry.window(around: gap.lower, byteLimit: .max) }
+        guard let node, fit == .tooLarge else {
+            return entry.window(around: gap.lower, byteLimit: memoryByteCount)
+        }
+        let loaded = entry.loaded ?? gap
+        let layers = LayerRange(min(loaded.lower, gap.lower), max(loaded.upper, gap.upper))
+        let held = node.state?.holding(of: request.model)?.layers
+        let planned = node.state?.pending.first { $0.model == request.model }?.layers
+        let used = UInt64(node.state?.memoryUsedMebibytes ?? 0) << 20
+        let added = entry.byteCount(of: [held, planned, layers]) - entry.byteCount(of: [held])
+        let fitsBeside = Fit(byteCount: used + added, in: memoryByteCount) >= .comfortable
+        return fitsBeside && entry.isComplete(layers) ? layers : nil
+    }
+}
