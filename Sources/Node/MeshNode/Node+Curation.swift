@@ -18,8 +18,8 @@ extension Node {
     /// node no longer needs it.
     public var hubOrder: HubOrder? {
         guard presence == .idle else { return nil }
-        guard let curatedCatalog, !hub.pieces.isEmpty else { return upkeep.hubOrder }
-        for (digest, index, piece) in catalog.awaitedPieces where hub.pieces.contains(piece.root) {
+        guard let curatedCatalog, !hub.isIdle else { return upkeep.hubOrder }
+        for (digest, index, piece) in catalog.awaitedPieces where hub.awaits(piece) {
             if let model = curatedCatalog[digest] {
                 return HubOrder(model: model, pieceIndex: index)
             }
@@ -34,7 +34,7 @@ extension Node {
     }
 
     /// Whether a piece has been left to a hub.
-    public func awaitsHub(for piece: PieceEntry) -> Bool { hub.pieces.contains(piece.root) }
+    public func awaitsHub(for piece: PieceEntry) -> Bool { hub.awaits(piece) }
 
     public func isStored(_ order: HubOrder) -> Bool {
         catalog[order.model.manifest.digest]?.pieces[order.pieceIndex] == .complete
@@ -45,17 +45,17 @@ extension Node {
         _ order: HubOrder, isStored: Bool, at now: Instant, into outbox: inout Outbox
     ) {
         let model = order.model.manifest.digest
-        (hub.progress, upkeep.hubOrder) = (0, nil)
+        hub.progress = 0
+        upkeep.hubOrder = nil
         if !isStored { hub.failed(model, at: now) }
         if isStored {
-            hub.forget(model)
-            hub.pieces.remove(order.piece.root)
+            hub.succeeded(order)
             handle(.pieceComplete(root: order.piece.root), at: now)
         } else if let entry = catalog[model] {
             // A client's node states have expired by now.
             if isTransient { askStates(at: now) }
             for (digest, index, piece) in catalog.awaitedPieces
-            where digest == model && hub.pieces.remove(piece.root) != nil {
+            where digest == model && hub.withdraw(piece) {
                 apply(
                     [.fetchPiece(model: model, index: index, piece, entry.pieces[index])], at: now)
             }
@@ -63,19 +63,24 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Leaves a piece to the hub if it is the hub's turn, and returns whether it did.
-    mutating func leavesToHub(_ piece: PieceEntry, of model: Digest, at now: Instant) -> Bool {
-        // Orders run one at a time, so a client uses the hub only for what it must wait for.
-        guard let listed = curatedCatalog?[model],
-            !isTransient || (settings.usesHubAsClient && piece == listed.manifest.pieces[0]),
-            !entersRace(at: now), hub.isOpen(for: model, at: now),
-            pieceCore.missingChunkCount(of: piece.root) == nil
-        else {
-            hub.pieces.remove(piece.root)
-            return false
+    /// Spreads a new model from a few downloads from its hub.
+    mutating func tendPieceRaces(at now: Instant) {
+        guard hub.isLookDue(at: now), case let awaited = catalog.awaitedPieces,
+            hub.beginLook(awaitsPieces: !awaited.isEmpty, at: now)
+        else { return }
+        let sources = pieceSources(at: now)
+        for (model, index, piece) in awaited
+        where pieceCore.missingChunkCount(of: piece.root) != nil {
+            switch hub.look(
+                at: piece, index: index, of: model, sources: sources, nodeCount: nodeCountEstimate,
+                random: &random)
+            {
+            case .won: pieceCore.cancel(root: piece.root)
+            case .ask(let peers):
+                pieceCore.addSources(peers, for: piece.root, at: now, into: &outgoing)
+            }
         }
-        hub.pieces.insert(piece.root)
-        return true
+        offerSources(at: now)
     }
 
     /// Whether a message has a catalog that the curator's current key has not countersigned.
@@ -95,8 +100,7 @@ extension Node {
         for old in curatedCatalog?.models ?? [] where listed[old.manifest.digest] == nil {
             apply([.abandonFetches(old.manifest.pieces, old.signed)], at: now)
             forget(deleted: old.manifest.digest, at: now)
-            hub.forget(old.manifest.digest)
-            hub.pieces.subtract(old.manifest.pieces.map(\.root))
+            hub.forget(old.manifest)
             // A volunteer's driver keeps the layers for a while, in case the model comes back.
             if isTransient { emit(.deleteModel(old.manifest.digest)) }
         }
@@ -110,45 +114,18 @@ extension Node {
         tendPolicyModels(at: now)
     }
 
-    /// Gets the embedding and output head, which clients download, while few peers have them. They
-    /// go before the layers, which would leave no room for them.
     mutating func tendCuratedEnds(at now: Instant) {
-        guard isCurated, presence == .idle, isAlone || !gossip.known.isEmpty else { return }
-        for entry in catalog.servedEntries where entry.pieces[0] != .complete {
-            let model = entry.manifest.manifest.digest
-            let count = pieceSources(at: now).count(of: model, pieceIndex: 0)
-            // A node with tight limits helps more with layers.
-            let isCheap =
-                entry.piece(0).byteCount <= min(
-                    catalog.downloadBudget, settings.diskByteLimit ?? .max) / 4
-            guard count < (isCheap ? NodeSettings.pieceSourceCount / 2 : 2),
-                entry.requestedPieces.isEmpty,
-                count > 0 || hub.isOpen(for: model, at: now),
-                entry.piece(0).byteCount <= catalog.downloadBudget,
-                catalog.hasRoom(for: [entry.piece(0)])
-                    || (count == 0 && makeRoom(forEndsOf: entry, at: now))
-            else { continue }
-            apply(catalog.requestPiece(0, of: model) + [.changed], at: now)
-        }
-    }
-
-    /// Gives up layers for an embedding that no neighbor has. Only one neighbor should, so this
-    /// rarely returns true.
-    private mutating func makeRoom(forEndsOf entry: ModelEntry, at now: Instant) -> Bool {
-        let odds = NodeSettings.endsSacrificeTickCount * (gossip.known.count + 1)
-        guard stageCount == 0, !isAlone, random.below(odds) == 0,
-            let events = catalog.evictLayers(forEndsOf: entry.manifest.manifest.digest)
-        else { return false }
-        apply(events, at: now)
-        host(at: now) { $0.chooseLayersAnew(of: entry.manifest.manifest, given: $1) }
-        return true
+        guard isCurated, isAlone || !gossip.known.isEmpty else { return }
+        let neighborCount = isAlone ? nil : gossip.known.count
+        let facts = hostingFacts(at: now)
+        hosting.seekRareEnds(hub: hub, neighborCount: neighborCount, random: &random, given: facts)
+        performHostingEvents(at: now)
     }
 
     /// Makes the node choose only layers that today's traffic can pay for.
     mutating func limitDownloads(to byteCount: UInt64, at now: Instant) {
-        let (wasOver, old) = (
-            catalog.isOverBudget, exchange(&catalog.downloadBudget, with: byteCount)
-        )
+        let wasOver = catalog.isOverBudget
+        let old = exchange(&catalog.downloadBudget, with: byteCount)
         if byteCount > old { tendCuratedEnds(at: now) }
         if byteCount > old || wasOver != catalog.isOverBudget {
             (stateChanged, neighborsChanged) = (true, true)

@@ -4,6 +4,7 @@ internal import Identity
 internal import Kademlia
 public import Pieces
 internal import Placement
+internal import Policies
 public import Primitives
 internal import Sessions
 public import Wire
@@ -121,7 +122,7 @@ extension Node {
     public mutating func pieceStored(
         model: Digest, pieceIndex: Int, isWhole: Bool, at now: Instant, into outbox: inout Outbox
     ) {
-        if hub.progressedAt != nil { hub.progressedAt = now }
+        hub.pieceStored(at: now)
         let sources = pieceSources(at: now)
         let events = catalog.pieceStored(
             pieceIndex, of: model, isWhole: isWhole, holderCount: sources.count)
@@ -195,7 +196,11 @@ extension Node {
         case .offerPiece(let piece): pieceCore.offer(root: piece.root, chunkCount: piece.chunkCount)
         case .withdrawPiece(let piece): pieceCore.withdraw(root: piece.root)
         case .fetchPiece(let model, let index, let piece, let status):
-            guard !leavesToHub(piece, of: model, at: now) else { return }
+            let isLeftToHub = hub.leave(
+                piece, of: curatedCatalog?[model],
+                isComingFromPeers: pieceCore.missingChunkCount(of: piece.root) != nil,
+                neighborCount: gossip.known.count, at: now)
+            guard !isLeftToHub else { return }
             fetch(piece, status, from: sources(of: index, model, at: now), at: now)
         case .cancelFetch(let piece): pieceCore.cancel(root: piece.root)
         case .abandonFetches(let pieces, let manifest):

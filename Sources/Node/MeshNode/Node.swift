@@ -46,7 +46,7 @@ public struct Node: ~Copyable, Core {
     var duties: FleetDuties
     /// Nil outside a curated swarm, and until its catalog has arrived.
     public internal(set) var curatedCatalog: CuratedCatalog?
-    var hub = HubTurns()
+    var hub: HubTurns
     package internal(set) var topicLoad = TopicLoad()
     /// Nil unless this is a client that asks its fleet for status reports.
     var statusPoll: StatusPoll?
@@ -131,6 +131,7 @@ public struct Node: ~Copyable, Core {
         rendezvous = RendezvousCore(entropy: entropy, at: now)
         groups = GroupCore(entropy: entropy)
         policies = PolicyCore(fleet: settings.policySigner, suite: settings.suite)
+        hub = HubTurns(settings)
         duties = FleetDuties(own: keys.id, settings: settings)
         directory = PeerDirectory(random: random.split(), isClient: isClient)
         self.random = random.split()

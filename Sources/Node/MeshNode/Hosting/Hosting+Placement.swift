@@ -64,6 +64,37 @@ extension Hosting {
         }
     }
 
+    /// Gets a curated model's embedding and output head, which clients download, while few peers
+    /// have them. They go before the layers, which would leave no room for them.
+    ///
+    /// - Parameter neighborCount: Nil if the node has no peers at all.
+    mutating func seekRareEnds(
+        hub: HubTurns, neighborCount: Int?, random: inout SeededRandom, given facts: HostingFacts
+    ) {
+        guard isLending else { return }
+        for entry in catalog.servedEntries where entry.pieces[0] != .complete {
+            let model = entry.manifest.manifest.digest
+            let ends = entry.piece(0)
+            let count = facts.sources.count(of: model, pieceIndex: 0)
+            // A node with tight limits helps more with layers.
+            let limit = min(catalog.downloadBudget, settings.diskByteLimit ?? .max)
+            guard count < (ends.byteCount <= limit / 4 ? NodeSettings.pieceSourceCount / 2 : 2),
+                entry.requestedPieces.isEmpty, count > 0 || hub.isOpen(for: model, at: facts.now),
+                ends.byteCount <= catalog.downloadBudget
+            else { continue }
+            if !catalog.hasRoom(for: [ends]) {
+                // Only one neighbor should give up layers for ends that nobody has.
+                guard count == 0, facts.stages.isEmpty, let neighborCount,
+                    random.below(NodeSettings.endsSacrificeTickCount * (neighborCount + 1)) == 0,
+                    let events = catalog.evictLayers(forEndsOf: model)
+                else { continue }
+                apply(events, given: facts)
+                chooseLayersAnew(of: entry.manifest.manifest, given: facts)
+            }
+            apply(catalog.requestPiece(0, of: model) + [.changed], given: facts)
+        }
+    }
+
     // MARK: load
 
     mutating func stageOpened(on model: Digest, given facts: HostingFacts) {

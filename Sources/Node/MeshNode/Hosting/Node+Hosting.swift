@@ -117,8 +117,12 @@ extension Node {
     ) -> Result {
         let facts = hostingFacts(at: now)
         let result = decide(&hosting, facts)
-        for event in hosting.drainEvents() { perform(event, at: now) }
+        performHostingEvents(at: now)
         return result
+    }
+
+    mutating func performHostingEvents(at now: Instant) {
+        for event in hosting.drainEvents() { perform(event, at: now) }
     }
 
     private mutating func perform(_ event: HostingEvent, at now: Instant) {
