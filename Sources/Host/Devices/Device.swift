@@ -24,7 +24,7 @@ public final class Device: ComputeDevice {
         var memory: DeviceMemory
         var byteLimit = Int.max
         var restartAt = Instant.origin
-        var pause = DeviceSettings.restartPauses.lowerBound
+        var pause = Backoff(DeviceSettings.restartPauses)
         /// The failure that last took the GPU offline.
         var fault: DeviceError?
     }
@@ -341,14 +341,13 @@ public final class Device: ComputeDevice {
         }
         // Rare failures must not add up to an outage that moves layers.
         if SystemClock.now().since(state.restartAt) > DeviceSettings.restartPauses.upperBound {
-            state.pause = DeviceSettings.restartPauses.lowerBound
+            state.pause.reset()
         }
         warn(
             "\(description.name) \(error): falling back to the CPU for "
-                + "\(Int(state.pause.seconds)) s"
+                + "\(Int(state.pause.wait.seconds)) s"
         )
-        state.restartAt = SystemClock.now() + state.pause
-        state.pause = min(state.pause * 2, DeviceSettings.restartPauses.upperBound)
+        state.restartAt = SystemClock.now() + state.pause.next()
     }
 }
 

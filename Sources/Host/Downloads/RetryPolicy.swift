@@ -83,7 +83,7 @@ struct RetryPolicy: Hashable, Sendable {
     /// failure from 0.5 s to 32 s. Returns false if the transfer should give up.
     mutating func backOff(hasProgressed: Bool, requestedPause: Interval?, at now: Instant) -> Bool {
         if !hasProgressed { failureCount += 1 }
-        let pause = Interval.milliseconds(250 << min(max(1, failureCount), 7))
+        let pause = Interval.milliseconds(250).doubled(max(1, failureCount), upTo: .seconds(32))
         pauseEnd = max(pauseEnd, now + max(pause, Self.granted(requestedPause ?? .zero)))
         return failureCount < Limits.downloadFailureCount
     }

@@ -14,7 +14,7 @@ public final class LedgerWriter: Sendable {
     /// An unbroken series of failed writes to a ledger.
     private struct Outage {
         var start: Instant
-        var pause = Interval.zero
+        var pause = Backoff(LedgerSettings.retryPauses)
         var retryAt = Instant.origin
     }
 
@@ -103,9 +103,7 @@ public final class LedgerWriter: Sendable {
     private func fail(_ error: DataError, _ progress: inout Progress, isLast: Bool, at now: Instant)
     {
         var outage = progress.outage ?? Outage(start: now)
-        let pauses = LedgerSettings.retryPauses
-        outage.pause = min(max(outage.pause * 2, pauses.lowerBound), pauses.upperBound)
-        outage.retryAt = now + outage.pause
+        outage.retryAt = now + outage.pause.next()
         progress.outage = outage
         // A node and an API server that share a ledger often find it locked for a moment.
         let isLocked = error == Database.lockError(at: Ledger.path(in: folder))

@@ -11,8 +11,7 @@ public enum PortMappingSettings {
     static let shortestRenewal = Interval.seconds(15)
     /// The initial and maximum delay of the exponential backoff when the router does not respond to
     /// port mapping requests.
-    static let firstPause = Interval.minutes(1)
-    static let longestPause = Interval.hours(4)
+    static let pauses = Interval.minutes(1)...Interval.hours(4)
     /// How many other external ports to ask the router for if another machine already has a mapping
     /// for the requested one.
     static let portChoiceCount = 5
@@ -52,9 +51,9 @@ public struct PortMappingPlan: Sendable {
     public private(set) var nextAsk: Instant
     private var end = Instant.never
     private var lastAsk = Instant.origin
-    private var hurryInterval = PortMappingSettings.hurryIntervals.lowerBound
+    private var hurryInterval = Backoff(PortMappingSettings.hurryIntervals)
     private var lastHurry = Instant.origin
-    private var pause = PortMappingSettings.firstPause
+    private var pause = Backoff(PortMappingSettings.pauses)
     private var choicesLeft = PortMappingSettings.portChoiceCount
     private var random: SeededRandom
 
@@ -82,7 +81,7 @@ public struct PortMappingPlan: Sendable {
             }
             (address, port) = (outer, outer.port)
             end = life.map { now + $0 } ?? .never
-            pause = PortMappingSettings.firstPause
+            pause.reset()
             choicesLeft = PortMappingSettings.portChoiceCount
             let renewal = min(life ?? PortMappingSettings.life, PortMappingSettings.life) / 2
             nextAsk = now + max(renewal, PortMappingSettings.shortestRenewal)
@@ -99,7 +98,7 @@ public struct PortMappingPlan: Sendable {
     /// another network.
     public mutating func move(at now: Instant) {
         address = nil
-        pause = PortMappingSettings.firstPause
+        pause.reset()
         nextAsk = now
     }
 
@@ -113,16 +112,13 @@ public struct PortMappingPlan: Sendable {
     /// Schedules an early renewal of the port mapping, because the router may have lost it.
     public mutating func hurry(at now: Instant) {
         guard nextAsk != .never else { return }
-        let intervals = PortMappingSettings.hurryIntervals
-        if now > lastHurry + PortMappingSettings.hurryMemory {
-            hurryInterval = intervals.lowerBound
-        }
+        if now > lastHurry + PortMappingSettings.hurryMemory { hurryInterval.reset() }
         lastHurry = now
-        pause = PortMappingSettings.firstPause
-        let earliest = max(now, lastAsk + hurryInterval)
+        pause.reset()
+        let earliest = max(now, lastAsk + hurryInterval.wait)
         guard earliest < nextAsk else { return }
         nextAsk = earliest
-        hurryInterval = min(hurryInterval * 2, intervals.upperBound)
+        hurryInterval.next()
     }
 
     /// Schedules a renewal of the port mapping after the router has announced a restart or a new
@@ -137,9 +133,8 @@ public struct PortMappingPlan: Sendable {
     /// expires.
     private mutating func miss(at now: Instant) {
         if end <= now { address = nil }
-        nextAsk = now + pause
+        nextAsk = now + pause.next()
         if address != nil { nextAsk = min(nextAsk, end) }
-        pause = min(pause * 2, PortMappingSettings.longestPause)
         choicesLeft = PortMappingSettings.portChoiceCount
     }
 }

@@ -32,7 +32,7 @@ struct MainlineClient: Sendable {
     private var queries: [Query] = []
     private var nextLookup = Instant.never
     private var nextPoll = Instant.never
-    private var retryWait = RendezvousSettings.retryWaits.lowerBound
+    private var retry = Backoff(RendezvousSettings.retryWaits)
     private var shortfallWait = RendezvousSettings.pollInterval
     private var allowance = TokenBucket(Limits.mainlineAnnouncements)
     private var entropy: EntropyStream
@@ -145,14 +145,15 @@ struct MainlineClient: Sendable {
         (lookup, storers) = (nil, found)
         guard !found.isEmpty else {
             // The first attempt may precede the routers' addresses.
-            if retryWait > RendezvousSettings.retryWaits.lowerBound { isReachable = false }
-            (nextLookup, nextPoll) = (now + retryWait, .never)
-            retryWait = min(retryWait * 2, RendezvousSettings.retryWaits.upperBound)
+            if retry.wait > RendezvousSettings.retryWaits.lowerBound { isReachable = false }
+            nextLookup = now + retry.next()
+            nextPoll = .never
             return
         }
         _ = allowance.take(at: now)
         counters.announcements += 1
-        (isReachable, retryWait) = (true, RendezvousSettings.retryWaits.lowerBound)
+        isReachable = true
+        retry.reset()
         nextLookup = now + RendezvousSettings.announceInterval
         if fellShort { nextLookup = min(nextLookup, allowance.nextAt(now) + shortfallWait) }
         // The closest nodes may really be gone.

@@ -101,8 +101,8 @@ extension Session {
         guard next.tryCount < PathSearch.tryLimit else {
             // Only a relayed session keeps searching, and only while it is in use.
             guard address.isRelayed, next.roundCount < 16 else { return search = nil }
-            let rest = PathSearch.rest * (1 << min(next.roundCount, 8))
-            next.dueAt = now + min(rest, PathSearch.restMaximum)
+            next.dueAt =
+                now + PathSearch.rest.doubled(next.roundCount, upTo: PathSearch.restMaximum)
             (next.tryCount, next.roundCount) = (0, next.roundCount + 1)
             return search = next
         }

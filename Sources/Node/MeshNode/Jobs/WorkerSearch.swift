@@ -23,14 +23,12 @@ struct WorkerSearch: Sendable {
     static let askCount = 12
     /// The time between searches doubles from the first value to the second. A new client learns
     /// of its first nodes within a few round trips.
-    private static let intervals = (
-        first: Interval.milliseconds(5), last: Interval.milliseconds(100)
-    )
+    private static let intervals = Interval.milliseconds(5)...Interval.milliseconds(100)
     private static let informantInterval = Interval.milliseconds(500)
     private static let savingInterval = Interval.seconds(10)
 
     private var scopes = OrderedTable<JobID, WorkerScope>()
-    private var interval = Self.intervals.first
+    private var interval = Backoff(Self.intervals)
     private var informantCount = 0
     private var nextInformantAt = Instant.origin
     private var nextSavingAt = Instant.origin
@@ -39,15 +37,16 @@ struct WorkerSearch: Sendable {
 
     mutating func add(_ job: JobID, scope: WorkerScope, at now: Instant) {
         scopes[job] = scope
-        (nextDeadline, interval) = (now, Self.intervals.first)
+        nextDeadline = now
+        interval.reset()
     }
 
     mutating func remove(_ job: JobID) { scopes[job] = nil }
 
     /// Returns the open jobs, and schedules the next search for their workers.
     mutating func takeTurn(at now: Instant) -> [(JobID, WorkerScope)] {
-        nextDeadline = scopes.isEmpty ? .never : now + interval
-        interval = min(interval * 2, Self.intervals.last)
+        nextDeadline = scopes.isEmpty ? .never : now + interval.wait
+        interval.next()
         return Array(zip(scopes.keys, scopes.values))
     }
 
@@ -58,7 +57,7 @@ struct WorkerSearch: Sendable {
         informantCount += 1
         let usual = Self.informantInterval * min(1 + informantCount / peers.count, 20)
         // The first answers miss the nodes that were started together with the job.
-        nextInformantAt = now + min(usual, Self.intervals.last * (1 << min(informantCount - 1, 7)))
+        nextInformantAt = now + Self.intervals.upperBound.doubled(informantCount - 1, upTo: usual)
         return peers[informantCount % peers.count]
     }
 

@@ -100,7 +100,7 @@ struct Bootstrap: Sendable {
             return max(NodeSettings.bootstrapRestInterval, .seconds(10) * contacts.count)
         }
         let longest = max(longestWait, .milliseconds(500) * contacts.count)
-        return min(.seconds(1 << min(tryCount, 12)), longest)
+        return Interval.seconds(1).doubled(tryCount, upTo: longest)
     }
 
     /// Resets the backoff of all bootstrap peers, after the node lost its last peer or the network
