@@ -41,11 +41,10 @@ extension Node {
             isOnInternet: sessions.hasMetStrangers)
         relation.isInCircle = circle.contains(peer)
         relation.isOwner = owner.clients.contains(peer)
-        // Some offices' networks have public addresses. So has a data center's, with strangers.
-        if relation.isInCircle, settings.circle.isHome, !relation.isNearby,
-            let address = sessions.directAddress(of: peer), address.isIPv4
+        if relation.isInCircle, settings.circle.isHome,
+            let address = sessions.directAddress(of: peer)
         {
-            relation.isNearby = record.addresses.contains { $0.prefix == address.prefix }
+            relation.isNearby = Proximity(of: address, from: record.addresses) <= .subnet
         }
         return relation
     }

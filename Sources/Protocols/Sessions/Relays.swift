@@ -182,8 +182,7 @@ extension SessionCore {
     /// A mobile carrier's network has private addresses too.
     private func isOnLAN(_ address: PeerAddress) -> Bool {
         let own = context.ownRecord
-        return !own.isMetered
-            && (address.isPrivate || own.addresses.contains { $0.prefix == address.prefix })
+        return !own.isMetered && Proximity(of: address, from: own.addresses) <= .site
     }
 
     /// Forwards a relayed packet, or unwraps it if it is addressed to this node.

@@ -21,7 +21,8 @@ public enum PeerZone: Sendable {
     case computer, localNetwork, internet
 
     public init(_ address: PeerAddress) {
-        self = address.isLoopback ? .computer : address.isPrivate ? .localNetwork : .internet
+        let place = Proximity(of: address)
+        self = place == .computer ? .computer : place == .privateNetwork ? .localNetwork : .internet
     }
 }
 

@@ -47,14 +47,8 @@ package struct TrustPolicy: Sendable {
     ) -> PeerRelation {
         var relation = PeerRelation()
         (relation.isSelf, relation.isTrusted) = (peer == own, isTrusted(peer))
-        if let address {
-            // With IPv6, the computers on a home network have public addresses.
-            relation.isNearby =
-                address.isPrivate
-                || !address.isIPv4 && ownAddresses.contains { $0.high == address.high }
-        } else {
-            relation.isNearby = !isOnInternet
-        }
+        relation.isNearby =
+            address.map { Proximity(of: $0, from: ownAddresses) <= .link } ?? !isOnInternet
         return relation
     }
 
