@@ -100,15 +100,4 @@ struct PlanTests {
         #expect(second.range == 0..<100 * mebibyte)
         #expect(plan.receivedByteCount == 0)
     }
-
-    @Test func `the time left follows from the last seconds`() {
-        var speed = SpeedEstimate()
-        #expect(speed.bytesPerSecond == nil)
-        for second in 0...60 {
-            // Slow at first.
-            let count = second < 30 ? second : 30 + (second - 30) * 1_000
-            speed.add(count, at: .origin + .seconds(second))
-        }
-        #expect(speed.bytesPerSecond == 1_000)
-    }
 }

@@ -8,7 +8,7 @@ package struct ReadingForecast: Sendable {
 
     /// The depth at which attention makes a token cost twice as much as the first.
     private let doublingCount: Double
-    private var start: (work: Double, at: Instant)?
+    private var timeLeft = TimeLeft()
     private var nextReport: Instant?
 
     package init(_ layers: [LayerWork]) {
@@ -17,23 +17,19 @@ package struct ReadingForecast: Sendable {
     }
 
     /// Forgets the speed so far, because the chain has changed.
-    package mutating func restart() { start = nil }
+    package mutating func restart() { timeLeft = TimeLeft() }
 
     package mutating func progress(_ count: Int, of total: Int, at now: Instant) -> PromptProgress?
     {
         func work(_ count: Int) -> Double {
             Double(count) * (1 + Double(count) / doublingCount / 2)
         }
-        let (first, due) = (start ?? (work(count), now), nextReport ?? now + Self.quietTime)
-        (start, nextReport) = (first, due <= now ? now + Self.interval : due)
+        timeLeft.record(remaining: work(total) - work(count), at: now)
+        let due = nextReport ?? now + Self.quietTime
+        nextReport = due <= now ? now + Self.interval : due
         guard due <= now else { return nil }
-        var text = "reading \(count) of \(total) tokens"
-        if work(count) > first.work {
-            let left =
-                now.since(first.at).seconds * (work(total) - work(count))
-                / (work(count) - first.work)
-            text += ", \(durationText(seconds: Int(left.rounded(.up)))) left"
-        }
+        let text =
+            "reading \(count) of \(total) tokens" + timeLeftText(seconds: timeLeft.seconds(at: now))
         return PromptProgress(share: Double(count) / Double(total), text: text)
     }
 }

@@ -8,15 +8,13 @@ public struct RunProgress {
     public let resumedCount: Int
     public private(set) var doneCount: Int
     public private(set) var failedCount = 0
-    /// When a run had which number of tasks behind it, for its recent past. The rate covers only
-    /// that past, because workers come and go.
-    private var samples: [(time: Instant, count: Int)]
+    private var timeLeft = TimeLeft()
 
     public init(taskCount: Int, resumedCount: Int, at now: Instant) {
         self.taskCount = taskCount
         self.resumedCount = resumedCount
         doneCount = resumedCount
-        samples = [(now, resumedCount)]
+        add(doneCount: 0, at: now)
     }
 
     private var endedCount: Int { doneCount + failedCount }
@@ -30,24 +28,12 @@ public struct RunProgress {
 
     public mutating func add(doneCount count: Int, at now: Instant) {
         doneCount += count
-        guard now.since(samples[samples.count - 1].time) >= .seconds(1) else { return }
-        samples.append((now, endedCount))
-        if samples.count > 60 { samples.removeFirst() }
+        timeLeft.record(remaining: Double(taskCount - endedCount), at: now)
     }
 
     /// A run's recent rate in tasks per second, or nil until a task has ended.
-    public func rate(at now: Instant) -> Double? {
-        recent(at: now).map { Double($0.count) / $0.seconds }
-    }
+    public func rate(at now: Instant) -> Double? { timeLeft.rate(at: now) }
 
     /// The time that the remaining tasks take at the recent rate, or nil until a task has ended.
-    public func secondsLeft(at now: Instant) -> Int? {
-        guard let (count, seconds) = recent(at: now) else { return nil }
-        return Int(min(seconds / Double(count) * Double(taskCount - endedCount), 1e12).rounded(.up))
-    }
-
-    private func recent(at now: Instant) -> (count: Int, seconds: Double)? {
-        let (count, seconds) = (endedCount - samples[0].count, now.since(samples[0].time).seconds)
-        return count > 0 && seconds > 0 ? (count, seconds) : nil
-    }
+    public func secondsLeft(at now: Instant) -> Int? { timeLeft.seconds(at: now) }
 }

@@ -145,29 +145,3 @@ public struct DownloadPlan: Hashable, Sendable {
         return retries.backOff(hasProgressed: hasGrown, requestedPause: requestedPause, at: now)
     }
 }
-
-/// Estimates a transfer rate over a sliding window.
-public struct SpeedEstimate: Sendable {
-    private var samples: [(time: Instant, count: Int)] = []
-
-    public init() {}
-
-    /// Adds a sample to the transfer rate estimate: the total bytes transferred by the given time.
-    public mutating func add(_ count: Int, at now: Instant) {
-        if let last = samples.last, now.since(last.time) < .milliseconds(250) { return }
-        samples.append((now, count))
-        // A ten-second window is enough to smooth over several connections.
-        while let first = samples.first, now.since(first.time) > .seconds(10), samples.count > 2 {
-            samples.removeFirst()
-        }
-    }
-
-    /// The transfer rate in bytes per second over about the last ten seconds; nil until there are
-    /// enough samples.
-    public var bytesPerSecond: Double? {
-        guard let first = samples.first, let last = samples.last else { return nil }
-        let seconds = last.time.since(first.time).seconds
-        guard seconds >= 0.5, last.count > first.count else { return nil }
-        return Double(last.count - first.count) / seconds
-    }
-}

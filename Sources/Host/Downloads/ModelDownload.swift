@@ -17,10 +17,13 @@ public struct DownloadProgress: Hashable, Sendable {
     public var byteCount: Int
     public var totalByteCount: Int
     public var bytesPerSecond: Double?
+    public var secondsLeft: Int?
+}
 
-    public var secondsLeft: Double? {
-        bytesPerSecond.map { Double(totalByteCount - byteCount) / max(1, $0) }
-    }
+extension TimeLeft {
+    /// A window of fifteen seconds is enough to smooth over several connections.
+    static let ofDownload = TimeLeft(
+        sampleInterval: .milliseconds(250), settleTime: .milliseconds(500))
 }
 
 /// What a model download reports to its caller: a message for the user, or its progress.
@@ -63,7 +66,7 @@ public final class ModelDownload {
     /// The size in bytes of the model's files that are completely downloaded, and of all its files.
     var doneByteCount = 0
     var totalByteCount = 0
-    var speed = SpeedEstimate()
+    var timeLeft = TimeLeft.ofDownload
     /// The repository listing that was fetched last, so that a download after an inspection gets
     /// the same commit without a second request.
     private var lastListing: (address: RepositoryAddress, listing: RepositoryListing)?
@@ -415,7 +418,7 @@ public final class ModelDownload {
         defer { Files.removeEmptyDirectories(Files.parent(of: order.path), upTo: folder) }
         let download = try FileDownload(
             order, over: hub.transfers, explanation: explanation, now: now, note: note)
-        speed = SpeedEstimate()
+        timeLeft = .ofDownload
         let isGGUF = order.path.lowercased().hasSuffix(".gguf")
         try download.run(
             refusal: isAlone && isGGUF ? refusal : { _ in nil },
@@ -456,7 +459,7 @@ public final class ModelDownload {
             return false
         }
         var hash = try LeadingHash(digest, byteCount: file.byteCount)
-        speed = SpeedEstimate()
+        timeLeft = .ofDownload
         while hash.add(from: copy, upTo: file.byteCount) {
             guard tellProgress(.checking, hash.byteCount) else { throw DownloadError.stopped }
         }
@@ -474,12 +477,14 @@ public final class ModelDownload {
     func note(_ sentence: String) { _ = tell(.note(sentence)) }
 
     func tellProgress(_ step: DownloadProgress.Step, _ byteCount: Int) -> Bool {
-        speed.add(byteCount, at: now())
+        let now = now()
+        timeLeft.record(remaining: Double(totalByteCount - doneByteCount - byteCount), at: now)
         return tell(
             .progress(
                 DownloadProgress(
                     step: step, byteCount: doneByteCount + byteCount,
-                    totalByteCount: totalByteCount, bytesPerSecond: speed.bytesPerSecond)))
+                    totalByteCount: totalByteCount, bytesPerSecond: timeLeft.rate(at: now),
+                    secondsLeft: timeLeft.seconds(at: now))))
     }
 }
 

@@ -10,6 +10,11 @@ public func durationText(seconds: Int) -> String {
     }
 }
 
+/// The end of a line of progress, such as `, 3 h 20 min left`. It is empty without an estimate.
+public func timeLeftText(seconds: Int?) -> String {
+    seconds.map { ", \(durationText(seconds: $0)) left" } ?? ""
+}
+
 /// Formats a duration in two units, such as `3 h 20 min`, omitting the second if it is zero.
 private func parts(_ first: (Int, String), _ second: (Int, String)) -> String {
     "\(first.0) \(first.1)" + (second.0 == 0 ? "" : " \(second.0) \(second.1)")

@@ -4,10 +4,7 @@ public import Primitives
 
 /// Estimates when the user's computers will have copied their layers of a model.
 public struct CopyForecast: Sendable {
-    /// How long the copying is watched before its rate is believed.
-    private static let sampleTime = Interval.seconds(3)
-
-    private var start: (byteCount: UInt64, at: Instant)?
+    private var timeLeft = TimeLeft(settleTime: .seconds(3))
     private var lastByteCount: UInt64 = 0
     private var timeText = ""
 
@@ -23,11 +20,9 @@ public struct CopyForecast: Sendable {
         let left = copies.reduce(UInt64(0)) {
             $0 + $1.wantedByteCount - min($1.wantedByteCount, $1.fetchedByteCount)
         }
-        // Another computer has begun, so the earlier rate no longer holds.
-        if left > lastByteCount { (start, timeText) = ((left, now), "") }
-        if left < lastByteCount, let start, now.since(start.at) >= Self.sampleTime {
-            let rate = Double(start.byteCount - left) / now.since(start.at).seconds
-            timeText = ", \(durationText(seconds: Int(min(Double(left) / rate, 1e9)))) left"
+        if left != lastByteCount {
+            timeLeft.record(remaining: Double(left), at: now)
+            timeText = timeLeftText(seconds: timeLeft.seconds(at: now))
         }
         lastByteCount = left
         return fleet.progress(of: model).map { $0 + timeText }

@@ -46,9 +46,6 @@ final class DownloadDisplay {
         var text = sizeText(progress.byteCount) + " of " + sizeText(progress.totalByteCount)
         if progress.step == .checking { return text + " verified" }
         if let speed = progress.bytesPerSecond { text += ", \(sizeText(Int(speed)))/s" }
-        if let seconds = progress.secondsLeft {
-            text += ", \(durationText(seconds: Int(min(seconds, 1e9)))) left"
-        }
-        return text
+        return text + timeLeftText(seconds: progress.secondsLeft)
     }
 }

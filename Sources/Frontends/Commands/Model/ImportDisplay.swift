@@ -1,11 +1,12 @@
 import Platform
+import Presence
 import Primitives
 import Store
 
 /// Shows an import's progress: a bar on a terminal, and a line for each piece elsewhere.
 struct ImportDisplay {
     private let isQuiet: Bool
-    private let start = SystemClock.now()
+    private var timeLeft = TimeLeft()
     private var bar = ProgressBar()
     private var lines: ProgressLines?
     private var finishedPieceCount = 0
@@ -19,7 +20,11 @@ struct ImportDisplay {
     mutating func show(_ progress: ImportProgress) {
         lines?.show(Int(progress.byteCount), of: Int(progress.totalByteCount))
         guard !isQuiet else { return }
-        let bytes = Self.bytes(progress, after: SystemClock.now().since(start).seconds)
+        let now = SystemClock.now()
+        timeLeft.record(remaining: Double(progress.totalByteCount - progress.byteCount), at: now)
+        let bytes =
+            "\(size(progress.byteCount)) of \(size(progress.totalByteCount))"
+            + timeLeftText(seconds: timeLeft.seconds(at: now))
         let share = Double(progress.byteCount) / Double(max(1, progress.totalByteCount))
         if ProgressBar.isPossible {
             bar.show(share, bytes)
@@ -34,12 +39,4 @@ struct ImportDisplay {
 
     /// Erases the progress bar from the terminal.
     mutating func finish() { bar.clear() }
-
-    /// Formats a model import's progress, as in `1.2 MiB of 3.4 MiB, 2 s left`.
-    private static func bytes(_ progress: ImportProgress, after seconds: Double) -> String {
-        let rest = Double(progress.totalByteCount - progress.byteCount)
-        let left = rest * seconds / Double(max(1, progress.byteCount))
-        return "\(size(progress.byteCount)) of \(size(progress.totalByteCount)), "
-            + "\(decimal(left, left < 10 ? 1 : 0)) s left"
-    }
 }

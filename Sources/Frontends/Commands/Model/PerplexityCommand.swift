@@ -1,6 +1,7 @@
 import JSON
 import ModelMeasurement
 import Platform
+import Presence
 import Primitives
 import TextGeneration
 import Tokenizers
@@ -59,19 +60,22 @@ enum PerplexityCommand: Command {
     /// Prints the progress of a long perplexity measurement every few seconds.
     private struct Progress {
         let tokenCount: Int
-        private let start = SystemClock.now()
+        private var timeLeft = TimeLeft()
         private var shownAt = SystemClock.now()
 
-        init(tokenCount: Int) { self.tokenCount = tokenCount }
+        init(tokenCount: Int) {
+            self.tokenCount = tokenCount
+            timeLeft.record(remaining: Double(tokenCount), at: shownAt)
+        }
 
         mutating func show(_ count: Int, perplexity: Double) {
             let now = SystemClock.now()
             guard now.since(shownAt) >= .seconds(5) else { return }
             shownAt = now
-            let left = Double(tokenCount - count) * now.since(start).seconds / Double(count)
+            timeLeft.record(remaining: Double(tokenCount - count), at: now)
             Console.note(
-                "\(count) of \(tokenCount) tokens, perplexity \(decimal(perplexity, 4)) so far, "
-                    + "\(decimal(left, 0)) s left")
+                "\(count) of \(tokenCount) tokens, perplexity \(decimal(perplexity, 4)) so far"
+                    + timeLeftText(seconds: timeLeft.seconds(at: now)))
         }
     }
 }

@@ -127,7 +127,7 @@ extension ModelDownload {
             }
             if copy == nil { doneByteCount += order.byteCount }
         }
-        speed = SpeedEstimate()
+        timeLeft = .ofDownload
         return ModelStream(path: path, files: files, download: self, explanation: explanation)
     }
 
