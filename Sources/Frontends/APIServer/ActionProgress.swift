@@ -57,11 +57,9 @@ struct ActionProgress: Sendable {
         // A downloaded model is usable even if the fleet can't load it now. Its state says why.
         self.state = state == .failed && source != nil && step == .load ? .done : state
         guard self.state == .failed else { return }
-        let lines = errorLines
-        let start = lines.lastIndex { $0.hasPrefix("bored: ") }
         failure =
-            start.map { String(lines[$0...].joined(separator: "\n").dropFirst("bored: ".count)) }
-            ?? (lines + [reason].compactMap(\.self)).joined(separator: "\n")
+            ChildCommand.error(in: errorTail)
+            ?? (errorLines + [reason].compactMap(\.self)).joined(separator: "\n")
     }
 
     /// The lines that a model action's commands wrote to standard error, except for progress

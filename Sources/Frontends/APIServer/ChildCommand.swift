@@ -3,7 +3,10 @@ import Platform
 import Primitives
 
 /// Runs a `bored` command that prints one JSON object, as a child process of the API server.
-struct ChildCommand: Sendable {
+package struct ChildCommand: Sendable {
+    /// A command that finds this variable writes its error as a JSON line, `{"error":MESSAGE}`.
+    package static let variable = "BORED_CHILD_OF_SERVER"
+
     let program: String
     /// The command's variables, as `NAME=VALUE`.
     let environment: [String]
@@ -13,7 +16,7 @@ struct ChildCommand: Sendable {
         /// Nil unless standard output is a JSON value.
         let json: JSONValue?
         let hasSucceeded: Bool
-        /// The command's error message. Nil if it gave none, as when it ran out of time.
+        /// The first line of the command's error. Nil if it gave none, as when it ran out of time.
         let message: String?
     }
 
@@ -35,10 +38,15 @@ struct ChildCommand: Sendable {
             if code != nil, more.output.isEmpty, more.errors.isEmpty { break }
             if code == nil, end <= SystemClock.now() { child.stop(isForced: true) }
         }
-        let message = String(decoding: errors, as: UTF8.self).split(separator: "\n")
-            .last { $0.hasPrefix("bored: ") }?.trimmingPrefix("bored: ")
         return Outcome(
             json: try? JSONValue(parsing: output), hasSucceeded: code == 0,
-            message: message.map(String.init))
+            message: Self.error(in: errors).map { String($0.prefix { $0 != "\n" }) })
+    }
+
+    /// The error that has ended a command, given its standard error.
+    static func error(in bytes: [UInt8]) -> String? {
+        bytes.split(separator: 10).compactMap {
+            try? JSONValue(parsing: Array($0))["error"]?.string
+        }.last
     }
 }

@@ -41,7 +41,10 @@ public final class ModelActions: Sendable {
     ) {
         self.hasChosenMesh = hasChosenMesh
         self.program = program
-        environment = SupervisedProcess.ownEnvironment.filter { !$0.hasPrefix("BORED_") } + options
+        environment =
+            SupervisedProcess.ownEnvironment.filter { !$0.hasPrefix("BORED_") } + options + [
+                ChildCommand.variable + "=1"
+            ]
         self.store = store
         self.isAlone = isAlone
     }

@@ -1,3 +1,4 @@
+import APIServer
 import Downloads
 import Glibc
 import JSON
@@ -37,6 +38,9 @@ public enum Console {
 
     /// Prints the error that ends a CLI command to standard error, prefixed with `bored:`.
     static func fail(_ error: any Error) {
+        guard environmentValue(ChildCommand.variable) == nil else {
+            return writeNote("{\"error\":\(JSONText.quoted(TerminalText.shown("\(error)")))}")
+        }
         writeNote(
             Terminal.styled("bored:", .fault, on: STDERR_FILENO) + TerminalText.shown(" \(error)"))
     }
