@@ -129,7 +129,7 @@ public struct FleetReport: Sendable {
         line.add("canRevoke", member.id != snapshot.ownMember)
     }
 
-    private func json(_ model: FleetModel) -> JSONLine {
+    public func json(_ model: FleetModel) -> JSONLine {
         var line = JSONLine()
         line.add("name", model.about.name)
         line.add("digest", model.about.model.description)
@@ -159,11 +159,11 @@ public struct FleetReport: Sendable {
         line.add("name", inventory.name)
         line.add("isLocal", inventory.node == localNode?.id)
         line.add("state", member.condition)
-        if let reason = state?.presence.reason { line.add("reason", reason) }
+        if let reason = member.reason { line.add("reason", reason) }
         if state == nil, inventory.seenAt > 0 { line.add("lastSeen", Int(inventory.seenAt)) }
         if let version = member.version { line.add("version", version) }
-        line.add("memoryBytes", min(state?.memoryMebibytes ?? 0, 1 << 30) << 20)
-        line.add("memoryUsedBytes", min(state?.memoryUsedMebibytes ?? 0, 1 << 30) << 20)
+        line.add("memoryBytes", member.memoryByteCount)
+        line.add("memoryUsedBytes", member.usedByteCount)
         if inventory.takenAt > 0 {
             line.add("diskFreeBytes", Int(inventory.freeByteCount))
             line.add("storeBytes", inventory.copies.reduce(0) { $0 + Int($1.storedByteCount) })
@@ -180,10 +180,7 @@ public struct FleetReport: Sendable {
     }
 
     private func addModels(of member: FleetSnapshot.Member, to line: inout JSONLine) {
-        let loaded = (member.state?.holdings ?? []).filter { !$0.layers.isEmpty }.compactMap {
-            holding in
-            member.inventory.copy(of: holding.model).map { (copy: $0, layers: holding.layers) }
-        }.sorted { $0.copy.byteCount > $1.copy.byteCount }
+        let loaded = member.loaded
         if let (copy, layers) = loaded.first, !copy.isBuiltIn, copy.layerMicroseconds > 0 {
             line.add("tokensPerSecond", 1e6 / Double(copy.layerMicroseconds) / Double(layers.count))
         }
@@ -198,8 +195,7 @@ public struct FleetReport: Sendable {
             })
         line.add(
             "downloads",
-            member.inventory.copies.filter { $0.wantedByteCount > 0 && member.state != nil }.map {
-                copy in
+            member.downloads.map { copy in
                 var object = JSONLine()
                 object.add("model", copy.name)
                 object.add("bytes", Int(copy.fetchedByteCount))
@@ -224,6 +220,20 @@ extension FleetSnapshot.Member {
         guard let state else { return "offline" }
         guard state.isWorking else { return state.presence == .paused ? "paused" : "busy" }
         return state.activeRequestCount > 0 ? "working" : "ready"
+    }
+
+    public var reason: String? { state?.presence.reason }
+    public var memoryByteCount: Int { min(state?.memoryMebibytes ?? 0, 1 << 30) << 20 }
+    public var usedByteCount: Int { min(state?.memoryUsedMebibytes ?? 0, 1 << 30) << 20 }
+    public var downloads: [ModelCopy] {
+        inventory.copies.filter { $0.wantedByteCount > 0 && state != nil }
+    }
+
+    /// The layers in the computer's memory, the largest model's first.
+    public var loaded: [(copy: ModelCopy, layers: LayerRange)] {
+        (state?.holdings ?? []).filter { !$0.layers.isEmpty }.compactMap { holding in
+            inventory.copy(of: holding.model).map { (copy: $0, layers: holding.layers) }
+        }.sorted { $0.copy.byteCount > $1.copy.byteCount }
     }
 
     public var problem: String? {

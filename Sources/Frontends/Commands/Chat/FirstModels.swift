@@ -1,6 +1,5 @@
 import APIServer
 import Generating
-import JSON
 import Membership
 import Platform
 import Primitives
@@ -12,10 +11,10 @@ extension Settings {
     func firstModelAdvice() -> String? {
         guard curatedSwarm == nil, let store = try? askedStore(),
             DefaultModel(here: store, node: nil).stored.isEmpty,
-            let listing = flag(.alone) ? FleetListing(json: .null) : try? fleetListing(),
-            !listing.models.contains(where: { !$0.isBuiltIn && $0.text("kind") == "chat" })
+            let listing = flag(.alone) ? FleetListing() : try? fleetListing(),
+            !listing.models.contains(where: { !$0.isBuiltIn && $0.kind == "chat" })
         else { return nil }
-        let offers = listing.computers.map { $0.number("memoryBytes") }.filter { $0 > 0 }
+        let offers = listing.computers.map(\.memoryByteCount).filter { $0 > 0 }
         let alone = ModelBudget(
             nodes: [], localNode: nil, machineByteCount: MachineMemory.byteCount)
         let memory = offers.isEmpty ? alone.mebibyteCount << 20 : offers.reduce(0, +)

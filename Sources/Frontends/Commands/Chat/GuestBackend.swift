@@ -31,7 +31,7 @@ final class GuestBackend: ChatBackend, Sendable {
     }
 
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {
-        let models = LocalServer().mesh()?.listing.models.filter { $0.text("kind") == "chat" } ?? []
+        let models = LocalServer().mesh()?.listing.models.filter { $0.kind == "chat" } ?? []
         guard let name = models.model(meantBy: typed)?.name else {
             let names = models.map(\.name)
             throw CommandError(

@@ -52,7 +52,7 @@ extension Settings {
         return try client.visitCircle(importingInto: store)
     }
 
-    /// The user's computers and models, as `FleetReport` words them in JSON.
+    /// The user's computers and models.
     func fleetListing() throws -> FleetListing {
         if curatedSwarm != nil { return try curatedListing() }
         if isGuest, let listing = LocalServer().mesh()?.listing { return listing }

@@ -77,27 +77,30 @@ extension Settings {
     func curatedListing() throws -> FleetListing {
         let (catalog, health) = try visitCuratedSwarm()
         guard !catalog.isClosed else { throw CommandError.closedSwarm }
-        var line = JSONLine()
-        line.add(
-            "models",
-            catalog.models.map { model -> JSONLine in
-                let manifest = model.manifest
-                let isHeld = health.models.contains { $0.digest == manifest.digest && $0.isHeld }
-                var object = JSONLine()
-                object.add("name", manifest.name)
-                object.add("digest", manifest.digest.description)
-                object.add("bytes", Int(clamping: model.byteCount))
-                object.add("kind", "chat")
-                object.add("layers", manifest.layerCount)
-                object.add(
-                    "contextLength", (try? ModelShape(decoding: manifest.shape))?.contextLength ?? 0
-                )
-                object.add("state", isHeld ? "loaded" : "unavailable")
-                if !isHeld { object.add("reason", "some layers have no idle volunteer") }
-                object.add("origin", model.origin)
-                return object
-            })
-        return FleetListing(json: try JSONValue(parsing: Array(line.text.utf8)))
+        let models = catalog.models.map { model in
+            let manifest = model.manifest
+            let isHeld = health.models.contains { $0.digest == manifest.digest && $0.isHeld }
+            let state = isHeld ? "loaded" : "unavailable"
+            let reason = isHeld ? "" : "some layers have no idle volunteer"
+            let contextLength = (try? ModelShape(decoding: manifest.shape))?.contextLength ?? 0
+            var object = JSONLine()
+            object.add("name", manifest.name)
+            object.add("digest", manifest.digest.description)
+            object.add("bytes", Int(clamping: model.byteCount))
+            object.add("kind", "chat")
+            object.add("layers", manifest.layerCount)
+            object.add("contextLength", contextLength)
+            object.add("state", state)
+            if !isHeld { object.add("reason", reason) }
+            object.add("origin", model.origin)
+            return FleetListing.Model(
+                name: TerminalText.shown(manifest.name), digest: manifest.digest.description,
+                kind: "chat", state: state, reason: reason,
+                origin: TerminalText.shown(model.origin),
+                byteCount: Int(clamping: model.byteCount), layerCount: manifest.layerCount,
+                contextLength: contextLength, json: object.text)
+        }
+        return FleetListing(models: models)
     }
 
     func visitCuratedSwarm() throws -> (catalog: CuratedCatalog, health: HealthReport) {

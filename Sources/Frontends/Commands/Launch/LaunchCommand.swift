@@ -147,7 +147,7 @@ enum LaunchCommand: Command {
             .filter { $0 != EmbeddedModel.name }
         if models.isEmpty,
             let blocked = server.mesh()?.listing.models.first(where: {
-                $0.text("kind") == "chat" && !$0.isBuiltIn
+                $0.kind == "chat" && !$0.isBuiltIn
             })
         {
             // Asking for it says why it can't run.

@@ -172,11 +172,10 @@ enum ImportCommand: ModelManagingCommand {
         // The node takes stock when it is next woken, and the next command should find the model.
         let listed = (try? settings.fleetListing())?.models ?? []
         let own = ([manifest.digest] + variants + earlier).map(\.description)
-        for other in listed where other.name == manifest.name && !own.contains(other.text("digest"))
-        {
+        for other in listed where other.name == manifest.name && !own.contains(other.digest) {
             Console.note(
                 "(Another model has this name on \(other.places), and now goes by its digest. "
-                    + "To delete that one, run: bored rm \(other.text("digest").prefix(8)))"
+                    + "To delete that one, run: bored rm \(other.digest.prefix(8)))"
             )
         }
         if manifest.generatesText {

@@ -72,7 +72,7 @@ enum GetCommand: ModelManagingCommand {
             return 0
         }
         if isPlain, !source.isPlain, let lost = lostModel(name, settings) {
-            return try pull(lost.text("source"), as: lost.name, into: target, settings)
+            return try pull(lost.source, as: lost.name, into: target, settings)
         }
         return try pull(
             source.isPlain ? source.name : name, as: source.isPlain ? record?.name : nil,
@@ -80,12 +80,13 @@ enum GetCommand: ModelManagingCommand {
     }
 
     /// The model of this name that went with a former member, if the fleet knows its repository.
-    private static func lostModel(_ name: String, _ settings: Settings) -> FleetListing.Row? {
+    private static func lostModel(_ name: String, _ settings: Settings) -> (
+        name: String, source: String
+    )? {
         guard !name.contains("/"), (try? settings.followingLocalNode())?.mesh.isHome == true,
             let listing = try? settings.fleetListing()
         else { return nil }
-        return FleetListing.Row(json: listing.json).rows("lostModels")
-            .first { $0.name == name && !$0.text("source").isEmpty }
+        return listing.lostModels.first { $0.name == name }
     }
 
     static func advise(_ purpose: String, _ source: String, as name: String) {

@@ -1,5 +1,4 @@
 import Circle
-import JSON
 import Platform
 import Primitives
 import Store
@@ -55,10 +54,8 @@ enum FleetModelsCommand: Command {
         )
     }
 
-    static func show(_ models: [FleetListing.Row], _ settings: Settings) {
-        let lines =
-            settings.wantsJSON
-            ? models.map { JSONText.of($0.json) } : FleetListing.table(of: models)
+    static func show(_ models: [FleetListing.Model], _ settings: Settings) {
+        let lines = settings.wantsJSON ? models.map(\.json) : FleetListing.table(of: models)
         for line in lines { Console.line(line) }
     }
 }
@@ -73,7 +70,7 @@ enum LoadedModelsCommand: Command {
         FleetModelsCommand.show(listing.models.filter { states.contains($0.state) }, settings)
         for model in listing.models where !states.contains(model.state) && !settings.wantsJSON {
             let holders = listing.computers.filter {
-                $0.rows("models").contains { $0.name == model.name }
+                $0.loaded.contains { $0.name == model.name }
             }
             guard !holders.isEmpty, !model.isBuiltIn else { continue }
             let name = shellQuoted(model.name)
@@ -101,27 +98,20 @@ enum ShowCommand: Command {
         }
         guard let model = found.first else { return try InfoCommand.run(settings) }
         let holders = listing.computers.flatMap { computer in
-            computer.rows("models").filter { $0.name == model.name }.map { held in
-                let bounds = (held.json["layers"]?.array ?? []).compactMap(\.integer)
-                return "\(computer.name) (layers \(bounds.first ?? 0)-\((bounds.last ?? 0) - 1))"
-            }
+            computer.loaded.filter { $0.name == model.name }
+                .map { "\(computer.name) (layers \($0.lower)-\($0.upper - 1))" }
         }
         let rows =
             [
-                ["name", model.name], ["digest", model.text("digest")],
-                [
-                    "kind",
-                    model.text("kind")
-                        + (model.json["acceptsImages"] == .bool(true) ? ", with images" : ""),
-                ],
-                ["size", "\(model.size("bytes")), \(counted(model.number("layers"), "layer"))"],
-                ["context", counted(model.number("contextLength"), "token")],
+                ["name", model.name], ["digest", model.digest],
+                ["kind", model.kind + (model.acceptsImages ? ", with images" : "")],
+                ["size", "\(sizeText(model.byteCount)), \(counted(model.layerCount, "layer"))"],
+                ["context", counted(model.contextLength, "token")],
                 ["state", model.explainedState],
                 ["stored on", model.places],
-                ["loaded on", holders.isEmpty ? "-" : holders.joined(separator: ", ")],
+                ["loaded on", FleetListing.listed(holders)],
             ] + (stored?.record.map(Self.rows) ?? [])
-        Console.line(
-            settings.wantsJSON ? JSONText.of(model.json) : columns(rows).joined(separator: "\n"))
+        Console.line(settings.wantsJSON ? model.json : columns(rows).joined(separator: "\n"))
         return 0
     }
 

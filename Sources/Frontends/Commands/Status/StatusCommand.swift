@@ -28,7 +28,7 @@ enum StatusCommand: Command {
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("isWorking", faultCount == 0)
-            line.add("fleet", raw: JSONText.of(listing.json))
+            line.add("fleet", raw: listing.json)
             line.add("findings", findings.map(\.json))
             Console.line(line.text)
         } else {
