@@ -338,6 +338,7 @@ let package = Package(
                 "Primitives", "Identity", "Discovery", "Trust", "Circle", "Tasks", "MeshNode",
                 "Chats", "Platform", "Networking", "Store", "Workloads", "Runtime", "MeshSession",
                 "TextGeneration", "Generating", "TaskRunning", "BoredInference", "Membership",
+                "Pipelines",
             ]),
 
         // MARK: Programs

@@ -60,6 +60,24 @@ import Testing
         #expect(await message { try await client.generate(.user("Hi")) }.contains("No reachable"))
     }
 
+    @Test func `an error's code tells its kind`() async throws {
+        func code(_ body: () async throws -> Any) async -> BoredError.Code? {
+            do { _ = try await body() } catch { return (error as? BoredError)?.code }
+            return nil
+        }
+        let model = try library.load(ModelLibrary.builtInModel)
+        let long = Prompt.text(String(repeating: "a b ", count: 20_000))
+        let cold = GenerationOptions(temperature: -1)
+        #expect(await code { try library.load("nosuch") } == .unknownModel)
+        #expect(await code { try model.generate(long) } == .promptTooLong)
+        #expect(await code { try model.generate(.user("Hi"), options: cold) } == .invalidArgument)
+        #expect(await code { try MeshClient(fleetOf: library) } == .notAMember)
+        let nobody = try PeerAddress.deserted().description
+        let client = try MeshClient(peers: [nobody], library: library, waitSeconds: 1)
+        #expect(await code { try await client.generate(.user("Hi")) } == .unavailable)
+        #expect(await code { try await client.embed(["Hi"], model: "nosuch") } == .unknownModel)
+    }
+
     @Test func `concurrent tasks get local results from a mesh, and can be canceled`() async throws
     {
         let client = try MeshClient(peers: [try startNodes()], swarm: mesh.swarm, library: library)

@@ -44,7 +44,8 @@ extension MeshClient {
                 module: Blob(job.module), arguments: job.arguments, input: job.input.map(Blob.init))
             let entries = try job.files.map { path, bytes in
                 guard let entry = FileArchive.Entry(path: path, bytes: bytes[...]) else {
-                    throw BoredError("'\(path)' is not a relative path that a task can have.")
+                    throw BoredError(
+                        .invalidArgument, "'\(path)' is not a relative path that a task can have.")
                 }
                 return entry
             }
@@ -60,7 +61,9 @@ extension MeshClient {
             } catch let error as JobError {
                 throw BoredError(error, publisher: session.settings.storeKeys.signingKey)
             }
-            if ending == .abandoned { throw BoredError("Every task of the job so far has failed.") }
+            if ending == .abandoned {
+                throw BoredError(.other, "Every task of the job so far has failed.")
+            }
         }
     }
 
@@ -85,6 +88,9 @@ extension MeshClient {
         // The session has to outlive the work.
         withExtendedLifetime(self) {}
         try Task.checkCancellation()
+        if case .failure(let error as SequenceError) = result {
+            throw BoredError(.init(error), error.description)
+        }
         return try BoredError.catching { try result.get() }
     }
 }
@@ -109,7 +115,8 @@ extension MeshJob.TaskOutput {
             }
             standardError = Array(result.errorOutput)
         case .failed(let index, let failure, _):
-            self.init(index: index, result: .failure(BoredError("Task \(index) \(failure).")))
+            self.init(
+                index: index, result: .failure(BoredError(.other, "Task \(index) \(failure).")))
             if case .program(let result) = failure { standardError = Array(result.errorOutput) }
         }
     }
@@ -118,13 +125,16 @@ extension MeshJob.TaskOutput {
 extension BoredError {
     fileprivate init(_ error: JobError, publisher: PublicKey) {
         switch error {
-        case .invalid(let reason): self.init("Cannot run the job: \(reason).")
-        case .noWorker(.busy): self.init("Every node that would run this job is busy or in use.")
+        case .invalid(let reason): self.init(.invalidArgument, "Cannot run the job: \(reason).")
+        case .noWorker(.busy):
+            self.init(.busy, "Every node that would run this job is busy or in use.")
         case .noWorker:
             self.init(
+                .unavailable,
                 "No node took this job. A node needs the package bored-jobs, and its owner has to "
                     + "allow the job, for example with bored node --jobs \(publisher).")
-        case .noSecondWorker: self.init("No second node was available to confirm a result.")
+        case .noSecondWorker:
+            self.init(.unavailable, "No second node was available to confirm a result.")
         }
     }
 }

@@ -39,10 +39,12 @@ public final class MeshClient: Sendable {
         peers: [String], swarm: String = "public", library: ModelLibrary, waitSeconds: Int = 15
     ) throws(BoredError) {
         guard (1...Limits.firstContactCount).contains(peers.count) else {
-            throw BoredError("A client needs 1 to \(Limits.firstContactCount) peers.")
+            throw BoredError(
+                .invalidArgument, "A client needs 1 to \(Limits.firstContactCount) peers.")
         }
         guard Fleet(swarm: swarm) == nil else {
-            throw BoredError("A fleet admits only members. Use MeshClient(fleetOf:).")
+            throw BoredError(
+                .invalidArgument, "A fleet admits only members. Use MeshClient(fleetOf:).")
         }
         let settings = try BoredError.catching {
             let names = try peers.map { try PeerName($0) }
@@ -65,7 +67,8 @@ public final class MeshClient: Sendable {
         fleetOf library: ModelLibrary, peers: [String] = [], waitSeconds: Int = 15
     ) throws(BoredError) {
         guard peers.count <= Limits.firstContactCount else {
-            throw BoredError("A client takes at most \(Limits.firstContactCount) peers.")
+            throw BoredError(
+                .invalidArgument, "A client takes at most \(Limits.firstContactCount) peers.")
         }
         let settings = try BoredError.catchingMembership {
             let (invitation, membership) = try library.fleetMembership()
@@ -107,7 +110,7 @@ public final class MeshClient: Sendable {
         let (events, continuation) = AsyncStream.makeStream(of: AnswerUpdate<RequestError>.self)
         service.ask(request, id: id, trace: trace) { continuation.yield($0) }
         for await event in events where !Task.isCancelled {
-            if case .failed(let error) = event { throw BoredError(error.description) }
+            if case .failed(let error) = event { throw BoredError(.init(error), error.description) }
             if case .text(_, let text, _) = event { onText(text) }
             if case .ended = event, let answer = trace.answer { return Response(answer) }
         }

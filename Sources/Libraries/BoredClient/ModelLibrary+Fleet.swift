@@ -12,13 +12,15 @@ extension ModelLibrary {
     /// - Parameter code: an invite code, an admission code or an enrollment token of the fleet.
     public func joinFleet(code: String) throws(BoredError) {
         guard let invitation = try? Invitation(in: code) else {
-            throw BoredError("The invite code is incomplete or mistyped. Copy it again.")
+            throw BoredError(
+                .invalidArgument, "The invite code is incomplete or mistyped. Copy it again.")
         }
         let hasJoined = try BoredError.catchingMembership {
             try FleetMembership.join(with: invitation, in: directory)
         }
         guard hasJoined else {
             throw BoredError(
+                .invalidArgument,
                 "This invite code is not for a fleet. Use one from bored fleet invite.")
         }
     }
@@ -28,7 +30,8 @@ extension ModelLibrary {
         guard let invitation = directory.invitation,
             let membership = try FleetMembership(invitation, in: directory)
         else {
-            throw BoredError("\(directory.path) has not joined a fleet. Call joinFleet(code:).")
+            throw BoredError(
+                .notAMember, "\(directory.path) has not joined a fleet. Call joinFleet(code:).")
         }
         return (invitation, membership)
     }
@@ -47,9 +50,10 @@ extension BoredError {
                 case .invalid, .usage, .needsRoot: "is not valid"
                 }
             throw BoredError(
+                .notAMember,
                 "The fleet's invite code \(reason). Ask its administrator for a new one.")
         } catch {
-            throw BoredError("\(error)")
+            throw BoredError(error)
         }
     }
 }

@@ -31,7 +31,9 @@ public struct GenerationOptions: Hashable, Sendable {
     }
 
     package func request(for prompt: Prompt, model: String) throws(BoredError) -> AnswerRequest {
-        guard maximumTokenCount > 0 else { throw BoredError("The token limit must be at least 1.") }
+        guard maximumTokenCount > 0 else {
+            throw BoredError(.invalidArgument, "The token limit must be at least 1.")
+        }
         var overrides = SamplingOverrides()
         (overrides.temperature, overrides.topK, overrides.topP) = (temperature, topK, topP)
         let sampling = try BoredError.catching {

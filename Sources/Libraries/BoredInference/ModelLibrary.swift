@@ -56,6 +56,7 @@ public struct ModelLibrary: Sendable {
             let found = store.models(matching: name)
             guard found.count == 1 else {
                 throw BoredError(
+                    found.isEmpty ? .unknownModel : .invalidArgument,
                     found.isEmpty
                         ? "Model '\(name)' is not in \(directory.path). Import it, or download it "
                             + "with bored pull."
