@@ -16,6 +16,33 @@ func checkSizes(_ source: Source) -> [Finding] {
     return findings
 }
 
+/// Counts the lines of each type of a module with all of its extensions. A limit on files does not
+/// keep a type small, because it can always get another file.
+struct TypeSizes {
+    static let lineLimit = 7_000
+
+    private var types: [String: (lineCount: Int, path: String, line: Int)] = [:]
+
+    mutating func add(_ source: Source) {
+        guard source.isSwift, let module = source.module else { return }
+        let head = /(?:[@\w()]+ )*?(?:struct|class|enum|actor|extension) ([\w.]+)/
+        for (start, line) in source.code.enumerated() where line.first?.isWhitespace == false {
+            guard let name = line.prefixMatch(of: head)?.1,
+                let end = closingLine(from: start, in: source.code)
+            else { continue }
+            types["\(module).\(name)", default: (0, source.path, start + 1)].lineCount +=
+                end - start + 1
+        }
+    }
+
+    var findings: [Finding] {
+        types.filter { $1.lineCount > Self.lineLimit }.map { name, type in
+            let message = "\(name) and its extensions have \(type.lineCount) lines, not "
+            return Finding(path: type.path, line: type.line, message: message + "\(Self.lineLimit)")
+        }
+    }
+}
+
 /// Reports functions over 70 lines, counted from the first line to the closing brace.
 func checkFunctions(_ source: Source) -> [Finding] {
     guard source.isSwift else { return [] }

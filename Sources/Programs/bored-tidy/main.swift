@@ -13,6 +13,7 @@ if options.writes {
     for finding in findings { print(finding) }
     exit(findings.isEmpty ? 0 : 1)
 }
+var typeSizes = TypeSizes()
 for path in tree.sources {
     let source = Source(path: path, text: tree.text(path))
     findings += checkSizes(source)
@@ -20,7 +21,9 @@ for path in tree.sources {
     findings += checkWords(source)
     findings += checkOrder(source)
     findings += checkImports(source)
+    typeSizes.add(source)
 }
+findings += typeSizes.findings
 for path in tree.texts { findings += checkLeftovers(path, tree.text(path)) }
 findings += DocumentCheck(tree: tree, binary: options.binary).run()
 findings += WordBudgets(tree: tree).check()
