@@ -24,11 +24,9 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 .PHONY: reference-models test-reference test-package test-household kubernetes
-.PHONY: jobs install-jobs package-jobs ci-links ci-household ci-curated ci-reference
-.PHONY: service-files release test-release ci-install ci-lint ci-tests ci-labs ci-tools
-.PHONY: archives compare-builds timestamps ci-idle-checks ci-idle-build ci-tidy
-.PHONY: test-large-model ci-large-model ci-private ci-arm64 ci-gpu test-ollama test-agents
-.PHONY: manual transcripts ci-diagnosis ci-manual
+.PHONY: jobs install-jobs package-jobs service-files release test-release manual transcripts
+.PHONY: archives compare-builds timestamps test-large-model test-ollama test-agents
+.PHONY: labs ci-lint ci-arm64 ci-gpu ci-tests ci-idle-checks ci-tidy ci-reference
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -40,6 +38,7 @@ help:
 	@echo "make release  build the installer, archives, packages and wheels in .build/dist"
 	@echo "make jobs     set up the sandbox for WebAssembly jobs; see also package-jobs"
 	@echo "make ci       run everything that a change has to pass"
+	@echo "make labs     run the labs of make ci as root, or one, as in: make labs LAB=pairing"
 	@echo "make format   format the Swift code"
 	@echo "make manual   regenerate the manual's pages on commands, limits and the data directory"
 	@echo "make clean    delete what was compiled, but no download, package or key"
@@ -283,19 +282,14 @@ compare-builds: program
 	@$(BUILD_DEBUG) --product bored
 	Scripts/checks/compare-builds.sh .build/dev/debug/bored $(BORED)
 
-# ci-lint, ci-arm64, ci-gpu, ci-labs and ci-tests also run alone. Here they overlap, because the
-# program's build often leaves a core idle, and the labs mostly wait.
+# ci-lint, ci-arm64, ci-gpu, ci-tests and labs also run alone. The first three use the core that the
+# build often leaves idle. They can be starved for minutes, so they must have no timeout.
 ci: deps
-	$(MAKE) -j 2 program ci-idle-checks
-	$(MAKE) -o program ci-labs BESIDE_LABS=ci-idle-build
+	$(MAKE) -j 2 build-tests ci-idle-checks
 	$(MAKE) ci-tests
-
-# What runs like this can be starved for minutes, so it must have no timeout.
-IDLE = nice -n 19 chrt --idle 0
+	$(MAKE) -o program labs
 ci-idle-checks: python
-	$(IDLE) $(MAKE) ci-lint ci-arm64 ci-gpu
-ci-idle-build:
-	$(IDLE) $(MAKE) build-tests
+	nice -n 19 chrt --idle 0 $(MAKE) ci-lint ci-arm64 ci-gpu
 
 ci-lint: lint python
 	Scripts/checks/check-python.sh
@@ -311,49 +305,15 @@ ci-gpu:
 ci-tests: python build-tests reference-models jobs
 	$(MAKE) -j 2 ci-tidy $(if $(FIXED_REFERENCE),ci-reference)
 	$(MAKE) test RELEASE=1
+	python3 -B Tests/Scripts/test_run_labs.py
 ci-tidy:
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 ci-reference:
 	BORED_REFERENCE=$(FIXED_REFERENCE) $(MAKE) -o build-tests test-reference
 
-# These run side by side, and the one that measures time gets the CPU first.
-ci-labs: python program jobs
-	$(MAKE) -j 5 $(BESIDE_LABS) ci-links ci-household ci-curated ci-install ci-large-model \
-		ci-private ci-tools ci-diagnosis ci-manual
-ci-links:
-	Scripts/checks/fail-on-skip.sh Scripts/measure/measure-links.py $(BIN)/bored short
-ci-household:
-	nice -n 5 Scripts/conformance/check-conformance.sh $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-household.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-pairing.py $(BIN)/bored
-ci-curated:
-	Scripts/checks/fail-on-skip.sh Scripts/integration/test-curated-swarm.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-updates.py $(BIN)/bored
-	Scripts/checks/fail-on-skip.sh Scripts/integration/test-limited-computers.py $(BIN)/bored
-	Scripts/integration/guest-setups.py $(BIN)/bored --jobs 2 inviter-is-gone random-ports \
-		closed-guest-invites reporting-hosts
-ci-large-model:
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-large-model.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-long-prompts.py $(BIN)/bored
-ci-install:
-	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_installer.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-services.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-access.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-host-setup.py $(BIN)/bored
-ci-private:
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-private.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-damage.py $(BIN)/bored
-ci-manual:
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-transcripts.py $(BIN)/bored
-ci-diagnosis:
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-sleep.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh Scripts/integration/test-diagnosis.py $(BIN)/bored
-ci-tools:
-	nice Scripts/checks/fail-on-skip.sh python3 -B Tests/Scripts/test_lab.py $(BIN)/bored
-	nice python3 -B Tests/Scripts/test_incremental.py
-	nice python3 -B Scripts/checks/published.py $(BIN)/bored
-	nice -n 5 Scripts/checks/fail-on-skip.sh .build/python/bin/python \
-		Scripts/integration/test-batches.py $(BIN)/bored
+# Scripts/labs.toml lists them. Their logs stay in .build/lab-logs.
+labs: python program jobs
+	$(SWIFT_ENV) Scripts/checks/run-labs.py $(BORED) $(LAB)
 
 # `swift package clean` would empty .build, which also holds the key that signs releases.
 clean:
