@@ -179,6 +179,10 @@ def owner_holding(reader: Reader) -> object:
     return reader.take(32), layer_range(reader), reader.varint(1024), reader.u8(), reader.u8()
 
 
+def loaded_range(reader: Reader) -> object:
+    return reader.take(32), layer_range(reader), reader.u8()
+
+
 def layer_message(number: int, reader: Reader) -> object:
     match number:
         case 0x7A:
@@ -196,6 +200,8 @@ def layer_message(number: int, reader: Reader) -> object:
             return "ownerLayers", reader.list(9, owner_holding)
         case 0x7E:
             return "keepModel", reader.take(32), reader.varint(2**30)
+        case 0xD0:
+            return "loadedRanges", reader.list(16, loaded_range)
     raise WireError("an unknown kind")
 
 
@@ -220,6 +226,7 @@ def check_circle() -> None:
         "holdLayers": (model, range(2, 200), 2),
         "ownerLayers": ([(model, range(2, 9), 9, 0, 1)],),
         "keepModel": (model, 300),
+        "loadedRanges": ([(model, range(2, 9), 5)],),
         "modelRecords": ([(
             model, "tiny", [1_800_000_000_123], [one, other, bytes(32)],
             ["a/B:Q8_0", "c0ffee", '{"top_k":5}'], 1)], []),

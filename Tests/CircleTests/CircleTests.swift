@@ -110,6 +110,8 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
             "holdLayers": .layers(.holdLayers(LayerRange(2, 200), of: model, .now)),
             "ownerLayers": .layers(.ownerLayers([OwnerHolding(holding, .ready)])),
             "keepModel": .layers(.keepModel(model, seconds: 300)),
+            "loadedRanges": .layers(
+                .loadedRanges([LoadedRange(model: model, layers: holding.layers, reason: .layout)])),
             "askInventory": .askInventory, "inventories": .inventories([inventory]),
             "deleteModel": .deleteModel([Deletion(of: model, on: recipient, stamp: copy.stamp)]),
             "setPause": .setPause(true), "wakeableInventories": .inventories([wakeable]),

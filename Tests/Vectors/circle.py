@@ -52,4 +52,5 @@ VECTORS = {
 WAKEABLE = SENDER + blob(b"desk") + TIMES + varint(1 << 40) + b"\x09" + varint(2) + COPY + HEAD
 WAKEABLE += bytes.fromhex("00005e005301") + bytes([192, 0, 2, 7]) + varint(4096)
 VECTORS["wakeableInventories"] = (b"\x77" + PROOF + varint(1) + WAKEABLE).hex()
+VECTORS["loadedRanges"] = (b"\xd0" + PROOF + varint(1) + MODEL + b"\2\x09" + b"\5").hex()
 Path(__file__).with_suffix(".json").write_text(json.dumps(VECTORS, indent=1) + "\n")

@@ -93,6 +93,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case ownerLayers = 0x7D
     case keepModel = 0x7E
     case modelRecords = 0x7F
+    case loadedRanges = 0xD0
 
     // Accounting
     case claim = 0x80
@@ -164,7 +165,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .reachability
         case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept,
             .askInventory, .inventories, .deleteModel, .setPause, .askCapacity, .capacity,
-            .holdLayers, .ownerLayers, .keepModel, .modelRecords:
+            .holdLayers, .ownerLayers, .keepModel, .modelRecords, .loadedRanges:
             .circle
         case .claim, .voucher, .groupClaim: .accounting
         case .askVouchers, .vouchers: .collection

@@ -123,7 +123,9 @@ extension Node {
         case .pieceAnswered(let root, let node, let isKept):
             emit(event: .pieceHandedOff(root: root, to: node, isKept: isKept))
         case .nodeConnected(let node): shareInventory(with: node)
-        case .inventoryAsked(let client): sendInventories(to: client)
+        case .inventoryAsked(let client):
+            describeLayers(to: client, at: now)
+            sendInventories(to: client)
         case .inventoriesArrived(let all, let node): receive(all, from: node, at: now)
         case .deletionsAsked(let deletions, let member): receive(deletions, from: member, at: now)
         case .pauseAsked(let isPaused, let member):

@@ -183,7 +183,6 @@ extension Node {
     }
 
     mutating func sendInventories(to client: NodeID) {
-        if settings.circle.takesLayers { send(.ownerLayers(hosting.ownerReport()), to: client) }
         // A node that has just crashed still counts as running, so the first reply lists all.
         let isFirst = stock.isNewAsker(client)
         let listed = inventories.filter {

@@ -1,4 +1,6 @@
-/// Why a computer has a model.
+public import Primitives
+
+/// Why a computer has a model. The raw values are part of the protocol.
 public enum ClaimReason: UInt8, CaseIterable, Sendable {
     /// Its owner has named the model in the node's configuration.
     case configured
@@ -19,4 +21,17 @@ public enum ClaimReason: UInt8, CaseIterable, Sendable {
     case owner
     /// No node holds some layers, so the process that needs them runs them itself.
     case standIn
+}
+
+/// The layers of one model that a node has in memory, and the strongest reason for that.
+public struct LoadedRange: Hashable, Sendable {
+    public var model: Digest
+    public var layers: LayerRange
+    public var reason: ClaimReason
+
+    public init(model: Digest, layers: LayerRange, reason: ClaimReason) {
+        self.model = model
+        self.layers = layers
+        self.reason = reason
+    }
 }

@@ -9,6 +9,7 @@ public enum LayerMessage: Hashable, Sendable {
     case ownerLayers([OwnerHolding])
     /// Asks a node to unload a model once it has been unused for so many seconds.
     case keepModel(Digest, seconds: Int)
+    case loadedRanges([LoadedRange])
 
     /// Why a client wants a node to hold layers.
     public enum Purpose: UInt8, Sendable {
@@ -39,6 +40,7 @@ public enum LayerMessage: Hashable, Sendable {
         case .holdLayers: .holdLayers
         case .ownerLayers: .ownerLayers
         case .keepModel: .keepModel
+        case .loadedRanges: .loadedRanges
         }
     }
 
@@ -65,6 +67,13 @@ public enum LayerMessage: Hashable, Sendable {
         case .keepModel(let model, let seconds):
             writer.write(model)
             writer.writeVarint(seconds)
+        case .loadedRanges(let ranges):
+            writer.writeVarint(ranges.count)
+            for range in ranges {
+                writer.write(range.model)
+                writer.writeLayers(range.layers)
+                writer.write(range.reason.rawValue)
+            }
         }
     }
 
@@ -93,6 +102,15 @@ public enum LayerMessage: Hashable, Sendable {
         case .keepModel:
             let model = try reader.read32(Digest.self)
             self = .keepModel(model, seconds: try reader.readCount(limit: Self.keepSecondsMaximum))
+        case .loadedRanges:
+            var ranges: [LoadedRange] = []
+            for _ in 0..<(try reader.readCount(limit: 2 * Limits.modelsPerNode)) {
+                let model = try reader.read32(Digest.self)
+                let layers = try reader.readLayers()
+                guard let reason = ClaimReason(rawValue: try reader.readUInt8()) else { continue }
+                ranges.append(LoadedRange(model: model, layers: layers, reason: reason))
+            }
+            self = .loadedRanges(ranges)
         default: throw .invalid
         }
     }

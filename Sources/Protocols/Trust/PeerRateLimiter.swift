@@ -71,7 +71,7 @@ extension MessageKind {
         case .claim, .voucher, .groupClaim, .askHelp: 100
         case .askVouchers, .eraseBlocks: 1_000
         case .askBlocks: 30 + byteCount / 100
-        case .policyVersion, .askPolicy, .askStatus, .keepModel: 30
+        case .policyVersion, .askPolicy, .askStatus, .keepModel, .loadedRanges: 30
         case .askWorker, .askInventory, .askCapacity, .capacity, .holdLayers, .ownerLayers: 300
         case .inventories, .deleteModel, .setPause: 1_000 + byteCount / 100
         case .offerTask, .modelRecords: 30 + byteCount / 500

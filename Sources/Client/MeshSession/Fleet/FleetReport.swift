@@ -181,16 +181,17 @@ public struct FleetReport: Sendable {
 
     private func addModels(of member: FleetSnapshot.Member, to line: inout JSONLine) {
         let loaded = member.loaded
-        if let (copy, layers) = loaded.first, !copy.isBuiltIn, copy.layerMicroseconds > 0 {
+        if let (copy, layers, _) = loaded.first, !copy.isBuiltIn, copy.layerMicroseconds > 0 {
             line.add("tokensPerSecond", 1e6 / Double(copy.layerMicroseconds) / Double(layers.count))
         }
         line.add(
             "models",
-            loaded.map { copy, layers in
+            loaded.map { copy, layers, claim in
                 var object = JSONLine()
                 object.add("name", copy.name)
                 object.add("layers", [layers.lower, layers.upper])
                 object.add("layerCount", copy.layerCount)
+                if let claim { object.add("claim", "\(claim)") }
                 return object
             })
         line.add(
@@ -230,9 +231,12 @@ extension FleetSnapshot.Member {
     }
 
     /// The layers in the computer's memory, the largest model's first.
-    public var loaded: [(copy: ModelCopy, layers: LayerRange)] {
+    public var loaded: [(copy: ModelCopy, layers: LayerRange, claim: ClaimReason?)] {
         (state?.holdings ?? []).filter { !$0.layers.isEmpty }.compactMap { holding in
-            inventory.copy(of: holding.model).map { (copy: $0, layers: holding.layers) }
+            let claim = ranges.first { $0.model == holding.model }?.reason
+            return inventory.copy(of: holding.model).map {
+                (copy: $0, layers: holding.layers, claim: claim)
+            }
         }.sorted { $0.copy.byteCount > $1.copy.byteCount }
     }
 

@@ -19,6 +19,8 @@ public struct FleetSnapshot: Sendable {
         public var version: String?
         /// Whether the node may hold more than its memory, by reading experts from disk.
         public var readsExperts = false
+        /// Why it has its layers loaded. Earlier releases don't say.
+        public var ranges: [LoadedRange] = []
         /// Its entry on a household's member list.
         public var listed: MemberList.Member?
 
@@ -76,6 +78,7 @@ public struct FleetSnapshot: Sendable {
             }
             if inventory.wakeTarget?.isOnLocalNetwork == false { inventory.wakeTarget = nil }
             var member = Member(inventory, state: signed?.state)
+            member.ranges = node.loadedRanges(on: id)
             member.listed = list?.entry(ofNode: id)
             member.inventory.seenAt = max(inventory.seenAt, member.listed?.seenAt ?? 0)
             member.version = signed?.record.software?.description

@@ -31,7 +31,7 @@ struct FleetListing {
         let isLocal: Bool
         let lastSeen, memoryByteCount, usedByteCount: Int
         let freeDiskByteCount: Int?
-        let loaded: [(name: String, lower: Int, upper: Int)]
+        let loaded: [(name: String, lower: Int, upper: Int, claim: ClaimReason?)]
         let downloads: [(name: String, byteCount: Int, totalByteCount: Int)]
 
         var isOffline: Bool { state == "offline" }
@@ -104,7 +104,7 @@ extension FleetListing {
                 memoryByteCount: member.memoryByteCount, usedByteCount: member.usedByteCount,
                 freeDiskByteCount: inventory.takenAt > 0 ? Int(inventory.freeByteCount) : nil,
                 loaded: member.loaded.map {
-                    (shown($0.copy.name), $0.layers.lower, $0.layers.upper)
+                    (shown($0.copy.name), $0.layers.lower, $0.layers.upper, $0.claim)
                 },
                 downloads: member.downloads.map {
                     (shown($0.name), Int($0.fetchedByteCount), Int($0.wantedByteCount))
@@ -140,7 +140,8 @@ extension FleetListing {
                 freeDiskByteCount: row["diskFreeBytes"]?.integer,
                 loaded: row.rows("models").map { held in
                     let bounds = held.rows("layers").compactMap(\.integer)
-                    return (held.text("name"), bounds.first ?? 0, bounds.last ?? 0)
+                    let claim = ClaimReason.allCases.first { "\($0)" == held.text("claim") }
+                    return (held.text("name"), bounds.first ?? 0, bounds.last ?? 0, claim)
                 },
                 downloads: row.rows("downloads").map {
                     ($0.text("model"), $0.count("bytes"), $0.count("totalBytes"))

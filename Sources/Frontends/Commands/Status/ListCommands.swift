@@ -110,9 +110,22 @@ enum ShowCommand: Command {
                 ["state", model.explainedState],
                 ["stored on", model.places],
                 ["loaded on", FleetListing.listed(holders)],
-            ] + (stored?.record.map(Self.rows) ?? [])
+            ] + reasons(for: model, in: listing) + (stored?.record.map(Self.rows) ?? [])
         Console.line(settings.wantsJSON ? model.json : columns(rows).joined(separator: "\n"))
         return 0
+    }
+
+    /// A row for each reason for which computers have layers of a model loaded.
+    private static func reasons(for model: FleetListing.Model, in listing: FleetListing)
+        -> [[String]]
+    {
+        ClaimReason.allCases.compactMap { reason in
+            let names = listing.computers.filter {
+                $0.loaded.contains { $0.name == model.name && $0.claim == reason }
+            }.map(\.name)
+            return names.isEmpty
+                ? nil : ["because", "\(reason.explanation) (\(FleetListing.listed(names)))"]
+        }
     }
 
     private static func rows(_ record: ModelRecord) -> [[String]] {
@@ -120,5 +133,21 @@ enum ShowCommand: Command {
         return [
             ["source", source], ["revision", record.source.commit], ["sampling", record.sampling],
         ].filter { !$0[1].isEmpty }
+    }
+}
+
+extension ClaimReason {
+    fileprivate var explanation: String {
+        switch self {
+        case .configured: "the node's settings name it"
+        case .policy: "the fleet's policy lists it"
+        case .catalog: "the swarm's catalog lists it"
+        case .formerPolicy: "the fleet's previous policy listed it, and it is still needed"
+        case .pinned: "it is pinned"
+        case .layout: "a request has laid it out this way"
+        case .update: "it replaces an earlier version"
+        case .requested: "a request has asked for it"
+        case .owner, .standIn: "a program on the same computer has used it"
+        }
     }
 }

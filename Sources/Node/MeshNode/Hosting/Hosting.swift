@@ -71,11 +71,31 @@ struct Hosting: ~Copyable {
             if !entry.isShared {
                 sources.configured.append(Claim(model, .configured, isServed: entry.isServed))
             }
-            if !entry.isServed, let layers = entry.loaded {
-                sources.unannounced.append(Claim(model, .standIn, layers: layers))
+            if !entry.isServed, entry.loaded != nil || entry.isLoading {
+                sources.unannounced.append(Claim(model, .standIn, layers: entry.loaded))
             }
         }
         return Claims(sources)
+    }
+
+    /// The strongest claim's reason for a model's layers to be in memory, or nil if none may be.
+    func reason(for model: Digest, given facts: HostingFacts) -> ClaimReason? {
+        let entry = catalog[model]
+        if entry?.loaded == nil, ownerClaims.contains(model) { return .owner }
+        let isAnnounced = entry?.isServed == true && (isLending || releaseTime != .never)
+        return claims(given: facts).all.first {
+            aliases.resolve($0.model) == model && $0.isServed
+                && $0.reason.isAnnounced == isAnnounced
+        }?.reason
+    }
+
+    func loadedRanges(given facts: HostingFacts) -> [LoadedRange] {
+        let models = catalog.digests + ownerClaims.keys.filter { catalog[$0] == nil }
+        return models.compactMap { model in
+            guard let layers = layers(of: model), let reason = reason(for: model, given: facts)
+            else { return nil }
+            return LoadedRange(model: model, layers: layers, reason: reason)
+        }
     }
 
     /// The layers of a model that are in memory, or that are being loaded for the owner.

@@ -1,4 +1,4 @@
-internal import Circle
+public import Circle
 internal import Gossip
 internal import Identity
 internal import Pieces
@@ -15,6 +15,11 @@ extension Node {
 
     /// Whether this process has layers of a model in memory.
     public func hasLoaded(_ model: Digest) -> Bool { hosting.layers(of: model) != nil }
+
+    /// Why this process has layers of a model in memory, or is loading them.
+    public func reason(forLoading model: Digest, at now: Instant) -> ClaimReason? {
+        hosting.reason(for: model, given: hostingFacts(at: now))
+    }
 
     /// Whether the driver has to keep computing although the computer is not idle.
     public var isServingOwner: Bool {

@@ -30,6 +30,13 @@ extension Node {
         circle.send(.layers(message), to: peer, into: &outgoing)
     }
 
+    /// Tells a client of the circle what is loaded here, beyond what the node's state says.
+    mutating func describeLayers(to client: NodeID, at now: Instant) {
+        guard settings.circle.takesLayers else { return }
+        send(.ownerLayers(hosting.ownerReport()), to: client)
+        send(.loadedRanges(hosting.loadedRanges(given: hostingFacts(at: now))), to: client)
+    }
+
     mutating func receive(_ message: LayerMessage, from peer: NodeID, at now: Instant) {
         switch message {
         case .capacity(let capacity):
@@ -41,6 +48,7 @@ extension Node {
             router.localNodeRefused(
                 all.map(\.holding).filter(\.layers.isEmpty).map(\.model), at: now)
             advanceRequests(at: now)
+        case .loadedRanges(let ranges): if isTransient { ownerView.receive(ranges, from: peer) }
         case _ where !settings.circle.takesLayers || !permits(.addModel, by: peer): break
         case .askCapacity(let model): answerCapacity(for: model, to: peer, at: now)
         case .holdLayers(let layers, let model, .owner): holdForOwner(layers, of: model, by: peer)

@@ -1,4 +1,4 @@
-internal import Circle
+public import Circle
 internal import Gossip
 internal import Identity
 internal import Pipelines
@@ -14,6 +14,9 @@ extension Node {
 
     /// The layers that a node of the circle last reported to have loaded for its owner alone.
     public func ownerLayers(on node: NodeID) -> [Holding] { ownerView.layers(.ready, on: node) }
+
+    /// What a node of the circle last reported to have loaded, and why.
+    public func loadedRanges(on node: NodeID) -> [LoadedRange] { ownerView.ranges[node] ?? [] }
 
     /// Loads all stored layers of a model ahead of local requests, which run only on this node.
     /// The weights are memory-mapped, so the node's memory limit does not apply.

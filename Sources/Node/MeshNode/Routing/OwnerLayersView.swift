@@ -2,12 +2,14 @@ internal import Circle
 internal import Primitives
 internal import Wire
 
-/// What a client knows of the layers that nodes hold for their owners, and has asked of its own.
+/// What a client knows of the layers that nodes hold beyond their gossiped states, and what it has
+/// asked of the node on its own computer.
 struct OwnerLayersView: Sendable {
     /// How long the local node may take to answer before the client does without it.
     private static let answerTime = Interval.seconds(5)
 
     private var reports = OrderedTable<NodeID, [OwnerHolding]>()
+    private(set) var ranges = OrderedTable<NodeID, [LoadedRange]>()
     private var refusals = OrderedTable<Digest, (state: OwnerHolding.State, at: Instant)>()
     private var unansweredSince: Instant?
     /// The node that knows this client as its owner's, in the current session.
@@ -47,9 +49,19 @@ struct OwnerLayersView: Sendable {
         }
     }
 
+    mutating func receive(_ loaded: [LoadedRange], from node: NodeID) {
+        if ranges.count < Limits.circleMemberCount || ranges.contains(node) {
+            ranges[node] = loaded
+        }
+    }
+
     /// Forgets a node whose session has ended or been reestablished.
     mutating func forget(_ node: NodeID) {
         reports[node] = nil
-        if node == localNode { (localNode, unansweredSince, refusals) = (nil, nil, OrderedTable()) }
+        ranges[node] = nil
+        guard node == localNode else { return }
+        localNode = nil
+        unansweredSince = nil
+        refusals = OrderedTable()
     }
 }

@@ -1,0 +1,82 @@
+import Circle
+import Identity
+import MeshNode
+import Pipelines
+import Primitives
+import TestNetwork
+import Testing
+import Wire
+
+/// Tests what a waiting request does, without a node. The model has twelve layers.
+@Suite struct RemedyTests {
+    /// One row of the table.
+    struct Situation: Sendable {
+        var layout = LayoutVerdict.unneeded
+        /// The client's memory, in layers.
+        var memory = 24
+        var stored = LayerRange(0, 12)
+        var hasNode = false
+        var refusal: OwnerHolding.State?
+        var waited = Interval.seconds(1)
+    }
+
+    private static let node = SeededIdentity(1, at: .numbered(1)).id
+    private static let whole = LayerRange(0, 12)
+    private static let gap = LayerRange(8, 12)
+    private let model = PieceModel(name: "twelve", layerCount: 12)
+
+    private func remedy(in situation: Situation) throws -> Remedy {
+        var settings = NodeSettings(swarm: SwarmKey(name: "test"), firstSequence: 1)
+        settings.runsOwnLayers = true
+        settings.memoryByteCount = UInt64(situation.memory * PieceModel.pieceByteCount)
+        var catalog = ModelCatalog(diskByteLimit: nil, firstSequence: 1)
+        let pieces = model.pieces.indices.map {
+            situation.stored.contains($0 - 1) ? PieceStatus.complete : .absent
+        }
+        _ = catalog.add(model.signed, pieces: pieces, isServed: false, isKept: true)
+        var router = RequestRouter(runsOwnLayers: true, outagePatience: .zero)
+        let id = RequestID(entry: Self.node, number: 1)
+        let request = RoutedRequest(
+            id, model: model.digest, layerCount: 12, hiddenSize: 1, positionLimit: 8,
+            patience: .seconds(5), at: .origin)
+        router.add(request, loadsHere: true, at: .origin)
+        var options = LocalOptions(
+            for: try #require(router[id]), catalog: catalog, settings: settings)
+        options.node = situation.hasNode ? LocalOptions.LocalNode(Self.node) : nil
+        options.refusal = situation.refusal
+        return Remedy(
+            for: [Self.gap], layout: situation.layout, options: options,
+            at: .origin + situation.waited)
+    }
+
+    @Test(arguments: [
+        (Situation(waited: .zero), Remedy.Local.notDue),
+        (Situation(), .load(whole)),
+        (Situation(memory: 6), .load(LayerRange(6, 12))),
+        (Situation(stored: LayerRange(0, 8)), .pass),
+        (Situation(hasNode: true), .askNode(node, whole)),
+        (Situation(memory: 6, hasNode: true), .askNode(node, gap)),
+        (Situation(hasNode: true, refusal: .declined), .load(whole)),
+        (Situation(memory: 6, hasNode: true, refusal: .declined), .load(gap)),
+        (Situation(memory: 5, hasNode: true, refusal: .declined), .pass),
+        (Situation(memory: 6, hasNode: true, refusal: .noMemory), .pass),
+        (Situation(layout: .arranged), .load(whole)),
+        (Situation(layout: .arranged, memory: 23), .postpone),
+        (Situation(layout: .impossible, memory: 12), .load(whole)),
+        (Situation(layout: .impossible, memory: 11), .postpone),
+    ])
+    func `this computer does what it can`(situation: Situation, expected: Remedy.Local) throws {
+        #expect(try remedy(in: situation).local == expected)
+    }
+
+    @Test(arguments: [
+        (Situation(waited: .zero), [Remedy.Remote.recruitHolders, .askCircle, .askForMemory]),
+        (Situation(), [.recruitHolders, .askCircle]),
+        (Situation(layout: .arranged), []), (Situation(layout: .impossible), []),
+    ])
+    func `others are asked unless a layout is in charge`(
+        situation: Situation, expected: [Remedy.Remote]
+    ) throws {
+        #expect(try remedy(in: situation).remote == expected)
+    }
+}
