@@ -104,7 +104,8 @@ private final class ScriptedActions {
             """
             head -c 300000 /dev/zero; yes '1%, slow' | head -n 30000 >&2
             [ $BORED_CHILD_OF_SERVER ] || exit 1
-            printf '%s\\n' '{"error":"No such model.\\nCheck its name."}' 'bored: a note' >&2; exit 1
+            printf '%s\\n' '{"error":"No such model.\\nCheck its name."}' 'bored: a note' >&2
+            exit 1
             """)
         try runner.actions.begin(fetch)
         let end = try runner.progress()
