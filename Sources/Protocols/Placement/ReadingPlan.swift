@@ -1,0 +1,149 @@
+public import Primitives
+internal import Wire
+
+/// Decides which of a household's computers read a long prompt: those that can now, and those that
+/// should load a share for later.
+public struct ReadingPlan: Hashable, Sendable {
+    /// What a client knows of a node besides its capacity.
+    public struct Status: Sendable {
+        let loaded: LayerRange?
+        /// Whether it is near, trusted and not busy.
+        let isFree: Bool
+        let hasSlowPrompts: Bool
+        let roundTrip: Interval
+
+        public init(loaded: LayerRange?, isFree: Bool, hasSlowPrompts: Bool, roundTrip: Interval) {
+            self.loaded = loaded
+            self.isFree = isFree
+            self.hasSlowPrompts = hasSlowPrompts
+            self.roundTrip = roundTrip
+        }
+    }
+
+    private typealias Reader = PromptPipeline.Reader
+
+    /// The computers that may read, by what they would have to load first.
+    private struct Readers {
+        var holders: [Reader] = []
+        /// Those without layers, which could load some into unused memory.
+        var spares: [Reader] = []
+        /// The holders that could extend their share to the first layer.
+        var wider: [Reader] = []
+    }
+
+    /// The least gain in speed for which a request changes its chain.
+    private static let worthwhileGain = 1.15
+
+    /// The layers that computers should load, or nil if none would make reading faster.
+    public private(set) var shares: [ChainStage]?
+    /// A chain of loaded layers that reads faster than the request's own, if there is one.
+    public private(set) var chain: [ChainStage]?
+    /// After how many generated tokens the response is worth moving back; nil for never.
+    public private(set) var returnCount: Int?
+
+    /// - Parameters:
+    ///   - layers: The layers that the request needs a chain for.
+    ///   - needs: Those of each of the model's layers, with the KV cache of the prompt.
+    public init(
+        chain given: [ChainStage], client: NodeID, localNode: NodeID?, computers: [LayoutComputer],
+        layers: LayerRange, needs: [LayerNeeds], status: (NodeID) -> Status
+    ) {
+        var current = given
+        // A client and its node have the same cores.
+        if let localNode, given.contains(where: { $0.id == localNode }),
+            let own = given.firstIndex(where: { $0.id == client })
+        {
+            current[own].id = localNode
+        }
+        let readers = Self.readers(computers, client, on: current, layers, needs, status)
+        guard current.allSatisfy({ stage in readers.holders.contains { $0.id == stage.id } }) else {
+            return
+        }
+        let pipeline = PromptPipeline(layerCount: needs.count, readers: readers.holders)
+        shares = Self.shares(of: readers, beside: pipeline, current, layerCount: needs.count)
+        guard let pipeline, pipeline.gain(over: current) >= Self.worthwhileGain else { return }
+        chain = pipeline.stages
+        returnCount = Self.returnCount(from: pipeline, to: current, needs, status)
+    }
+
+    private static func readers(
+        _ computers: [LayoutComputer], _ client: NodeID, on chain: [ChainStage],
+        _ wanted: LayerRange, _ needs: [LayerNeeds], _ status: (NodeID) -> Status
+    ) -> Readers {
+        let size = needs.reduce(1) { max($0, $1.byteCount) }
+        let weightCount = needs.reduce(1) { $0 + Double($1.weightCount) } / Double(needs.count)
+        let isSlow = chain.contains { status($0.id).hasSlowPrompts }
+        var readers = Readers()
+        for computer in computers {
+            // A client that runs layers itself has the cores of its computer's node.
+            let node = computer.isLocal && chain.contains { $0.id == client } ? client : computer.id
+            let own = status(node)
+            let isWelcome = own.isFree && (isSlow || !own.hasSlowPrompts)
+            guard chain.contains(where: { $0.id == node }) || isWelcome else { continue }
+            let capacity = computer.capacity
+            let time = weightCount / Double(max(1, capacity.weightsPerSecond))
+            func room(for layers: LayerRange) -> Int {
+                let disk =
+                    layers.range.allSatisfy(capacity.stores) ? .max : capacity.diskByteCount / 2
+                return min(
+                    capacity.layerLimit, Int(clamping: min(capacity.freeByteCount, disk) / size))
+            }
+            if let held = own.loaded {
+                readers.holders.append(Reader(node, layers: held, layerTime: time))
+                let layers = LayerRange(0, held.upper)
+                if layers != held, layers.count <= room(for: layers) {
+                    readers.wider.append(Reader(node, layers: layers, layerTime: time))
+                }
+                continue
+            }
+            let layers = computer.held.isEmpty ? wanted : computer.held
+            readers.spares.append(
+                Reader(node, layers: layers, layerLimit: room(for: layers), layerTime: time))
+        }
+        return readers
+    }
+
+    private static func shares(
+        of readers: Readers, beside pipeline: PromptPipeline?, _ chain: [ChainStage],
+        layerCount: Int
+    ) -> [ChainStage]? {
+        // A share in the middle of the model is of no use once its neighbor has left.
+        let used = (chain + (pipeline?.stages ?? [])).map(\.id)
+        let stranded = readers.wider.filter { !used.contains($0.id) }
+        let others = readers.holders.filter { holder in !stranded.contains { $0.id == holder.id } }
+        let recruits = readers.spares + stranded
+        // The last stage has the least to do, so it stays with the computer that has the model.
+        guard !recruits.isEmpty,
+            let best = PromptPipeline(layerCount: layerCount, readers: recruits + others),
+            best.gain(over: pipeline?.stages ?? chain) >= worthwhileGain
+        else { return nil }
+        return best.stages.filter { stage in readers.spares.contains { $0.id == stage.id } }
+            + stranded.filter { reader in best.stages.contains { $0.id == reader.id } }
+            .map { ChainStage(id: $0.id, layers: $0.layers) }
+    }
+
+    /// Nobody knows how long a response will be. So it moves back once the slower chain has cost it
+    /// as much time as copying the KV cache will, which at worst doubles the least possible loss.
+    private static func returnCount(
+        from pipeline: PromptPipeline, to chain: [ChainStage], _ needs: [LayerNeeds],
+        _ status: (NodeID) -> Status
+    ) -> Int? {
+        func roundTrips(_ chain: [ChainStage]) -> [Double] {
+            chain.map { status($0.id).roundTrip.seconds }
+        }
+        func tokenTime(_ chain: [ChainStage]) -> Double {
+            (pipeline.times(of: chain) + roundTrips(chain)).reduce(0, +)
+        }
+        let slow = tokenTime(pipeline.stages)
+        let fast = tokenTime(chain)
+        guard slow > fast * worthwhileGain else { return nil }
+        let moved = chain.flatMap { stage in
+            let kept = pipeline.stages.first { $0.id == stage.id }?.layers
+            return stage.layers.range.filter { kept?.contains($0) != true }
+        }
+        // Local links' rates are not measured, but only a cable responds within a millisecond.
+        let rate = roundTrips(chain + pipeline.stages).allSatisfy { $0 < 0.001 } ? 100e6 : 5e6
+        let copyTime = moved.reduce(0) { $0 + Double(needs[$1].cacheByteCount) } / rate
+        return Int(min(copyTime / (slow - fast), Double(Limits.positionCount)))
+    }
+}
