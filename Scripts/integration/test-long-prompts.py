@@ -91,6 +91,7 @@ def check_restarts(home: Home) -> None:
     check("an anonymous prompt leaves nothing on disk", not home.blocks())
     home.prompt(text := letters(1_450))
     check("several computers read a prompt", home.blocks(*MACHINES[1:]))
+    until("the desk copies their 11 blocks", lambda: len(home.blocks("desk")) == 6 * 11)
     check_other_client(home)
     home.cut_power()
     check("it is cached after a power cut", home.cached(text) == 1_408)

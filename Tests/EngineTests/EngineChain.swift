@@ -65,6 +65,8 @@ final class EngineChain {
     private var tags: TagSequence?
     /// The length of each prefix that the stages have restored.
     private(set) var restoredCounts: [Int] = []
+    /// The files that stages have asked to have copied when their requests ended.
+    private(set) var wantedNames: [Digest] = []
     /// Runs once, when a stage is in the middle of restoring.
     var whileRestoring: ((EngineChain) -> Void)?
     private var drafter: (any Drafter)?
@@ -334,7 +336,7 @@ final class EngineChain {
         case .importCache(let id, let from, let bytes):
             let position = engine.take(bytes, at: from, for: id)
             finish(.cacheImported(id, position: position), by: number)
-        case .closeCache(let id): engine.close(id)
+        case .closeCache(let id): wantedNames += engine.close(id)
         case .tagRows(let tags): engine.tag(tags)
         }
     }

@@ -44,7 +44,7 @@ import Wire
     /// Compares a response and its logprobs with one process's, and returns the restored tokens.
     @discardableResult
     private func ask(
-        _ chain: EngineChain, _ model: Model, _ ids: [Int],
+        _ chain: EngineChain, _ model: Model, _ ids: [Int], hasDrafts: Bool = true,
         _ adjust: (inout GenerationSettings) -> Void = { _ in }
     ) throws -> Int? {
         var settings = GenerationSettings(
@@ -60,7 +60,8 @@ import Wire
             positionCount: alone.cachePositionCount,
             rowCountMaximum: 64, precision: settings.precision)
         run.run(&alone)
-        _ = try chain.answer(to: ids, settings: settings, draftedBy: CarelessDrafter(alone.ids))
+        let drafter = hasDrafts ? CarelessDrafter(alone.ids) : nil
+        _ = try chain.answer(to: ids, settings: settings, draftedBy: drafter)
         #expect(
             chain.generation.ids == alone.ids && chain.generation.likelihoods == alone.likelihoods)
         return chain.restoredCounts.last
@@ -104,6 +105,70 @@ import Wire
         let first = try chain(model)
         try ask(first, model, prompt) { $0.maximumTokenCount = 100 }
         #expect(try ask(chain(model), model, first.generation.ids + [9]) == 256)
+    }
+
+    /// Blocks end within responses, within long questions, and in the last tokens of a prompt.
+    @Test(arguments: [(3, 70), (50, 2), (9, 9)], [false, true])
+    func `covers a recurrent model's chat of many turns`(
+        turn: (question: Int, response: Int), hasDrafts: Bool
+    ) throws {
+        let model = try small(.recurrent)
+        let running = try chain(model)
+        var history = Array(prompt.prefix(20))
+        while history.count < 390 {
+            try ask(running, model, history + prompt.prefix(turn.question), hasDrafts: hasDrafts) {
+                $0.maximumTokenCount = turn.response
+            }
+            history = running.generation.ids
+        }
+        let count = try ask(chain(model, bounds: [0, 3]), model, history + [5])
+        #expect(count == (history.count - 1) / 128 * 128)
+    }
+
+    @Test(.reference, arguments: Families.names)
+    func `covers a response whose drafts span a block's end`(name: String) throws {
+        let model = try ReferenceModels.random(name)
+        let first = try chain(model)
+        try ask(first, model, Array(prompt.prefix(115))) { $0.maximumTokenCount = 24 }
+        #expect(try ask(chain(model), model, first.generation.ids + [9]) == 128)
+    }
+
+    @Test func `has the state before a response's end that the next turn rewrites`() throws {
+        let model = try small(.recurrent)
+        let first = try chain(model)
+        try ask(first, model, Array(prompt.prefix(20))) { $0.maximumTokenCount = 240 }
+        #expect(try ask(chain(model), model, first.generation.ids.prefix(250) + prompt) == 128)
+    }
+
+    @Test func `is wanted by a stage that has loaded the layers of a helper`() throws {
+        let model = try small()
+        let shape = model.model.shape
+        let chain = try chain(model, bounds: [0, 2, 3])
+        _ = try chain.members[2].engine.load(
+            EngineChain.model, shape: shape, layers: shape.layers, pieces: model.pieces)
+        var saved: [String] = []
+        chain.plan = [
+            (
+                4,
+                { _ in
+                    saved = files
+                    try? disk.erase()
+                }
+            )
+        ]
+        try ask(chain, model, prompt + prompt)
+        let wanted = Set(chain.wantedNames.map { "\(disk.path)/\($0)" })
+        #expect(wanted.count == 2 * 2)
+        #expect(wanted.isSubset(of: saved))
+    }
+
+    @Test func `obeys the node's time in memory, and stays off the disk`() throws {
+        let model = try small()
+        let chain = try chain(model)
+        try DiskCache(in: try DataDirectory(folder.path)).setMemoryOnly(seconds: 0)
+        try ask(chain, model, prompt)
+        #expect(files.isEmpty)
+        #expect(try ask(chain, model, prompt) == 0)
     }
 
     @Test func `stays in memory for hours if the disk has no room`() throws {

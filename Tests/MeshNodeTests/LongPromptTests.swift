@@ -125,6 +125,18 @@ import Wire
         #expect(home.chain(of: request, client) == [0, 1] && canRestore == (customer == .owner))
     }
 
+    @Test func `is asked for by a node only once its last stage has closed`() {
+        let home = SmallFleet([3, 3])
+        let client = home.addClient()
+        let request = home.open(client, load: load)
+        home.network.act(0) { $0.copyBlocks([home.models[0].digest], at: $1, into: &$2) }
+        home.network.run(for: .seconds(3))
+        #expect(home.network.nodes[1].blockWork.isEmpty)
+        home.close(request, client)
+        home.network.run(for: .seconds(3))
+        #expect(home.network.nodes[1].blockWork.count == 1)
+    }
+
     @Test func `is erased only on nodes that belong to the household`() {
         let home = SmallFleet([3, 3])
         home.network.add { $0.restoresPrefixes = true }

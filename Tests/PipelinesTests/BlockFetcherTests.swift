@@ -69,6 +69,55 @@ import Wire
         #expect(try fetch(from: [all], delay: .milliseconds(1_900)) == [0, 1])
     }
 
+    /// Plays a peer that holds some files, and returns those that the fetcher stores.
+    private func copy(_ fetcher: inout BlockFetcher, held: [Int], limit: Int = .max) throws -> [Int]
+    {
+        let now = fetcher.nextDeadline
+        var outgoing = MessageQueue()
+        var events = fetcher.fire(at: now, into: &outgoing)
+        while events.count < limit, let sent = outgoing.next() {
+            var reply = try BlockMessage(decoding: sent.bytes)
+            if case .askBlocks(let number, let names) = reply {
+                reply = .blocksHeld(number, names.map(held.map(name).contains))
+            } else if case .askBlock(let number, let name, _) = reply {
+                reply = .blockPart(number, name: name, bytes: [1])
+            }
+            events += fetcher.receive(reply, from: sent.recipient, at: now, into: &outgoing)
+        }
+        return (0..<40).filter { events.contains(.store(name: name($0), bytes: [1])) }
+    }
+
+    /// A fetcher whose last stage has just closed, and which wants ten files.
+    private func afterRequest() -> BlockFetcher {
+        var fetcher = BlockFetcher()
+        fetcher.stageClosed(request, isLast: true, at: .origin)
+        fetcher.copy((0..<10).map(name), from: [NodeID(.zero)])
+        return fetcher
+    }
+
+    @Test func `copies what peers hold soon after a request, and asks only once`() throws {
+        var fetcher = afterRequest()
+        #expect(fetcher.nextDeadline == .origin + .seconds(1))
+        #expect(try copy(&fetcher, held: [0, 1, 5, 20]) == [0, 1, 5])
+        #expect(fetcher.nextDeadline == .never)
+    }
+
+    @Test func `interrupts a copy for a stage, and resumes it afterward`() throws {
+        var fetcher = afterRequest()
+        #expect(try copy(&fetcher, held: Array(0..<10), limit: 3) == [0, 1, 2])
+        fetcher.stageOpened()
+        fetcher.stageClosed(request, isLast: false, at: .origin + .seconds(2))
+        #expect(fetcher.nextDeadline == .never)
+        fetcher.stageClosed(request, isLast: true, at: .origin + .seconds(3))
+        #expect(try copy(&fetcher, held: Array(0..<10)) == Array(3..<10))
+    }
+
+    @Test func `copies nothing into a cache that was erased`() {
+        var fetcher = afterRequest()
+        fetcher.cancelCopies()
+        #expect(fetcher.nextDeadline == .never)
+    }
+
     @Test func `uses the messages of the specification`() throws {
         let vectors = try ByteVectors("blocks.json")
         let (name, key) = (Digest(try vectors.raw("name")), Digest(try vectors.raw("key")))

@@ -30,7 +30,8 @@ import Testing
 
     @Test func `limits a day's writes across restarts and erasures`() throws {
         #expect(write(0..<6, to: try cache(day: 1)) == 6)
-        #expect(try cache(day: 1).erase() && held(by: cache(day: 1)).isEmpty)
+        try cache(day: 1).erase()
+        #expect(try held(by: cache(day: 1)).isEmpty)
         #expect(write(0..<6, to: try cache(day: 1)) == 4)
         #expect(write(6..<9, to: try cache(day: 2)) == 3)
     }
@@ -58,14 +59,46 @@ import Testing
         #expect(full.sentence?.hasPrefix("Only in memory") == true)
     }
 
+    @Test func `obeys a node's --keep in every process, until a node starts without it`() throws {
+        let server = try cache(day: 1)
+        write(0..<2, to: server)
+        try cache(day: 1).setMemoryOnly(seconds: 30)
+        #expect(held(by: server).isEmpty)
+        #expect(server.memoryOnlyTime == .seconds(30))
+        #expect(write(0..<2, to: server) == 0)
+        try cache(day: 1).setMemoryOnly(seconds: nil)
+        #expect(write(0..<2, to: server) == 2)
+    }
+
+    @Test(arguments: ["", "-1", "soon", "99999999999999"])
+    func `stays off the disk if the record of --keep is damaged`(text: String) throws {
+        let cache = try cache(day: 1)
+        write(0..<2, to: cache)
+        try Files.write(Array(text.utf8), to: folder.path + "/cache-keep")
+        cache.tidy()
+        #expect(cache.memoryOnlyTime == Limits.cacheKeepTimeDefault)
+        #expect(held(by: cache).isEmpty)
+    }
+
+    @Test func `erases what it can, and reports a file that is left`() throws {
+        let cache = try cache(day: 1)
+        write(0..<3, to: cache)
+        _ = try DataDirectory(folder.path).cacheKey()
+        try Files.makeDirectory("\(cache.path)/\(name(7))")
+        #expect(throws: SystemError.self) { try cache.eraseWithKey() }
+        #expect(held(by: cache).isEmpty)
+        #expect(Files.byteCount(folder.path + "/cache-key") == nil)
+    }
+
     @Test func `has a key that lasts until it is removed or cut short`() throws {
         let directory = try DataDirectory(folder.path)
         let first = try #require(directory.cacheKey())
         #expect(directory.cacheKey() == first)
         try Files.write([1], to: directory.file("cache-key"))
         let second = try #require(directory.cacheKey())
-        #expect(DiskCache(in: directory).erase() && directory.cacheKey() == second)
-        #expect(DiskCache(in: directory).eraseWithKey())
+        try DiskCache(in: directory).erase()
+        #expect(directory.cacheKey() == second)
+        try DiskCache(in: directory).eraseWithKey()
         #expect(Set([first, second, directory.cacheKey()]).count == 3)
     }
 }

@@ -1,7 +1,7 @@
 import Discovery
 import Glibc
 import Identity
-import Platform
+public import Platform
 import Primitives
 import Runtime
 public import Store
@@ -88,6 +88,11 @@ public struct LocalComputer {
         }
         // A swarm that the user joined alone would hide the services'.
         if isInstalled { try directory?.forgetInvitation() }
+    }
+
+    /// Erases the cached prompts of the node, the API server and this user.
+    public func eraseCaches() throws(DataError) {
+        try CacheErasure.erase(directory, includesService: isInstalled)
     }
 
     private func lend(_ change: SwarmChange) throws {

@@ -17,10 +17,16 @@ struct CacheBlocks {
         var name: Digest { Digest.of(key.bytes, for: .prefix) }
     }
 
+    /// The recurrent state at a block's end, with the bytes of each of `stateParts`.
+    private struct StateCopy {
+        let position: Int
+        let parts: [[UInt8]]
+    }
+
     private static let size = Limits.blockPositionCount
     /// The positions between the recurrent states that are saved within a prompt.
     private static let stateInterval = 2_048
-    /// Chat templates may rewrite so many of a prompt's last tokens in the next turn.
+    /// Chat templates may rewrite so many of a sequence's last tokens in the next turn.
     private static let promptEndCount = 32
 
     private let disk: DiskCache
@@ -33,8 +39,11 @@ struct CacheBlocks {
     private var savedCount = 0
     /// Whether the disk is full, or the day's writes are used up.
     private(set) var isRefused = false
-    /// Where the recurrent state is saved, in ascending order.
-    private(set) var statePositions: [Int] = []
+    /// Where the recurrent state is saved within the prompt, in ascending order.
+    private var statePositions: [Int] = []
+    private var promptCount = 0
+    /// The latest one or two states. Those of a response wait for its tags, which come at its end.
+    private var stateCopies: [StateCopy] = []
 
     init(of cache: RequestKVCache, shape: ModelShape, origin: Digest, on disk: DiskCache) {
         (parts, stateParts) = (cache.parts(of: shape), cache.stateParts(of: shape))
@@ -48,9 +57,13 @@ struct CacheBlocks {
             secrets.append(Digest.of(last.bytes + lastTags.bytes, for: .prefix))
             lastTags = ByteWriter()
         }
-        let end = (message.tags.count - Self.promptEndCount) / Self.size * Self.size
-        guard message.position == 0, !stateParts.isEmpty, end > 0 else { return }
-        statePositions = stride(from: Self.stateInterval, to: end, by: Self.stateInterval) + [end]
+        guard message.position == 0, !stateParts.isEmpty else { return }
+        promptCount = message.tags.count
+        let ends = [promptCount - Self.promptEndCount, promptCount].map {
+            $0 / Self.size * Self.size
+        }
+        statePositions =
+            stride(from: Self.stateInterval, to: ends[0], by: Self.stateInterval) + ends
     }
 
     private func file(_ kind: Kind, layer: Int, block: Int) -> BlockFile {
@@ -70,14 +83,48 @@ struct CacheBlocks {
             }
             savedCount += 1
         }
+        for copy in stateCopies where !isRefused && copy.position <= savedCount * Self.size {
+            let block = copy.position / Self.size - 1
+            isRefused = !zip(stateParts, copy.parts).allSatisfy { part, bytes in
+                keep(file(.state, layer: part.layer, block: block), block) { bytes }
+            }
+        }
+        stateCopies.removeAll { [savedCount] in $0.position <= savedCount * Self.size }
     }
 
-    /// Saves the recurrent state if a batch has just ended at one of `statePositions`.
-    mutating func saveStates(_ cache: RequestKVCache) {
-        guard !isRefused, statePositions.contains(cache.positionCount) else { return }
-        let block = cache.positionCount / Self.size - 1
-        isRefused = !stateParts.allSatisfy { part in
-            keep(file(.state, layer: part.layer, block: block), block) { cache.bytes(of: part) }
+    /// The positions at which a step's batches have to end. A short step stays whole, so that its
+    /// drafts can be rolled back, and its log gives the state at any of its positions.
+    func stops(in step: Step) -> [Int] {
+        statePositions.filter { step.rowCount > Limits.shortStepRowCount || $0 <= step.position }
+    }
+
+    /// The end of a block among a batch's positions, if the next turn may resume there.
+    func statePosition(withinLast rowCount: Int, of cache: RequestKVCache) -> Int? {
+        let position = cache.positionCount / Self.size * Self.size
+        guard !isRefused, !stateParts.isEmpty, cache.positionCount - rowCount < position,
+            position > promptCount || statePositions.contains(position)
+        else { return nil }
+        return position
+    }
+
+    /// Copies the current recurrent state, which is the one at a position, for `save`. The block
+    /// before stays a candidate, because the tokens up to here may be rejected or rewritten.
+    mutating func copyState(of cache: RequestKVCache, at position: Int) {
+        stateCopies.removeAll { $0.position != position - Self.size }
+        let byteCount = (stateCopies.count + 1) * stateParts.reduce(0) { $0 + $1.byteCount }
+        guard
+            position <= promptCount
+                || cache.promise(positionCount: cache.positionCount, extraByteCount: byteCount)
+        else { return }
+        stateCopies.append(
+            StateCopy(position: position, parts: stateParts.map { cache.bytes(of: $0) }))
+    }
+
+    /// Drops the states that a step from a position on overwrites, and those that it outdates.
+    mutating func truncate(to position: Int) {
+        stateCopies.removeAll { $0.position > position }
+        if stateCopies.count > 1, stateCopies[1].position + Self.promptEndCount <= position {
+            stateCopies.removeFirst()
         }
     }
 
@@ -110,6 +157,21 @@ struct CacheBlocks {
                 keyValues: isInMemory ? [] : absent(.keyValues, parts.map(\.layer)),
                 states: absent(.state, stateParts.map(\.layer)))
         }
+    }
+
+    /// The files that the disk lacks for layers that ran elsewhere. Some may exist nowhere, since
+    /// states are saved at few blocks.
+    func missing(ofLayers layers: [Int], shape: ModelShape) -> [Digest] {
+        guard !isRefused else { return [] }
+        let kinds: [Kind] = shape.hasRecurrentState ? [.keyValues, .state] : [.keyValues]
+        var names: [Digest] = []
+        for block in 0..<savedCount where names.count < Limits.blockNameCount {
+            for kind in kinds {
+                names += layers.map { file(kind, layer: $0, block: block).name }
+                    .filter { !disk.touch($0, at: usedAt, block: block) }
+            }
+        }
+        return Array(names.prefix(Limits.blockNameCount))
     }
 
     /// Appends the next block's keys and values to a KV cache. Returns false if there are no more.

@@ -60,11 +60,10 @@ extension StageEngine {
     /// request may resume: at the end of a prompt, where the prompt diverged from an earlier one,
     /// and at intervals in long sequences.
     func keepStates(_ parts: [StepQueue.Part], _ state: inout State) {
-        guard keepTime > .zero else { return }
         for part in parts {
             let entry = state.queue.entries[part.index]
             guard let cache = state.caches[entry.step.request], cache.kvCache.hasStates,
-                cache.allowsPrefixCache
+                cache.allowsPrefixCache, cache.keepTime > .zero
             else { continue }
             let end = cache.kvCache.positionCount
             let interval = Limits.keptStateInterval
@@ -73,7 +72,7 @@ extension StageEngine {
             let hasCaughtUp = part.isEarlier && entry.earlierRowCount == 0
             if endsPrompt { cache.hasKeptPrompt = true }
             if endsPrompt || hasCaughtUp || end / interval > (end - part.rowCount) / interval {
-                cache.keepStates(until: clock() + keepTime)
+                cache.keepStates(until: clock() + cache.keepTime)
             }
         }
     }

@@ -104,6 +104,7 @@ extension StageEngine.State {
         }
         cache.kvCache.truncate(to: end)
         cache.prefix.truncate(to: position)
+        cache.blocks?.truncate(to: position)
         let surplus = cache.lateRows.count - cache.kvCache.lateRowCount * cache.rowByteCount
         guard surplus >= 0 else {
             drop(id)

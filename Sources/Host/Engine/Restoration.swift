@@ -23,7 +23,7 @@ extension StageEngine {
     public func tag(_ message: RowTags) {
         state.withLock { state in
             guard let cache = state.caches[message.request] else { return }
-            if let disk, !cache.prefix.isTagged {
+            if let disk, !cache.prefix.isTagged, disk.memoryOnlyTime == nil {
                 cache.blocks = CacheBlocks(
                     of: cache.kvCache, shape: cache.forward.shape, origin: cache.prefix.tagOrigin,
                     on: disk)
@@ -52,7 +52,8 @@ extension StageEngine {
             for cache in state.caches.values { cache.allowsPrefixCache = false }
             state.pool.forgetKept()
         }
-        return disk?.eraseWithKey() ?? true
+        do { try disk?.eraseWithKey() } catch { return false }
+        return true
     }
 
     /// Advances each restoration for a moment, so that other requests' batches run in between.
@@ -117,10 +118,15 @@ extension StageEngine.RequestCache {
         restoration = nil
     }
 
-    /// - Parameter withStates: whether a batch has just run, so the recurrent state is current.
-    func saveBlocks(withStates: Bool = false) {
-        guard allowsPrefixCache else { return }
-        blocks?.save(kvCache)
-        if withStates { blocks?.saveStates(kvCache) }
+    func saveBlocks() { if allowsPrefixCache { blocks?.save(kvCache) } }
+
+    /// Copies the recurrent state at the end of a block that the last batch has completed.
+    func copyState(withinLast rowCount: Int, pool: ThreadPool) {
+        guard allowsPrefixCache,
+            let position = blocks?.statePosition(withinLast: rowCount, of: kvCache)
+        else { return }
+        forward.withState(
+            of: kvCache, at: position, weights, scratch: &workspace.scratch, pool: pool
+        ) { blocks?.copyState(of: kvCache, at: position) }
     }
 }

@@ -115,6 +115,8 @@ public final class StageEngine: Sendable {
         /// Whether the request's KV pages may stay in the prefix cache for the client's next
         /// request.
         var allowsPrefixCache = true
+        /// For how long they stay, by the computer's policy when the request was opened.
+        var keepTime = Interval.zero
         /// The order in which the request was opened on this node. When KV cache memory is short,
         /// later requests are evicted first.
         let number: UInt64
@@ -403,6 +405,7 @@ extension StageEngine {
                     customer: customer, number: state.openedCount,
                     place: place, hiddenSize: hiddenSize)
                 (cache.allowsPrefixCache, cache.isEntryLocal) = (allowsPrefixCache, isEntryLocal)
+                cache.keepTime = disk?.memoryOnlyTime ?? keepTime
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
@@ -417,19 +420,25 @@ extension StageEngine {
 
     /// Ends a request at this stage: drops its waiting steps and frees its KV cache, except for
     /// pages that stay in the prefix cache.
-    public func close(_ id: RequestID) {
+    ///
+    /// - Returns: the request's files that the disk lacks for the node's other loaded layers.
+    @discardableResult
+    public func close(_ id: RequestID) -> [Digest] {
+        var missing: [Digest] = []
         incoming.withLock { steps in steps.removeAll { $0.step.request == id } }
         state.withLock { state in
             state.queue.remove(id)
             state.following.removeAll { $0.request == id }
             state.scheduler.remove(id)
-            if let cache = state.caches[id], cache.allowsPrefixCache, keepTime > .zero,
-                state.models[cache.model] != nil
+            if let cache = state.caches[id], cache.allowsPrefixCache, cache.keepTime > .zero,
+                let loaded = state.models[cache.model]
             {
                 cache.publishRest()
                 cache.saveBlocks()
                 let isUnsaved = cache.blocks?.isRefused == true
-                let until = clock() + (isUnsaved ? EngineSettings.unsavedKeepTime : keepTime)
+                let until = clock() + (isUnsaved ? EngineSettings.unsavedKeepTime : cache.keepTime)
+                let others = loaded.layers.range.filter { !cache.kvCache.layers.contains($0) }
+                missing = cache.blocks?.missing(ofLayers: others, shape: loaded.forward.shape) ?? []
                 cache.keepStates(until: until)
                 cache.kvCache.keepPages(until: until)
                 if !cache.prefix.isTagged { state.keep(cache.prefix.origin, until: until) }
@@ -438,6 +447,7 @@ extension StageEngine {
             state.shareBatches()
         }
         kernels.device?.sweep()
+        return missing
     }
 }
 
@@ -593,7 +603,8 @@ extension StageEngine {
         let digests = cache.addKeys(of: step, joins: joins, in: state.pool)
         state.queue.add(
             step, group: group, place: cache.place, hasExperts: cache.hasExperts, digests: digests,
-            isIndivisible: joins?.contains(true) == true, stops: cache.blocks?.statePositions ?? [])
+            isIndivisible: joins?.contains(true) == true, stops: cache.blocks?.stops(in: step) ?? []
+        )
         return nil
     }
 
@@ -670,7 +681,10 @@ extension StageEngine {
         }
         publish(parts, outputs, &state)
         keepStates(parts, &state)
-        for cache in caches { cache.saveBlocks(withStates: true) }
+        for (part, cache) in zip(parts, caches) {
+            cache.copyState(withinLast: part.rowCount, pool: pool)
+            cache.saveBlocks()
+        }
         let isShort = parts.allSatisfy { state.queue.entries[$0.index].isShort }
         let group = state.queue.entries[parts[0].index].group
         if isShort { state.scheduler.took(end.since(start), rowCount: rowCount, of: group) }

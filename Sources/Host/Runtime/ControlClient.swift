@@ -104,6 +104,19 @@ public struct ControlClient: Sendable {
         try isDone(.changeSwarm(line))
     }
 
+    /// Has the running node erase its disk cache and key. Returns false unless it confirms that,
+    /// which an older node never does.
+    public func eraseCache() throws(DataError) -> Bool {
+        // A large cache takes longer to erase than one request waits.
+        let answers = (0..<30).lazy.map { _ in ask(.eraseCache, .look) }
+        for case let answer? in answers {
+            let value = try? JSONValue(parsing: Array(answer.prefix { $0 != 0x0A }))
+            if let error = value?["error"]?.string { throw DataError(error) }
+            return value?["erased"] != nil
+        }
+        return false
+    }
+
     private func isDone(_ request: ControlRequest) throws(DataError) -> Bool {
         guard let answer = ask(request) else { return false }
         let value = try? JSONValue(parsing: answer)

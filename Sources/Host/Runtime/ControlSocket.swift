@@ -152,6 +152,8 @@ enum ControlRequest: Hashable {
     /// A line that starts with `join` or `leave`.
     case changeSwarm(String)
     case pairing(PairingRequest)
+    /// Erases the blocks and the key in the node's data directory.
+    case eraseCache
 
     var line: String {
         switch self {
@@ -159,6 +161,7 @@ enum ControlRequest: Hashable {
         case .counters: "counters"
         case .serverFaults: "server faults"
         case .look: "look"
+        case .eraseCache: "erase cache"
         case .pause(let end): "pause until " + (end.map(String.init) ?? "resumed")
         case .resume: "resume"
         case .changeSwarm(let line): line
@@ -181,7 +184,9 @@ enum ControlRequest: Hashable {
             self = .pairing(request)
             return
         }
-        let plain: [ControlRequest] = [.presence, .counters, .serverFaults, .look, .resume]
+        let plain: [ControlRequest] = [
+            .presence, .counters, .serverFaults, .look, .resume, .eraseCache,
+        ]
         guard let request = plain.first(where: { $0.line == line }) else { return nil }
         self = request
     }

@@ -28,10 +28,21 @@ extension NodeLoop {
                 answers.post(.blocks(.blockPart(number, name: name, bytes: bytes ?? []), to: peer))
             }
         case .answer(.eraseBlocks(let number), let peer):
-            compute.submit {
-                if engine.eraseCaches() { answers.post(.blocks(.blocksHeld(number, []), to: peer)) }
+            // Files that wait to be stored must not outlast the erasure.
+            disk.submit {
+                compute.submit {
+                    guard engine.eraseCaches() else { return }
+                    answers.post(.blocks(.blocksHeld(number, []), to: peer))
+                }
             }
         case .answer: break
+        }
+    }
+
+    func close(_ id: RequestID) {
+        compute.require { [engine, answers] in
+            let names = engine.close(id)
+            if !names.isEmpty { answers.post(.blocksWanted(names)) }
         }
     }
 

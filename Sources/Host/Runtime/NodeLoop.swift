@@ -98,6 +98,8 @@ public struct NodeLoop: ~Copyable {
         case exchanges(ExchangeReport)
         case stage(StageResult)
         case blocks(BlockMessage, to: NodeID)
+        /// The files that would let this node run a finished request's next turn without help.
+        case blocksWanted([Digest])
         case disk(DiskAnswer)
         case presence(PresenceChange)
         case routerPort(PeerAddress?)
@@ -522,7 +524,7 @@ extension NodeLoop {
                 engine.tag(tags)
             }
         case .closeCache(let id):
-            if openedCaches.close(id) { compute.require { [engine] in engine.close(id) } }
+            if openedCaches.close(id) { close(id) }
             followOwner()
         }
     }
@@ -674,6 +676,7 @@ extension NodeLoop {
         case .stage(let result): give(result, at: now)
         case .blocks(let message, let peer):
             boxedNode.value.reply(message, to: peer, at: now, into: &outbox)
+        case .blocksWanted(let names): boxedNode.value.copyBlocks(names, at: now, into: &outbox)
         case .disk(let answer): give(answer, at: now)
         case .presence(.verdict(let verdict)):
             boxedNode.value.setPresence(verdict, at: now, into: &outbox)

@@ -24,9 +24,7 @@ public struct NodeLoopSettings: Sendable {
     public var cacheByteLimit: Int
     /// Whether that limit stays the same while other programs need memory.
     public var isCacheFixed = true
-    /// How long a finished request's pages stay in the prefix cache for the client's next request.
-    public var cacheKeepTime = Limits.cacheKeepTimeDefault
-    /// Where the KV caches of the household's own requests last beyond that time.
+    /// Where the KV caches of the household's own requests last, with the computer's policy.
     public var diskCache: DiskCache?
     /// The most tokens, prompt and response together, in a request whose layers run on this node.
     public var positionCountMaximum = Limits.longCachePositionCount
@@ -97,8 +95,7 @@ public struct NodeLoopSettings: Sendable {
         var shared = kernels
         shared.group = leader
         let engine = StageEngine(
-            kernels: shared, pool: pool, cacheByteLimit: cacheByteLimit, keepTime: cacheKeepTime,
-            disk: diskCache,
+            kernels: shared, pool: pool, cacheByteLimit: cacheByteLimit, disk: diskCache,
             positionCountMaximum: positionCountMaximum)
         let helper = GroupHelper(
             beside: listen, kernels: kernels, pool: pool, isBackground: isBackground)
@@ -119,7 +116,7 @@ public struct NodeLoopSettings: Sendable {
         settings.deviceByteCount = UInt64(offeredDevice?.capacity ?? 0)
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
-        settings.ownerKeepTime = max(settings.ownerKeepTime, cacheKeepTime)
+        settings.ownerKeepTime = max(settings.ownerKeepTime, diskCache?.memoryOnlyTime ?? .zero)
         settings.layerNeeds = { manifest, positionCount in
             (try? ModelShape(decoding: manifest.shape))?.needs(
                 ofLayers: manifest.layerPieces.map(\.byteCount), positionCount: positionCount)

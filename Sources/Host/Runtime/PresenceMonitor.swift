@@ -94,6 +94,11 @@ struct PresenceMonitor: ~Copyable {
                 }
             case .serverFaults: return serverFaults()
             case .look: return "{}"
+            case .eraseCache:
+                do { try directory.map { DiskCache(in: $0) }?.eraseWithKey() } catch {
+                    return Self.object("error", "\(error)")
+                }
+                return Self.object("erased", "all")
             case .pause(let end): return Self.answer { try directory?.pause(until: end) }
             case .resume: return Self.answer { try directory?.resume() }
             case .changeSwarm(let line): return Self.answer { try changeSwarm(line) }

@@ -62,6 +62,7 @@ public struct DataFile: Sendable {
         .init("inventories", "Your other computers' models, and deletions that await them"),
         .init("kv-cache/", "The encrypted KV caches of long prompts"),
         .init("cache-key", "The secret that encrypts your KV caches on all computers"),
+        .init("cache-keep", "The node's `--keep`, which the server and commands obey too"),
         .init("chat-history", "The messages that the arrow keys recall in a chat"),
         .init("chats/", "The chats that you have had in a terminal"),
         .init("jobs/", "The progress of running and detached jobs"),

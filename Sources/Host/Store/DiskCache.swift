@@ -1,5 +1,5 @@
 import Glibc
-import Platform
+public import Platform
 public import Primitives
 import Synchronization
 
@@ -35,6 +35,10 @@ public final class DiskCache: Sendable {
 
     public let path: String
     private let keyPath: String
+    /// The files in which nodes record `--keep`: this directory's, and then the service's.
+    private let policyPaths: [String]
+    /// This process's own `--keep`, which holds even if its file could not be written.
+    private let ownKeepTime = Mutex<Interval?>(nil)
     public let allowance: Allowance
     /// The time in seconds since 1970.
     public let calendar: @Sendable () -> Int
@@ -45,12 +49,38 @@ public final class DiskCache: Sendable {
         calendar: (@Sendable () -> Int)? = nil
     ) {
         let whole = Files.diskRoom(at: directory.path)?.whole ?? 0
-        (path, keyPath) = (directory.file("kv-cache"), directory.cacheKeyPath)
+        path = directory.file("kv-cache")
+        keyPath = directory.cacheKeyPath
+        policyPaths = ([directory.path] + (directory.isDefault ? [Installation.path] : []))
+            .map { $0 + "/cache-keep" }
         self.calendar = calendar ?? { time(nil) }
         self.allowance = allowance ?? Allowance(diskByteCount: Int(clamping: whole))
     }
 
     private func path(of name: Digest) -> String { "\(path)/\(name)" }
+
+    // MARK: policy
+
+    /// The time for which this computer holds prompts in memory, if it keeps them off its disk. It
+    /// is read anew each time, because a server outlives a restart of its node.
+    public var memoryOnlyTime: Interval? {
+        if let own = ownKeepTime.withLock({ $0 }) { return own }
+        guard let path = policyPaths.first(where: { Files.byteCount($0) != nil }) else {
+            return nil
+        }
+        // A damaged file still keeps prompts off the disk.
+        let seconds = Files.text(path).flatMap { Int($0) }
+            .flatMap { (0...Limits.cacheKeepSecondsMaximum).contains($0) ? $0 : nil }
+        return seconds.map { .seconds($0) } ?? Limits.cacheKeepTimeDefault
+    }
+
+    /// Makes a node's `--keep`, or its absence, the policy of every process beside it.
+    public func setMemoryOnly(seconds: Int?) throws(SystemError) {
+        ownKeepTime.withLock { $0 = seconds.map { .seconds($0) } }
+        guard let seconds else { return try Files.remove(policyPaths[0]) }
+        try Files.write(Array("\(seconds)\n".utf8), to: policyPaths[0])
+        try erase()
+    }
 
     // MARK: files
 
@@ -83,7 +113,8 @@ public final class DiskCache: Sendable {
     /// Adds a file, and evicts others if needed. Returns false if a limit or the disk forbids it.
     @discardableResult
     public func write(_ bytes: [UInt8], as name: Digest) -> Bool {
-        lock.withLock { _ in
+        guard memoryOnlyTime == nil else { return false }
+        return lock.withLock { _ in
             let size = max(bytes.count, Self.leastFileByteCount)
             var usage = tidied(adding: size)
             guard usage.writtenByteCount + bytes.count <= allowance.dailyByteCount,
@@ -115,6 +146,7 @@ public final class DiskCache: Sendable {
     public var sentence: String? {
         let usage = usage
         guard usage.byteCount > 0 else {
+            if memoryOnlyTime != nil { return "Only in memory, because of the node's --keep." }
             guard excess(usage, adding: 0) > 0 else { return nil }
             return "Only in memory, because less than "
                 + "\(sizeText(allowance.spareByteCount)) of the disk is free."
@@ -127,24 +159,40 @@ public final class DiskCache: Sendable {
     }
 
     /// Deletes expired files, and gives space back if the disk has filled up.
-    public func tidy() { lock.withLock { _ in _ = tidied(adding: 0) } }
-
-    /// Also deletes the data directory's key, which makes its blocks on other computers useless.
-    public func eraseWithKey() -> Bool {
-        let isKeyGone = (try? Files.remove(keyPath)) != nil
-        return erase() && isKeyGone
+    public func tidy() {
+        if usage.byteCount > 0, memoryOnlyTime != nil { try? erase() }
+        lock.withLock { _ in _ = tidied(adding: 0) }
     }
 
-    /// Deletes all blocks, and returns whether that worked.
-    @discardableResult
-    public func erase() -> Bool {
+    /// Also deletes the data directory's key, which makes its blocks on other computers useless.
+    public func eraseWithKey() throws(SystemError) {
+        let key = Result { () throws(SystemError) in try Files.remove(keyPath) }
+        try erase()
+        try key.get()
+    }
+
+    /// Deletes all blocks, whoever wrote them. Throws if any may be left.
+    public func erase() throws(SystemError) {
+        guard Files.isDirectory(path) else { return }
+        // A directory that can't be read looks empty.
+        _ = try File(path, O_RDONLY)
         lock.withLock { _ in
             var usage = usage
             usage.byteCount = evict(toFit: 0)
             try? save(usage)
-            return usage.byteCount == 0
+        }
+        for name in blockNames { try Files.remove("\(path)/\(name)") }
+    }
+
+    /// Whether a data directory, which may be another user's, has ever had blocks or has a key.
+    public static func mayExist(in folder: String) -> Bool {
+        // The C strings are valid for the duration of the calls.
+        ["/kv-cache", "/cache-key"].contains {
+            unsafe access(folder + $0, F_OK) == 0 || errno != ENOENT
         }
     }
+
+    private var blockNames: [String] { Files.list(path).filter { $0.utf8.count >= 64 } }
 
     private func excess(_ usage: Usage, adding size: Int) -> Int {
         let free = Int(clamping: Files.diskRoom(at: Files.parent(of: path))?.free ?? 0)
@@ -165,7 +213,7 @@ public final class DiskCache: Sendable {
 
     /// Keeps the most recently used files up to a size, and returns what is left.
     private func evict(toFit limit: Int) -> Int {
-        let files = Files.list(path).filter { $0.utf8.count >= 64 }.compactMap { name in
+        let files = blockNames.compactMap { name in
             Files.stamp("\(path)/\(name)").map { (name: name, stamp: $0) }
         }.sorted {
             ($0.stamp.seconds, $0.stamp.nanoseconds) > ($1.stamp.seconds, $1.stamp.nanoseconds)

@@ -270,6 +270,7 @@ extension Node {
     private mutating func noteStage(_ work: StageWork, at now: Instant) {
         switch work {
         case .openCache(let offer):
+            blockFetcher.stageOpened()
             note(ofPeer: .stageOpened(offer.layers), at: now)
             catalog.noteUse(of: offer.model)
             noteOpenedStage(of: offer.model, at: now)
@@ -283,7 +284,7 @@ extension Node {
             respectPrivacy()
         case .compute(let offer, _): leadLayers(of: offer.model, at: now)
         case .closeCache(let request):
-            blockFetcher.cancel(request)
+            blockFetcher.stageClosed(request, isLast: stageCount == 0, at: now)
             respectPrivacy()
             updateStageCounts(at: now)
             note(ofPeer: .stageClosed, at: now)

@@ -32,6 +32,7 @@ public struct MissingBlocks: Hashable, Sendable {
 }
 
 /// Downloads files of other computers' disk caches, for as long as that beats computing them.
+/// While the node runs no stage, it also copies the files that a later request is likely to need.
 public struct BlockFetcher: Sendable {
     public enum Event: Hashable, Sendable {
         case store(name: Digest, bytes: [UInt8])
@@ -40,7 +41,8 @@ public struct BlockFetcher: Sendable {
     }
 
     private struct Fetch: Sendable {
-        let request: RequestID
+        /// The request that waits for the files, or nil for a copy.
+        let request: RequestID?
         let missing: MissingBlocks
         let limit: Instant
         var deadline: Instant
@@ -55,31 +57,74 @@ public struct BlockFetcher: Sendable {
     private static let (fetchCount, windowCount) = (4, 4)
     private static let (answerTime, startTime) = (Interval.seconds(1), Interval.seconds(3))
 
+    /// The other stages of a finished request save their last files within this time.
+    private static let copyDelay = Interval.seconds(1)
+    /// A copy ends when its files take longer than this on average, or when its time is up.
+    private static let copyFileTime = Interval.seconds(5)
+    private static let copyTime = Interval.minutes(30)
+
     private var fetches = OrderedTable<UInt32, Fetch>()
+    /// The files to copy, oldest first, and the peers to ask for them.
+    private var wanted: [Digest] = []
+    private var wantedFrom: [NodeID] = []
+    /// The files that any fetch has stored meanwhile, which need no copy.
+    private var arrived: Set<Digest> = []
+    private var copyAt = Instant.never
     private var nextNumber: UInt32 = 1
 
     public init() {}
 
-    public var nextDeadline: Instant { fetches.values.reduce(.never) { min($0, $1.deadline) } }
+    public var nextDeadline: Instant {
+        fetches.values.map(\.deadline).min() ?? (wanted.isEmpty ? .never : copyAt)
+    }
 
     public mutating func begin(
         _ missing: MissingBlocks, for request: RequestID, from peers: [NodeID], at now: Instant,
         into outgoing: inout MessageQueue
     ) -> [Event] {
         guard !peers.isEmpty, fetches.count < Self.fetchCount else { return [.ended(request)] }
+        start(missing, for: request, from: peers, at: now, into: &outgoing)
+        return []
+    }
+
+    private mutating func start(
+        _ missing: MissingBlocks, for request: RequestID?, from peers: [NodeID], at now: Instant,
+        into outgoing: inout MessageQueue
+    ) {
         let question = BlockMessage.askBlocks(nextNumber, names: missing.names).encoded
         for peer in peers { outgoing.send(question, to: peer) }
         // A long prompt is worth a longer wait for a sleeping disk.
         let wait = min(missing.layerTime * missing.names.count / 50, Self.answerTime * 10)
         fetches[nextNumber] = Fetch(
-            request: request, missing: missing, limit: now + Limits.blockRestoreTime,
+            request: request, missing: missing,
+            limit: now + (request == nil ? Self.copyTime : Limits.blockRestoreTime),
             deadline: now + max(wait, Self.answerTime), awaited: peers)
         nextNumber &+= 1
-        return []
     }
 
-    public mutating func cancel(_ request: RequestID) {
+    /// Adds files to copy. Beyond `Limits.blockNameCount`, the oldest are given up.
+    public mutating func copy(_ names: [Digest], from peers: [NodeID]) {
+        guard !peers.isEmpty else { return }
+        let old = Set(names).union(exchange(&arrived, with: []))
+        wanted = (wanted.filter { !old.contains($0) } + names).suffix(Limits.blockNameCount)
+        wantedFrom = peers
+    }
+
+    /// Interrupts copying, which would delay the new stage's steps.
+    public mutating func stageOpened() {
+        fetches.removeAll { $1.request == nil }
+        copyAt = .never
+    }
+
+    public mutating func stageClosed(_ request: RequestID, isLast: Bool, at now: Instant) {
         fetches.removeAll { $1.request == request }
+        if isLast { copyAt = now + Self.copyDelay }
+    }
+
+    /// Gives up all copies, because the cache is being erased.
+    public mutating func cancelCopies() {
+        fetches.removeAll { $1.request == nil }
+        wanted = []
     }
 
     public mutating func receive(
@@ -108,13 +153,25 @@ public struct BlockFetcher: Sendable {
                 outgoing.send(next.encoded, to: peer)
             }
             fetches[number] = fetch
+            if isWhole, !wanted.isEmpty, arrived.count < Limits.blockNameCount {
+                arrived.insert(name)
+            }
             return isWhole ? [.store(name: name, bytes: bytes)] + ask(number, into: &outgoing) : []
         case .askBlocks, .askBlock, .eraseBlocks: return []
         }
     }
 
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) -> [Event] {
-        zip(fetches.keys, fetches.values).filter { $1.deadline <= now }.flatMap { number, fetch in
+        if fetches.isEmpty, copyAt <= now {
+            let stored = exchange(&arrived, with: [])
+            wanted.removeAll(where: stored.contains)
+            guard !wanted.isEmpty else { return [] }
+            let files = MissingBlocks(
+                [.init(keyValues: wanted, states: [])], layerTime: Self.copyFileTime)
+            start(files, for: nil, from: wantedFrom, at: now, into: &outgoing)
+        }
+        return zip(fetches.keys, fetches.values).filter { $1.deadline <= now }.flatMap {
+            number, fetch in
             fetch.awaited.isEmpty ? end(number) : download(number, at: now, into: &outgoing)
         }
     }
@@ -124,7 +181,10 @@ public struct BlockFetcher: Sendable {
     ) -> [Event] {
         fetches.update(number) { fetch in
             (fetch.awaited, fetch.deadline) = ([], now + Self.startTime)
-            fetch.queue = fetch.missing.useful { fetch.sources[$0] != nil }[...]
+            let isHeld = { [sources = fetch.sources] (name: Digest) in sources[name] != nil }
+            let missing = fetch.missing
+            fetch.queue =
+                (fetch.request == nil ? missing.names.filter(isHeld) : missing.useful(isHeld))[...]
         }
         return ask(number, into: &outgoing)
     }
@@ -142,6 +202,9 @@ public struct BlockFetcher: Sendable {
     }
 
     private mutating func end(_ number: UInt32) -> [Event] {
-        fetches.remove(number).map { [.ended($0.request)] } ?? []
+        guard let fetch = fetches.remove(number) else { return [] }
+        if let request = fetch.request { return [.ended(request)] }
+        wanted.removeAll(where: Set(fetch.missing.names).contains)
+        return []
     }
 }

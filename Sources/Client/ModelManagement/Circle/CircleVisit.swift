@@ -134,8 +134,12 @@ public struct CircleVisit: ~Copyable {
 
     /// Erases the prefix caches of the running nodes. Returns their names, and those of the
     /// computers that are off or have not confirmed it.
-    public mutating func eraseCaches() throws -> (erased: [String], silent: [String]) {
+    ///
+    /// - Parameter local: The nodes whose directories the caller erases, so they may be off.
+    public mutating func eraseCaches(local: [NodeID]) throws -> (erased: [String], silent: [String])
+    {
         let off = try session.takeStock().members.filter { $0.state == nil }.map(\.inventory.node)
+            .filter { !local.contains($0) }
         let asked = session.loop.with { $0.eraseCaches(at: $1, into: &$2) }
         let end = SystemClock.now() + timeout
         var silent = asked

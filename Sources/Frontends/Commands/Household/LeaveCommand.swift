@@ -13,8 +13,9 @@ enum LeaveCommand: Command {
         "leave", "take this computer out of its curated swarm, or else its fleet",
         options: [.data, .config, .json],
         notes: [
-            "Its models stay. The installed services then talk to no other computer, unless their "
-                + "settings name a peer. To remove another computer, use bored revoke."
+            "Its models stay. Leaving a fleet erases its cached prompts. The installed services "
+                + "then talk to no other computer, unless their settings name a peer. To remove "
+                + "another computer, use bored revoke."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -41,7 +42,8 @@ enum LeaveCommand: Command {
         return 0
     }
 
-    /// Tells a household that the computer is going, and then takes it out.
+    /// Tells a household that the computer is going, and then takes it out and erases its cached
+    /// prompts, which the fleet can no longer reach.
     static func leaveOwnSwarm(_ computer: LocalComputer, _ settings: Settings) throws {
         try computer.requireMovable()
         // A damaged membership must not keep a computer from leaving.
@@ -51,6 +53,9 @@ enum LeaveCommand: Command {
             try? announce(settings)
         }
         try computer.change(.leaveOwn)
+        do { try computer.eraseCaches() } catch {
+            throw CommandError("This computer has left. \(error)")
+        }
     }
 
     private static func announce(_ settings: Settings) throws {

@@ -1,8 +1,10 @@
 import JSON
+import Membership
 import MeshNode
 import MeshSession
 import ModelManagement
 import Platform
+import Primitives
 import Store
 
 /// `bored clear-cache`: erases the KV caches that the user's computers keep of past prompts.
@@ -13,33 +15,45 @@ enum ClearCacheCommand: ModelManagingCommand {
         notes: [
             "Models and saved chats stay. This data directory's key and the nodes' keys are "
                 + "erased too, so new requests can't use copies of the files.",
-            "exit codes: 0 erased, 1 a computer is off or has not confirmed it.",
+            "exit codes: 0 erased, 1 files are left, or a computer has not confirmed it.",
         ])
 
     static func manage(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
-        let cache = DiskCache(in: directory)
-        guard cache.eraseWithKey() else {
-            throw CommandError("Can't delete \(cache.path) or its key. Check their permissions.")
-        }
+        let includesService = directory.isDefault && Installation.isPresent
+        let local = Result { try CacheErasure.erase(directory, includesService: includesService) }
+        let folders = [directory.path] + (includesService ? [Installation.path] : [])
         var (erased, silent) = ([String](), [String]())
-        if try settings.knownPeers() != nil {
-            var visit = try settings.visitCircle()
-            (erased, silent) = try visit.eraseCaches()
-            try visit.leave()
+        do {
+            if try settings.knownPeers() != nil {
+                var visit = try settings.visitCircle()
+                (erased, silent) = try visit.eraseCaches(
+                    local: folders.compactMap(DataDirectory.nodeID))
+                try visit.leave()
+            }
+        } catch {
+            try local.get()
+            Console.note("(The cached prompts are erased on this computer, but maybe on no other.)")
+            throw error
         }
+        var problems: [String] = []
+        if case .failure(let error) = local { problems.append("\(error)") }
+        let isNamed = !erased.isEmpty && settings.askedNode(directory) != nil
+        let places = (problems.isEmpty && !isNamed ? ["this computer"] : []) + erased
         var line = JSONLine()
         line.add("erased", erased)
         line.add("unconfirmed", silent)
-        let own = erased.isEmpty || settings.askedNode(directory) == nil ? ["this computer"] : []
-        let places = (own + erased).joined(separator: ", ")
-        Console.line(settings.wantsJSON ? line.text : "Erased the cached prompts on \(places).")
-        guard silent.isEmpty else {
-            throw CommandError(
-                "Not erased on \(silent.joined(separator: ", ")), where no node responds. Run "
-                    + "bored clear-cache there, or again when it is back."
-            )
+        if settings.wantsJSON {
+            Console.line(line.text)
+        } else if !places.isEmpty {
+            Console.line("Erased the cached prompts on \(places.joined(separator: ", ")).")
         }
+        if !silent.isEmpty {
+            problems.append(
+                "Not erased on \(silent.joined(separator: ", ")), where no node has confirmed it. "
+                    + "Run bored clear-cache there, or again when it is back.")
+        }
+        guard problems.isEmpty else { throw CommandError(problems.joined(separator: " ")) }
         return 0
     }
 }

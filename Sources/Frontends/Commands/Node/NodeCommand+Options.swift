@@ -59,7 +59,8 @@ extension NodeCommand {
             ),
             .init(
                 .keep, .value("SECONDS"),
-                "how long a request's KV cache stays in memory; if set, none is kept on disk",
+                "how long a request's KV cache stays in memory; if set, this computer keeps none "
+                    + "on disk",
                 standard: "600"),
             .init(.region, .value("NAME"), "this computer's region, up to 8 characters"),
             .jobs, .threads, .kernel, .tensorParallel,
@@ -112,11 +113,12 @@ extension NodeCommand {
         loop.cacheByteLimit = cache ?? min(share, Int(clamping: whole / 4))
         loop.node.bufferByteLimit = Limits.bufferByteCount(
             beside: cache ?? min(loop.cacheByteLimit, Limits.cacheByteCountDefault))
-        if let seconds = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum) {
-            loop.cacheKeepTime = .seconds(seconds)
+        let seconds = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum)
+        let keepSeconds = settings.isSet(.keep) ? seconds : nil
+        loop.diskCache = DiskCache(in: directory)
+        do { try loop.diskCache?.setMemoryOnly(seconds: keepSeconds) } catch {
+            log.write("cache", "--keep may not be obeyed on this computer: \(error)")
         }
-        let disk = DiskCache(in: directory)
-        if settings.isSet(.keep) { disk.erase() } else { loop.diskCache = disk }
         var presence = try settings.presence()
         presence.watts = try settings.watts()
         presence.threadCount = loop.threadCount

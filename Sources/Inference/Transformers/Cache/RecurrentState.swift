@@ -123,6 +123,13 @@ final class RecurrentState {
         isOverwritten = false
     }
 
+    /// Undoes a rollback into the last step, which ended at `count`. The next step replays its log.
+    func rollForward(to count: Int) {
+        precondition(count == start + notedRowCount)
+        settledRowCount = nil
+        goOn(behind: count, notedRowCount)
+    }
+
     /// Commits a step of `rowCount` tokens by making the recurrent state that it wrote the current
     /// one. `isNoted` means that the tokens' inputs were logged, so they can be rolled back.
     func advance(by rowCount: Int, isNoted: Bool) {

@@ -102,11 +102,11 @@ public final class RequestKVCache {
     public var positionByteCount: Int { max(1, keyValues.layout.positionByteCount) }
 
     /// Grows a request's KV cache reservation to cover `positionCount` positions in total. Returns
-    /// false if the stage has too little free memory.
-    public func promise(positionCount: Int) -> Bool {
+    /// false if the stage has too little free memory. Later positions may use up the extra bytes.
+    public func promise(positionCount: Int, extraByteCount: Int = 0) -> Bool {
         let wanted =
             keyValues.layout.pageCount(ofPositions: positionCount) * keyValues.layout.pageByteCount
-            + (states?.byteCount ?? 0)
+            + (states?.byteCount ?? 0) + extraByteCount
         guard let pool, wanted > promisedByteCount else { return true }
         guard pool.promise(wanted - promisedByteCount) else { return false }
         promisedByteCount = wanted

@@ -1,5 +1,5 @@
 import Checkpoints
-import Primitives
+package import Primitives
 import Tensors
 
 /// Recurrent layers, which keep a fixed-size state instead of a KV cache.
@@ -245,6 +245,21 @@ extension Forward {
             }
         }
         cache.states?.settle()
+    }
+
+    /// Calls `body` while the recurrent state is the one at a position after the start of the step
+    /// that has just run. Does nothing if that state can't be rebuilt from the step's log.
+    package func withState(
+        of cache: RequestKVCache, at position: Int, _ layers: [LayerWeights],
+        scratch: inout ForwardScratch, pool: some ParallelFor, _ body: () -> Void
+    ) {
+        guard let states = cache.states, states.canTruncate(to: position) else { return }
+        let end = states.positionCount
+        guard position < end else { return body() }
+        states.truncate(to: position)
+        restore(cache, layers, &scratch, pool)
+        if !pool.isAbandoned { body() }
+        states.rollForward(to: end)
     }
 
     /// Copies what `note` logged back to `scratch.wide` and `scratch.rates`, and returns its layout

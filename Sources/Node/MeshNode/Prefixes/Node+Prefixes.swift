@@ -5,14 +5,6 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// What a node's driver does with its disk cache, in the order given.
-public enum BlockWork: Sendable {
-    /// Carry out a peer's request, then call `Node.reply`.
-    case answer(BlockMessage, from: NodeID)
-    /// Store a file, or let a request go on with what has been stored.
-    case fetched(BlockFetcher.Event)
-}
-
 /// The lasting prefix cache: who may use cache tags, and how blocks move between computers.
 extension Node {
     // MARK: driver interface, as a client
@@ -62,6 +54,12 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Copies files from other computers once this node is idle, so that it can do without them.
+    public mutating func copyBlocks(_ names: [Digest], at now: Instant, into outbox: inout Outbox) {
+        blockFetcher.copy(names, from: blockSources(at: now))
+        settle(at: now, into: &outbox)
+    }
+
     // MARK: peers
 
     /// Whether a peer's requests may reach this node's disk, and this node's requests the peer's.
@@ -81,10 +79,12 @@ extension Node {
         return states.prefix(Limits.inventoryNodeCount).map(\.state.id)
     }
 
+    private func blockSources(at now: Instant) -> [NodeID] {
+        cachePeers(at: now).filter { !record.isMetered && knownRecord(of: $0)?.isMetered == false }
+    }
+
     mutating func fetch(_ missing: MissingBlocks, for request: RequestID, at now: Instant) {
-        let peers = cachePeers(at: now).filter {
-            !record.isMetered && knownRecord(of: $0)?.isMetered == false
-        }
+        let peers = blockSources(at: now)
         apply(blockFetcher.begin(missing, for: request, from: peers, at: now, into: &outgoing))
     }
 
@@ -92,6 +92,7 @@ extension Node {
         guard sharesCaches(with: peer), let message = try? BlockMessage(decoding: bytes) else {
             return
         }
+        if case .eraseBlocks = message { blockFetcher.cancelCopies() }
         switch message {
         case .askBlocks, .askBlock, .eraseBlocks: emit(.blocks(.answer(message, from: peer)))
         case .blocksHeld(0, []): emit(event: .cachesErased(by: peer))
