@@ -270,13 +270,14 @@ extension Node {
     private mutating func noteStage(_ work: StageWork, at now: Instant) {
         switch work {
         case .openCache(let offer):
+            blockFetcher.stageOpened()
             note(ofPeer: .stageOpened(offer.layers), at: now)
             host(at: now) { $0.stageOpened(on: offer.model, given: $1) }
             leadLayers(of: offer.model, at: now)
             respectPrivacy()
         case .compute(let offer, _): leadLayers(of: offer.model, at: now)
         case .closeCache(let request):
-            blockFetcher.cancel(request)
+            blockFetcher.stageClosed(request, isLast: stageCount == 0, at: now)
             respectPrivacy()
             host(at: now) { $0.stageClosed(given: $1) }
             note(ofPeer: .stageClosed, at: now)
