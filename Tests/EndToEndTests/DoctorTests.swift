@@ -21,8 +21,9 @@ import Testing
             let run = try mesh.run(["node", "--no-local-discovery", "--no-port-mapping"] + taken)
             #expect(run.code == 1, "\(run.output)")
         }
-        let next = try DataDirectory(mesh.data(0)).firstSequence(wallMilliseconds: 0)
-        #expect(next > 0 && next < (SystemClock.wallSeconds() + 60) * 1_000)
+        let wall = (SystemClock.wallSeconds() + 1) * 1_000
+        let next = try DataDirectory(mesh.data(0)).firstSequence(wallMilliseconds: wall)
+        #expect(next < wall + 60_000)
     }
 
     @Test func `a healthy node has nothing in its way, and the words tell nothing of its owner`()
@@ -88,7 +89,8 @@ import Testing
         let directory = try DataDirectory(mesh.data(0))
         _ = try directory.keys()
         #expect(unsafe chmod(mesh.data(0) + "/key", 0o644) == 0)
-        try directory.noteSequence((SystemClock.wallSeconds() + 7_200) * 1_000)
+        let later = (SystemClock.wallSeconds() + 7_200) * 1_000
+        try directory.noteSequence(later, wallMilliseconds: later)
         let run = try look("--run", "always")
         #expect(run.output.contains("Run chmod 600"), "\(run.output)")
         #expect(run.output.contains("At least 12"), "\(run.output)")

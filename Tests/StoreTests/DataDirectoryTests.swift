@@ -211,11 +211,32 @@ struct DataDirectoryTests {
         let wall: UInt64 = 1_700_000_000_000
         #expect(directory.firstSequence(wallMilliseconds: wall) == wall)
         // The node ran for ten minutes and crashed half a minute after it last saved its sequence.
-        try directory.noteSequence(wall + 600_000)
+        try directory.noteSequence(wall + 600_000, wallMilliseconds: wall + 600_000)
         let used = wall + 630_000
         #expect(directory.firstSequence(wallMilliseconds: wall - 3_600_000) > used)
         #expect(directory.firstSequence(wallMilliseconds: wall + 7_200_000) == wall + 7_200_000)
         scratch.write(Array("nonsense".utf8), to: "sequence")
         #expect(directory.firstSequence(wallMilliseconds: wall) == wall)
+    }
+
+    @Test(arguments: [0, 3_600_000] as [UInt64])
+    func `crashes leave sequences no further ahead of the clock than they were`(lead: UInt64) throws
+    {
+        let directory = try DataDirectory(scratch.path)
+        var wall: UInt64 = 1_700_000_000_000
+        try directory.noteSequence(wall + lead, wallMilliseconds: wall)
+        for _ in 0..<40 {
+            wall += 2_000
+            let first = directory.firstSequence(wallMilliseconds: wall)
+            try directory.noteSequence(first, wallMilliseconds: wall)
+        }
+        #expect(
+            (lead...lead + 100).contains(directory.firstSequence(wallMilliseconds: wall) - wall))
+    }
+
+    @Test func `a saved sequence without a time is continued`() throws {
+        let directory = try DataDirectory(scratch.path)
+        scratch.write(Array("5000".utf8), to: "sequence")
+        #expect(directory.firstSequence(wallMilliseconds: 1_000) == 5_001)
     }
 }

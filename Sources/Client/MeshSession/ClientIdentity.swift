@@ -36,7 +36,7 @@ public struct ClientIdentity: ~Copyable {
                 + "use another name.")
         let known = try directory.keys()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
-        try directory.noteSequence(first)
+        try directory.noteSequence(first, wallMilliseconds: wallMilliseconds())
         (keys, firstSequence) = (known, first)
         self.directory = directory
         lock = consume held
@@ -47,7 +47,8 @@ public struct ClientIdentity: ~Copyable {
     public func leave() {
         // If the write fails, the clock alone keeps later sequence numbers increasing.
         try? directory?.noteSequence(
-            firstSequence + SystemClock.now().since(startedAt).milliseconds)
+            firstSequence + SystemClock.now().since(startedAt).milliseconds,
+            wallMilliseconds: wallMilliseconds())
     }
 }
 

@@ -33,7 +33,7 @@ public struct DataFile: Sendable {
         .init("key.pub", "Its ID and public keys", .readable),
         .init("key-origin", "Lets the node notice that its directory or its disk is a copy"),
         .init("revoked-key", "The keys that the node had before it was revoked"),
-        .init("sequence", "An upper bound on the sequence numbers that it has signed", .secret),
+        .init("sequence", "How far its signed sequence numbers had got, and when", .secret),
         .init("prompters/", "A key for each `--as NAME`"),
     ]
 

@@ -83,7 +83,7 @@ enum CuratedNode {
     ) throws -> NodeLoopSettings {
         let directory = try settings.dataDirectory()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
-        try directory.noteSequence(first)
+        try directory.noteSequence(first, wallMilliseconds: wallMilliseconds())
         var given = try NodeCommand.loopSettings(
             settings, directory, firstSequence: first, log: log)
         try settings.addMembership(to: &given, for: node)

@@ -39,8 +39,7 @@ enum NodeCommand: Command {
         let startedAt = SystemClock.now()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         func sequence() -> UInt64 { first + SystemClock.now().since(startedAt).milliseconds }
-        // Also after a failed start, which a service manager may repeat for hours.
-        defer { try? directory.noteSequence(sequence(), isLast: true) }
+        defer { try? directory.noteSequence(sequence(), wallMilliseconds: wallMilliseconds()) }
         var given = try loopSettings(settings, directory, firstSequence: first, log: log)
         try settings.addMembership(to: &given, for: keys.id)
         try settings.addCircle(to: &given, ofNodeIn: directory, sharing: shared?.circleSecret)
@@ -48,7 +47,7 @@ enum NodeCommand: Command {
         given.node.awaitsPolicy = access.hasLostPolicy
         given.openLedger = LedgerWriter.open
         let swarmSwitch = addControlRequests(to: &given, settings, directory)
-        try directory.noteSequence(first)
+        try directory.noteSequence(first, wallMilliseconds: wallMilliseconds())
         var loop = try start(keys: keys, given, store: store)
         swarmSwitch.wake(with: loop.doorbell)
         try loop.watchSignals()
@@ -82,7 +81,7 @@ enum NodeCommand: Command {
             notice.follow(loop.node, after: events, in: log, holding: lock)
             for case .keepSeeds(let records) in events {
                 try? directory.keep(peers: records)
-                try? directory.noteSequence(sequence())
+                try? directory.noteSequence(sequence(), wallMilliseconds: wallMilliseconds())
             }
         }
         sleep.finish()
