@@ -16,9 +16,15 @@ struct MemoryWatch {
     fileprivate var cacheByteLimit: Int
     fileprivate var servesOwner = false
     fileprivate let device: (any ComputeDevice)?
+    fileprivate var thrashing = ThrashingDetector()
+    /// The number of tokens computed by the last look, and until when they may stay cached.
+    fileprivate var tokenCount: UInt64 = 0
+    fileprivate var cachedUntil = Instant.origin
+    fileprivate let cacheKeepTime: Interval
 
     init(_ settings: NodeLoopSettings) {
         device = settings.offeredDevice
+        cacheKeepTime = settings.cacheKeepTime
         nextLook = settings.node.memoryBudget == nil && device == nil ? .never : .origin
         cacheByteLimit = settings.cacheByteLimit
         cacheByteCounts = (settings.isCacheFixed ? cacheByteLimit : 0)...cacheByteLimit
@@ -29,16 +35,25 @@ struct MemoryWatch {
 extension NodeLoop {
     mutating func lookAtMemory(at now: Instant) {
         guard memory.nextLook <= now else { return }
-        let isLight = node.ownState.memoryUsedMebibytes < 64 && !node.isWorkingForOthers
+        let tokenCount = engine.counters.rowsRun
+        if exchange(&memory.tokenCount, with: tokenCount) != tokenCount {
+            memory.cachedUntil = now + memory.cacheKeepTime
+        }
+        let isLight =
+            node.ownState.memoryUsedMebibytes < 64 && !node.isWorkingForOthers
+            && memory.cachedUntil <= now
         memory.nextLook = now + MemoryWatch.interval * (isLight ? 8 : 1)
         if let capacity = memory.device?.capacity {
             boxedNode.value.setDeviceMemory(UInt64(capacity), at: now, into: &outbox)
             relyOnDevice()
         }
-        guard node.settings.memoryBudget != nil, var available = MachineMemory.availableByteCount()
-        else { return }
+        guard node.settings.memoryBudget != nil, let reading = MemoryReading() else { return }
+        var available = memory.thrashing.availableByteCount(after: reading, at: now)
         // A curated swarm gets what the computer's first node leaves.
-        if node.isCurated { available -= min(available, MachineMemory.parentsMappedByteCount) }
+        if node.isCurated {
+            let left = reading.availableByteCount
+            available = min(available, left - min(left, MachineMemory.parentsMappedByteCount))
+        }
         boxedNode.value.setAvailableMemory(available, at: now, into: &outbox)
         let bounds = memory.cacheByteCounts
         let limit = min(

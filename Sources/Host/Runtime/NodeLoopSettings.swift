@@ -2,7 +2,7 @@ import Engine
 import Exchanges
 import Mailboxes
 public import MeshNode
-import Placement
+package import Placement
 import Platform
 public import Primitives
 public import Sensors
@@ -67,7 +67,7 @@ public struct NodeLoopSettings: Sendable {
         let total = MachineMemory.byteCount
         // A GPU that shares the RAM would make the node's own weights look like other programs.
         let sharesMemory = kernels.device != nil && kernels.device?.capacity == nil
-        guard !sharesMemory, let available = MachineMemory.availableByteCount() else {
+        guard !sharesMemory, let available = MemoryReading()?.availableByteCount else {
             return node.memoryByteCount = total / (isCurated ? 4 : 2)
         }
         var ceiling = isCurated ? total / 4 : MemoryBudget.ceiling(of: total)
@@ -77,6 +77,16 @@ public struct NodeLoopSettings: Sendable {
         }
         node.memoryByteCount = ceiling
         node.memoryBudget = MemoryBudget(total: total, available: available, ceiling: ceiling)
+    }
+
+    /// The budget in which a command or the server that starts now runs layers by itself. It is the
+    /// one that a node would have.
+    package static var clientBudget: MemoryBudget? {
+        MemoryReading().map {
+            MemoryBudget(
+                total: $0.totalByteCount, available: $0.availableByteCount,
+                ceiling: MemoryBudget.ceiling(of: $0.totalByteCount))
+        }
     }
 
     /// The GPU whose memory adds to what the node offers. Experts that are read from disk never go
