@@ -47,7 +47,7 @@ public enum FailureText {
     /// holder, as in `laptop has left, desk is paused`.
     fileprivate static func absences(behind end: RequestEnd, _ names: NodeNames) -> String? {
         switch end {
-        case .layersMissing, .modelTooLarge, .holdersNotIdle, .memoryInUse:
+        case .layersMissing, .modelTooLarge, .holdersNotIdle, .memoryInUse, .noMemoryHere:
             let clauses = names.absences.prefix(3).map { absence in
                 absence.presence == .leaving
                     ? "\(absence.name) has left" : "\(absence.name) is \(absence.presence.clause)"
@@ -74,6 +74,10 @@ public enum FailureText {
             return "\(model) doesn't fit beside the other models on its nodes, which give way only "
                 + "when no request is using them. A pinned model stays until bored stop MODEL. "
                 + "Offer more with \(memoryCommand), or \(waiting)."
+        case .noMemoryHere(let missing):
+            return "\(model) needs \(size(missing)) more memory than this computer has free for "
+                + "models. Close other programs, add a computer, or use --alone, which reads the "
+                + "rest from disk for every token."
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): \(waiting)."
@@ -218,6 +222,8 @@ public enum WaitText {
         case .modelTooLarge(let shortage):
             return "\(FailureText.tooLarge(shortage, model: model)): waiting for more memory"
         case .memoryInUse: return "waiting for other models to make room for \(model)"
+        case .noMemoryHere(let missing):
+            return "waiting, because \(model) needs \(FailureText.size(missing)) more memory"
         case .loadingHere: return "waiting for this computer to load \(model)"
         case .layersLoading(_, let count):
             return "\(count == 1 ? "a node is" : "\(count) nodes are") still loading layers of "

@@ -10,6 +10,8 @@ public enum RequestEnd: Hashable, Sendable {
     case modelTooLarge(ModelShortage)
     /// The nodes that serve a request's model have enough memory, but other models occupy it.
     case memoryInUse
+    /// This computer could run the model, but other programs leave too little memory.
+    case noMemoryHere(missingByteCount: UInt64)
     /// Nodes are still downloading or loading the layers that a request lacks.
     case layersLoading([LayerRange], nodeCount: Int)
     /// This node is itself loading the layers that one of its requests lacks.
