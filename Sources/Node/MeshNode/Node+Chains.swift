@@ -265,6 +265,7 @@ extension Node {
         if isBlockedByPins(model) { return .memoryInUse }
         let holders = holders(of: model, at: now)
         let absence = holders.absence(of: missing) { pieceCore.manifest($0)?.manifest.name }
+        if case .layersMissing = absence, let lack = ownShortage(for: request) { return lack }
         guard case .layersMissing = absence, let manifest = pieceCore.manifest(model)?.manifest,
             holders.isCrowdedOut(manifest)
         else { return absence }

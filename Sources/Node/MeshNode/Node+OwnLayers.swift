@@ -43,22 +43,27 @@ extension Node {
             !isLocalNodeLoading(for: request, at: now)
                 || ownerView.refusal(of: model, at: now) == nil
         else { return router.postponeOwnLayers(of: request.id, at: now) }
-        if let node = willingLocalNode(for: request, at: now),
+        // A lack of memory passes, so the request asks again, and tries again below.
+        if let node = ownerView.lacksMemory(for: model)
+            ? localNode(for: request, at: now) : willingLocalNode(for: request, at: now),
             catalog[model]?.isComplete(wanted) == true
         {
             ask(node, toLoad: wanted, of: model, at: now)
             // The next turn finds out whether it has refused or died.
             return router.postponeOwnLayers(of: request.id, at: now)
         }
-        guard isWhole || ownerView.refusal(of: model, at: now) != .noMemory,
-            let (layer, byteCount) = room(for: missing, of: request)
-        else { return }
+        let room = room(for: missing, of: request)
+        let window = room.flatMap { catalog[model]?.window(around: $0, byteLimit: $1) }
+        if memory != nil, window?.contains(missing) != true {
+            return router.postponeOwnLayers(of: request.id, at: now)
+        }
+        guard let (layer, byteCount) = room else { return }
         apply(catalog.loadOwnLayers(around: layer, of: model, memoryByteCount: byteCount), at: now)
     }
 
     func canLoadAllLayers(of model: Digest) -> Bool {
         guard let entry = catalog[model] else { return false }
-        return entry.window(around: 0, byteLimit: settings.memoryByteCount)?.count
+        return entry.window(around: 0, byteLimit: ownLayersRoom(for: model))?.count
             == entry.manifest.manifest.layerCount
     }
 
@@ -69,9 +74,10 @@ extension Node {
         -> (layer: Int, byteCount: UInt64)?
     {
         guard !request.isLocal else { return (missing.lower, .max) }
+        let room = ownLayersRoom(for: request.model)
         guard let node = request.load.localNode, !canLoadAllLayers(of: request.model),
             let entry = catalog[request.model]
-        else { return (missing.lower, settings.memoryByteCount) }
+        else { return (missing.lower, room) }
         let loaded = entry.loaded ?? missing
         let layers = LayerRange(min(loaded.lower, missing.lower), max(loaded.upper, missing.upper))
         let state = gossip.known[node]?.signed.state
@@ -79,9 +85,8 @@ extension Node {
         let planned = state?.pending.first { $0.model == request.model }?.layers
         let used = UInt64(state?.memoryUsedMebibytes ?? 0) << 20
         let added = entry.byteCount(of: [held, planned, layers]) - entry.byteCount(of: [held])
-        guard entry.isComplete(layers), used + added <= settings.ownLayersByteCount else {
-            return nil
-        }
+        guard entry.isComplete(layers), used + added <= min(room, settings.ownLayersByteCount)
+        else { return nil }
         return (layers.lower, entry.byteCount(of: [layers]))
     }
 

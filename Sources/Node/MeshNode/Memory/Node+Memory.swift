@@ -20,6 +20,7 @@ extension Node {
         let totals: [UInt64] = wanted.map { $0 + owned } + wanted.dropFirst() + [owned]
         let inRAM = totals.map { $0.less(deviceBudget.byteCount) }
         memory?.update(available: byteCount, wanted: inRAM, at: now)
+        if trimOwnLayers(at: now) { settle(at: now, into: &outbox) }
         followOffer(from: before, at: now, into: &outbox)
     }
 
@@ -89,6 +90,7 @@ extension Node {
     /// The owner's layers count until placement is about to take them over.
     var ownerByteCount: UInt64 {
         owner.entries.values.filter { !isPlaced($0.model) }.reduce(0) { $0 + $1.byteCount }
+            + budgetedOwnLayers.reduce(0) { $0 + $1.loadedByteCount }
     }
 
     func takenByteCount(besides model: Digest? = nil) -> UInt64 {

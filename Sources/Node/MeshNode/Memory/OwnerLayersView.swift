@@ -23,6 +23,8 @@ struct OwnerLayersView: Sendable {
         return refusals[model]?.state
     }
 
+    func lacksMemory(for model: Digest) -> Bool { refusals[model]?.state == .noMemory }
+
     /// Lets a new request ask again, unless that would cost the client's own prefix cache.
     mutating func beginRequest(for model: Digest, isLoadedHere: Bool, at now: Instant) {
         guard let (state, last) = refusals[model] else { return }
@@ -41,6 +43,9 @@ struct OwnerLayersView: Sendable {
         }
         guard node == localNode else { return }
         unansweredSince = nil
+        for each in all where lacksMemory(for: each.holding.model) {
+            refusals[each.holding.model] = nil
+        }
         for each in all where each.state == .declined || each.state == .noMemory {
             if refusals.count > 2 * Limits.modelsPerNode { refusals = OrderedTable() }
             refusals[each.holding.model] = (each.state, now)
