@@ -1,4 +1,5 @@
 import Circle
+import Identity
 import MeshSession
 import Primitives
 import Store
@@ -111,6 +112,24 @@ import Wire
         #expect(
             FleetReport(fleet, here: .init(copies: [big], memoryByteCount: 6 << 20)).models[0].state
                 == .notLoaded)
+    }
+
+    @Test(arguments: [(true, "needs 3.0 MiB more memory"), (false, nil)] as [(Bool, String?)])
+    mutating func `a node that follows the free memory speaks for its computer`(
+        hasLiveBudget: Bool, reason: String?
+    ) {
+        fleet.members.removeLast()
+        var here = FleetReport.Client(copies: [big], memoryByteCount: 6 << 20)
+        here.node = RunningNode(
+            address: PeerAddress(127, 0, 0, 1, port: 1), processID: 1, swarm: .public,
+            id: fleet.members[0].inventory.node)
+        here.node?.hasLiveBudget = hasLiveBudget
+        #expect(FleetReport(fleet, here: here).models[0].obstacle?.reason == reason)
+    }
+
+    @Test func `without a node, only the layers that don't fit are missing`() {
+        let report = FleetReport(here: .init(copies: [big], memoryByteCount: 4 << 20))
+        #expect(report.models[0].obstacle?.reason == "needs 2.0 MiB more memory")
     }
 
     @Test

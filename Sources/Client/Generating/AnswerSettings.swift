@@ -41,9 +41,9 @@ public struct AnswerSettings: Sendable {
 
     /// The user's computers and models, with those in this client's store. It reads files.
     func report(on fleet: FleetSnapshot) -> FleetReport {
+        let room = session.isAlone ? MachineMemory.byteCount : fleet.clientMemoryByteCount
         let here = FleetReport.Client(
-            session.store, node: session.findNode(),
-            memoryByteCount: computesText ? MachineMemory.byteCount : 0)
+            session.store, node: session.findNode(), memoryByteCount: computesText ? room : 0)
         return FleetReport(fleet, here: here)
     }
 

@@ -18,6 +18,8 @@ public struct RunningNode: Hashable, Sendable {
     public var hasChosenMesh = false
     /// Whether the node talks to no other computer.
     public var isClosed = false
+    /// Whether the node offers the memory that other programs leave, and not a fixed amount.
+    public var hasLiveBudget = false
     /// The command that closes a node which is open to anyone although nobody has chosen that.
     public var closeCommand: String?
     /// The option that keeps commands from moving the node to another swarm, if any.
@@ -52,6 +54,7 @@ public struct RunningNode: Hashable, Sendable {
         line.add("network", Self.ownNetwork)
         line.add("outside", outside.first?.description ?? "")
         if isClosed { line.add("closed", true) }
+        if hasLiveBudget { line.add("liveBudget", true) }
         if let closeCommand { line.add("closeCommand", closeCommand) }
         if let fixingOption { line.add("fixingOption", fixingOption) }
         if let defaultModel { line.add("defaultModel", defaultModel) }
@@ -74,6 +77,7 @@ public struct RunningNode: Hashable, Sendable {
             models: value["models"]?.array?.compactMap(\.string) ?? [])
         hasChosenMesh = value["chosenMesh"] == .bool(true)
         isClosed = value["closed"] == .bool(true)
+        hasLiveBudget = value["liveBudget"] == .bool(true)
         closeCommand = value["closeCommand"]?.string
         fixingOption = value["fixingOption"]?.string
         defaultModel = value["defaultModel"]?.string

@@ -121,7 +121,9 @@ public struct FleetModel: Sendable {
             UInt64(min(state.memoryMebibytes, 1 << 30)) << 20
         }
         // While its node is away, a client runs the layers that its computer stores.
-        let isOwnAway = fleet.members.contains { fleet.isOwn($0) && $0.state?.isWorking != true }
+        let isOwnAway =
+            fleet.members.isEmpty
+            || fleet.members.contains { fleet.isOwn($0) && $0.state?.isWorking != true }
         let storedCount = UInt64(own?.hasPiece.dropFirst().count { $0 } ?? 0)
         let standIn = isOwnAway ? min(storedCount, ownMemory / layer) : 0
         func missing(of layerCounts: [UInt64]) -> UInt64 {

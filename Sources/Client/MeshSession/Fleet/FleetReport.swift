@@ -41,6 +41,14 @@ public struct FleetReport: Sendable {
 
     public init(_ snapshot: FleetSnapshot = FleetSnapshot(), here: Client = Client()) {
         (self.snapshot, localNode) = (snapshot, here.node)
+        var here = here
+        // The node's word is final, and it may have seen thrashing that a new command has not.
+        if here.memoryByteCount > 0, let node = here.node, node.hasLiveBudget,
+            snapshot.list != nil || !snapshot.isPrivate,
+            let state = snapshot.members.first(where: { $0.inventory.node == node.id })?.state
+        {
+            here.memoryByteCount = UInt64(min(state.memoryMebibytes, 1 << 30)) << 20
+        }
         let own = here.copies
         let lost = snapshot.lostModels(own: own)
         self.lost = lost

@@ -48,6 +48,8 @@ public struct FleetSnapshot: Sendable {
     public var offered: [Digest] = []
     /// The models whose layers all have an available holder, in the circle or not.
     public var held: [ModelCopy] = []
+    /// The memory in which this client runs layers by itself.
+    public var clientMemoryByteCount: UInt64 = 0
 
     public init() {}
 
@@ -60,6 +62,7 @@ public struct FleetSnapshot: Sendable {
                 && ($0.state.id == localID || node.memberList?.hasDeparted($0.state.id) != true)
         }.map { $0.adding(node.ownerLayers(on: $0.state.id)) }
         ownMember = node.ownCertificate?.member
+        clientMemoryByteCount = node.ownLayersBudget
         (records, offered) = (node.heardRecords.decisive, node.policyModels)
         list = node.admission?.isMember(node.id) == true ? node.memberList : nil
         isRevoked = ownMember.flatMap { node.memberList?.member($0) }?.isRevoked == true

@@ -5,6 +5,7 @@ import JSON
 import Membership
 import MeshSession
 import ModelManagement
+import Placement
 import Platform
 import Primitives
 import Runtime
@@ -74,7 +75,7 @@ extension Settings {
     func report(on snapshot: FleetSnapshot) -> FleetReport {
         let here = FleetReport.Client(
             try? askedStore(), node: (try? dataDirectory()).flatMap(askedNode),
-            memoryByteCount: MachineMemory.byteCount)
+            memoryByteCount: NodeLoopSettings.clientBudget?.offer ?? MachineMemory.byteCount)
         return FleetReport(snapshot, here: here)
     }
 

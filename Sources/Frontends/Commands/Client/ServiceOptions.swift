@@ -10,6 +10,7 @@ import Platform
 import Primitives
 import Runtime
 import Store
+import Tensors
 import Wire
 
 /// The command-line options that `bored prompt`, `chat`, `serve` and `batch` share, and the mesh
@@ -145,6 +146,11 @@ enum ServiceOptions {
         session.loop.kernels = try settings.kernels()
         session.loop.node.tensorParallelism = try settings.tensorParallelism()
         if let limit = try settings.byteCount(.cache) { session.loop.cacheByteLimit = limit }
+        // The weights on a GPU are no part of the budget, or would look like other programs.
+        if isAlone || session.loop.node.runsOwnLayers, session.loop.kernels.device == nil {
+            session.loop.node.memoryBudget = NodeLoopSettings.clientBudget
+            session.loop.isCacheFixed = settings.isSet(.cache)
+        }
         // These options say how this process computes, and the node would ignore them.
         session.loop.node.usesLocalNode = ![.threads, .kernel, .cache, .tensorParallel]
             .contains(where: settings.isSet)

@@ -133,6 +133,7 @@ enum NodeCommand: Command {
         )
         running.hasChosenMesh = settings.hasChosenMesh
         running.isClosed = settings.isClosed(directory)
+        running.hasLiveBudget = loop.node.settings.memoryBudget != nil
         running.fixingOption = fixingOption(settings, directory)
         return running
     }

@@ -58,6 +58,7 @@ enum PromptCommand: Command {
         _ = try settings.precision()
         let pace = Interval.milliseconds(try settings.integer(.pace, in: 0...5_000) ?? 0)
         let (peers, name) = try route(settings, needsVision: !request.images.isEmpty)
+        if peers == nil, let name { try requireMemory(for: name, settings) }
         request.model = name ?? ""
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
@@ -89,6 +90,16 @@ enum PromptCommand: Command {
         if let peers = try settings.bootstrapPeersIfAny(directory) { return (peers, name) }
         guard let name else { return (nil, DefaultModel(here: store, node: nil).name) }
         return (try settings.bootstrapPeers(directory, for: name), name)
+    }
+
+    /// Without a node, a model runs in this process, but only `--alone` may exceed the free memory.
+    private static func requireMemory(for name: String, _ settings: Settings) throws {
+        guard !settings.flag(.alone), !settings.isSet(.device),
+            let obstacle = settings.report(on: FleetSnapshot()).models(meantBy: name).first?
+                .obstacle,
+            case .memory = obstacle
+        else { return }
+        throw CommandError("\(obstacle.failure(of: name)) With --alone, it runs slowly from disk.")
     }
 
     /// Warns the user if a prompt runs on the tiny built-in demo model, or on a model without a
