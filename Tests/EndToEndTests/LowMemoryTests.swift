@@ -36,7 +36,8 @@ struct LowMemoryTests {
     }
 
     private func complete(_ letter: Character, at address: PeerAddress) throws -> HTTPExchange {
-        let prompt = String(repeating: letter, count: 200)
+        // The disk would restore a prompt that fills one of its blocks.
+        let prompt = String(repeating: letter, count: 100)
         let body = #"{"model":"m","prompt":"\#(prompt)","max_tokens":1}"#
         return try HTTPExchange("POST", "/v1/completions", at: address, body: body)
     }
@@ -69,10 +70,10 @@ struct LowMemoryTests {
         defer { server.stop() }
         let address = try server.listeningAddress()
         func isFirstOfManyCached() throws -> Bool {
-            for letter in "abcdefghijkl" { _ = try complete(letter, at: address) }
+            for letter in "abcdefghijklmnopqrstuvwx" { _ = try complete(letter, at: address) }
             let reply = try complete("a", at: address)
             let details = try reply.json()["usage"]?["prompt_tokens_details"]
-            return try #require(details?["cached_tokens"]?.integer, "\(reply.body)") > 100
+            return try #require(details?["cached_tokens"]?.integer, "\(reply.body)") > 50
         }
         #expect(try isFirstOfManyCached())
         try leave(kibibytes: 0)
