@@ -2,6 +2,7 @@ import Circle
 import Identity
 import MeshNode
 import Pipelines
+import Placement
 import Primitives
 import TestNetwork
 import Testing
@@ -15,6 +16,8 @@ import Wire
         /// The client's memory, in layers.
         var memory = 24
         var stored = LayerRange(0, 12)
+        /// What other programs leave of it, if the budget follows them.
+        var free: Int?
         var hasNode = false
         var refusal: OwnerHolding.State?
         var waited = Interval.seconds(1)
@@ -29,6 +32,10 @@ import Wire
         var settings = NodeSettings(swarm: SwarmKey(name: "test"), firstSequence: 1)
         settings.runsOwnLayers = true
         settings.memoryByteCount = UInt64(situation.memory * PieceModel.pieceByteCount)
+        let total = settings.memoryByteCount
+        if situation.free != nil {
+            settings.memoryBudget = MemoryBudget(total: total, available: total, ceiling: total)
+        }
         var catalog = ModelCatalog(diskByteLimit: nil, firstSequence: 1)
         let pieces = model.pieces.indices.map {
             situation.stored.contains($0 - 1) ? PieceStatus.complete : .absent
@@ -43,6 +50,7 @@ import Wire
         var options = LocalOptions(
             for: try #require(router[id]), catalog: catalog, settings: settings)
         options.node = situation.hasNode ? LocalOptions.LocalNode(Self.node) : nil
+        options.freeByteCount = situation.free.map { UInt64($0 * PieceModel.pieceByteCount) } ?? total
         options.refusal = situation.refusal
         return Remedy(
             for: [Self.gap], layout: situation.layout, options: options,
@@ -59,7 +67,10 @@ import Wire
         (Situation(hasNode: true, refusal: .declined), .load(whole)),
         (Situation(memory: 6, hasNode: true, refusal: .declined), .load(gap)),
         (Situation(memory: 5, hasNode: true, refusal: .declined), .pass),
-        (Situation(memory: 6, hasNode: true, refusal: .noMemory), .pass),
+        (Situation(hasNode: true, refusal: .noMemory), .askNode(node, gap)),
+        (Situation(free: 4), .load(gap)),
+        (Situation(free: 3), .retry),
+        (Situation(stored: LayerRange(0, 8), free: 3), .pass),
         (Situation(layout: .arranged), .load(whole)),
         (Situation(layout: .arranged, memory: 23), .postpone),
         (Situation(layout: .impossible, memory: 12), .load(whole)),
@@ -70,8 +81,11 @@ import Wire
     }
 
     @Test(arguments: [
-        (Situation(waited: .zero), [Remedy.Remote.recruitHolders, .askCircle, .askForMemory]),
+        (Situation(waited: .zero), [Remedy.Remote.recruitHolders, .askCircle]),
         (Situation(), [.recruitHolders, .askCircle]),
+        (Situation(stored: LayerRange(0, 8)), [.recruitHolders, .askCircle, .askForMemory]),
+        (Situation(free: 3), [.recruitHolders, .askCircle, .askForMemory]),
+        (Situation(hasNode: true, refusal: .noMemory), [.recruitHolders, .askCircle, .askForMemory]),
         (Situation(layout: .arranged), []), (Situation(layout: .impossible), []),
     ])
     func `others are asked unless a layout is in charge`(

@@ -205,7 +205,7 @@ extension Node {
         case .askNode(let node, let layers): ask(node, toLoad: layers, of: request.model, at: now)
         case .load(let layers):
             host(at: now) { $0.standIn(with: layers, of: request.model, given: $1) }
-        case .notDue, .postpone, .pass: break
+        case .notDue, .postpone, .retry, .pass: break
         }
         stall.isLoadingHere = remedy.isLoadingHere
         stall.isCircleLoading = isCircleLoading(missing, of: request.model)
@@ -251,8 +251,8 @@ extension Node {
     /// Explains why some layers of a request have no stage, for an error or a progress message.
     func obstacle(to request: RoutedRequest, missing: [LayerRange], at now: Instant) -> RequestEnd {
         let (model, planner) = (request.model, planner(for: request, at: now))
-        let isLoading =
-            catalog[model]?.isLoading == true || localOptions(for: request, at: now).isNodeLoading
+        let options = localOptions(for: request, at: now)
+        let isLoading = options.entry?.isLoading == true || options.isNodeLoading
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
             // Provider records outlive a household's computer, whose absence is the real cause.
             guard case .failed(.stageLost(let loss)) = obstacle, authority.hasFixedMembers,
@@ -267,6 +267,7 @@ extension Node {
         if isBlockedByPins(model) { return .memoryInUse }
         let holders = holders(of: model, at: now)
         let absence = holders.absence(of: missing) { pieceCore.manifest($0)?.manifest.name }
+        if case .layersMissing = absence, let lack = options.shortage { return lack }
         guard case .layersMissing = absence, let manifest = pieceCore.manifest(model)?.manifest,
             holders.isCrowdedOut(manifest)
         else { return absence }

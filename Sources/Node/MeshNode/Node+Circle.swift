@@ -202,10 +202,9 @@ extension Node {
             let recruitment = recruitment(for: request.model, at: now)
         else { return }
         // A model that one computer can run, and that this one has, is not worth copying.
-        let runsHere = request.loadsHere && canLoadAllLayers(of: request.model)
-        guard !runsHere || !recruitment.fitsNearestNode, !isBlockedByPins(request.model) else {
-            return
-        }
+        guard !canRunAlone(request, at: now) || !recruitment.fitsNearestNode,
+            !isBlockedByPins(request.model)
+        else { return }
         askToOffer(request.model, at: now)
         let waited = now.since(request.circleAskedAt ?? now)
         let asksAll = !isLoading && waited >= NodeSettings.circleEscalationTime

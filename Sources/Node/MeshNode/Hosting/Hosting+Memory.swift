@@ -22,8 +22,9 @@ extension Hosting {
     }
 
     /// The memory that weights and other programs leave for KV caches, or nil with a fixed budget.
-    var cacheRoom: UInt64? {
-        offer.live?.cacheByteCount(beside: takenByteCount().less(offer.device.byteCount))
+    func cacheRoom(for requests: [RoutedRequest]) -> UInt64? {
+        let weights = takenByteCount() + standInByteCount(for: requests)
+        return offer.live?.cacheByteCount(beside: weights.less(offer.device.byteCount))
     }
 
     mutating func updateBudget() {
@@ -32,15 +33,16 @@ extension Hosting {
         emit(.catalog(.changed))
     }
 
-    /// Returns whether the offer has changed.
+    /// Returns whether anything has changed.
     mutating func setAvailableMemory(_ byteCount: UInt64, given facts: HostingFacts) -> Bool {
         let before = offer.byteCount
-        let owned = ownerByteCount
+        let owned = ownerByteCount + standInByteCount(for: facts.requests)
         let wanted = placement.wantedByteCounts
         let totals: [UInt64] = wanted.map { $0 + owned } + wanted.dropFirst() + [owned]
         let inRAM = totals.map { $0.less(offer.device.byteCount) }
         offer.live?.update(available: byteCount, wanted: inRAM, at: facts.now)
-        return followOffer(from: before, given: facts)
+        let hasEvicted = evictStandIns(given: facts)
+        return followOffer(from: before, given: facts) || hasEvicted
     }
 
     /// Returns whether the offer has changed.

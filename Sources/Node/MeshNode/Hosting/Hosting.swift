@@ -201,26 +201,6 @@ struct Hosting: ~Copyable {
         emit(.catalog(.changed))
     }
 
-    /// Loads layers that are on disk for this process's own requests.
-    mutating func standIn(with layers: LayerRange, of model: Digest, given facts: HostingFacts) {
-        apply(catalog.loadOwnLayers(layers, of: model), given: facts)
-    }
-
-    mutating func endStandIn(for model: Digest, given facts: HostingFacts) {
-        guard isClient || catalog[model]?.isServed == false else { return }
-        apply(catalog.unloadOwnLayers(of: model), given: facts)
-    }
-
-    /// The models for which this process stands in only as long as it must, because it has just a
-    /// part of them, or runs them badly.
-    var burdensomeStandIns: [Holding] {
-        catalog.entries.filter {
-            guard let layers = $0.loaded else { return false }
-            return layers.count < $0.holding.layerCount
-                || settings.fit(ofByteCount: $0.loadedByteCount) < .comfortable
-        }.map(\.holding)
-    }
-
     /// A running stage keeps the weights that it started with. That is not affordable if they have
     /// made way for a share or for other programs.
     private mutating func endDisplacedStages(of model: Digest, given facts: HostingFacts) {

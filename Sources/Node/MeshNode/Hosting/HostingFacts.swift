@@ -13,6 +13,8 @@ struct HostingFacts {
     let updates: OrderedTable<Digest, LayerRange>
     let inventories: InventoryTable
     let sources: PieceSources
+    /// This process's own requests.
+    let requests: [RoutedRequest]
     /// The stages that are running on this node, each under the digest that its client uses.
     let stages: [(request: RequestID, model: Digest, layers: LayerRange)]
 }

@@ -32,7 +32,10 @@ extension Node {
     }
 
     /// The memory that weights and other programs leave for KV caches, or nil with a fixed budget.
-    public var cacheRoom: UInt64? { hosting.cacheRoom }
+    public var cacheRoom: UInt64? { hosting.cacheRoom(for: router.all) }
+
+    /// The memory for all layers that a client runs for itself.
+    public var ownLayersBudget: UInt64 { hosting.standInBudget }
 
     /// The part of a node's offered RAM that other models leave for one model and its tasks.
     public func spareMemoryByteCount(for model: Digest) -> UInt64 {
@@ -113,7 +116,7 @@ extension Node {
         HostingFacts(
             now: now, authority: authority, duties: duties, circle: circle.models,
             updates: upkeep.firstLayers, inventories: stock.table, sources: pieceSources(at: now),
-            stages: pipelines.server.stages)
+            requests: router.all, stages: pipelines.server.stages)
     }
 
     /// Lets `Hosting` make a decision, and carries it out.

@@ -151,7 +151,7 @@ extension Node {
         }
         let local = computers.first(where: \.isLocal)?.id
         let runsHere =
-            request.loadsHere && canLoadAllLayers(of: model) && !layout.isCurrent
+            canRunAlone(request, at: now) && !layout.isCurrent
             && layout.stages.count == 1 && (local == nil || local == layout.stages[0].id)
         capacities.conclude(model, runsHere ? .unneeded : .arranged)
         if !runsHere, !isWorthWaiting(request, insteadOf: layout, on: computers, at: now) {

@@ -27,6 +27,11 @@ package struct LocalOptions: Sendable {
     private let prefersNode: Bool
     /// Whether this process runs layers for the request at all.
     let runsLayers: Bool
+    /// Whether the client's memory follows what other programs leave.
+    let hasLiveBudget: Bool
+    /// The client's budget for layers, and what its other requests leave of that.
+    var budgetByteCount: UInt64
+    package var freeByteCount: UInt64
     package var node: LocalNode?
     /// Why the local node does not run the model, or nil if it may.
     package var refusal: OwnerHolding.State?
@@ -36,11 +41,33 @@ package struct LocalOptions: Sendable {
         self.request = request
         entry = catalog[request.model]
         memoryByteCount = settings.memoryByteCount
+        budgetByteCount = settings.memoryByteCount
+        freeByteCount = settings.memoryByteCount
+        hasLiveBudget = settings.memoryBudget != nil
         prefersNode = settings.usesLocalNode
         runsLayers = settings.runsOwnLayers || request.isLocal
     }
 
-    var fit: Fit { entry?.fit(in: memoryByteCount) ?? .tooLarge }
+    /// When the local node says that the computer has no memory, that is final.
+    private var room: UInt64 { refusal == .noMemory ? 0 : freeByteCount }
+
+    /// How well the client could run the whole model now.
+    var fit: Fit {
+        guard let entry, entry.fit(in: room) > .tooLarge else { return .tooLarge }
+        return entry.fit(in: memoryByteCount)
+    }
+
+    /// Why this computer does not run a model that it stores, if the reason is memory.
+    var shortage: RequestEnd? {
+        let all = LayerRange(0, request.layerCount)
+        guard request.loadsHere, fit == .tooLarge, hasLiveBudget || refusal == .noMemory,
+            let entry, entry.isComplete(all)
+        else { return nil }
+        let stated = refusal == .noMemory ? node?.state?.memoryMebibytes : nil
+        let offer = stated.map { UInt64(min($0, 1 << 30)) << 20 } ?? budgetByteCount
+        let missing = entry.byteCount(of: [all]).less(offer)
+        return missing > 0 ? .noMemoryHere(missingByteCount: missing) : .memoryInUse
+    }
 
     // MARK: the local node
 
@@ -91,7 +118,7 @@ package struct LocalOptions: Sendable {
         guard let entry else { return nil }
         if request.isLocal { return entry.window(around: gap.lower, byteLimit: .max) }
         guard let node, fit == .tooLarge else {
-            return entry.window(around: gap.lower, byteLimit: memoryByteCount)
+            return entry.window(around: gap.lower, byteLimit: room)
         }
         let loaded = entry.loaded ?? gap
         let layers = LayerRange(min(loaded.lower, gap.lower), max(loaded.upper, gap.upper))
@@ -99,7 +126,8 @@ package struct LocalOptions: Sendable {
         let planned = node.state?.pending.first { $0.model == request.model }?.layers
         let used = UInt64(node.state?.memoryUsedMebibytes ?? 0) << 20
         let added = entry.byteCount(of: [held, planned, layers]) - entry.byteCount(of: [held])
-        let fitsBeside = Fit(byteCount: used + added, in: memoryByteCount) >= .comfortable
+        let fitsBeside =
+            used + added <= room && Fit(byteCount: used + added, in: memoryByteCount) > .tight
         return fitsBeside && entry.isComplete(layers) ? layers : nil
     }
 }

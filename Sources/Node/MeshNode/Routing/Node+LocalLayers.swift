@@ -34,6 +34,8 @@ extension Node {
     func localOptions(for request: RoutedRequest, at now: Instant) -> LocalOptions {
         var options = LocalOptions(for: request, catalog: catalog, settings: settings)
         options.refusal = ownerView.refusal(of: request.model, at: now)
+        options.budgetByteCount = hosting.standInBudget
+        options.freeByteCount = hosting.standInRoom(for: request.model, beside: router.all)
         options.hasOtherRequests = router.ids.count > 1
         guard let id = request.load.localNode else { return options }
         var node = LocalOptions.LocalNode(id)
@@ -50,8 +52,9 @@ extension Node {
         return options
     }
 
-    func canLoadAllLayers(of model: Digest) -> Bool {
-        catalog[model]?.fit(in: settings.memoryByteCount) ?? .tooLarge > .tooLarge
+    /// Whether this process may run the whole model of a request, and has the memory.
+    func canRunAlone(_ request: RoutedRequest, at now: Instant) -> Bool {
+        request.loadsHere && localOptions(for: request, at: now).fit > .tooLarge
     }
 
     /// The states by which a request chooses its chain: the local node is never too busy for it.

@@ -43,6 +43,9 @@ struct OwnerLayersView: Sendable {
         }
         guard node == localNode else { return }
         unansweredSince = nil
+        for each in all where refusals[each.holding.model]?.state == .noMemory {
+            refusals[each.holding.model] = nil
+        }
         for each in all where each.state == .declined || each.state == .noMemory {
             if refusals.count > 2 * Limits.modelsPerNode { refusals = OrderedTable() }
             refusals[each.holding.model] = (each.state, now)

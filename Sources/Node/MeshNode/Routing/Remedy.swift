@@ -15,6 +15,8 @@ package struct Remedy: Hashable, Sendable {
         case postpone
         case askNode(NodeID, LayerRange)
         case load(LayerRange)
+        /// It lacks the memory for now, and looks again later.
+        case retry
         /// Its turn has come, but it can add nothing.
         case pass
     }
@@ -49,9 +51,14 @@ package struct Remedy: Hashable, Sendable {
         isLoadingHere =
             options.runsLayers
             && (startsLoading || options.entry?.isLoading == true || options.isNodeLoading)
+        // Other models give way only once this computer has tried.
+        let hasTried =
+            [.retry, .pass].contains(local) || options.request.ownLayersAt == .never
+            || options.refusal == .noMemory
+        let asksForMemory = hasTried && !isLoadingHere
         remote =
             layout != .unneeded
-            ? [] : [.recruitHolders, .askCircle] + (isLoadingHere ? [] : [.askForMemory])
+            ? [] : [.recruitHolders, .askCircle] + (asksForMemory ? [.askForMemory] : [])
     }
 
     private static func local(for missing: [LayerRange], _ options: LocalOptions, at now: Instant)
@@ -65,12 +72,19 @@ package struct Remedy: Hashable, Sendable {
         // The node has refused only because it is already loading the model for everybody.
         if options.isNodeLoading, options.refusal != nil { return .postpone }
         let wanted = fitsWhole ? LayerRange(0, options.request.layerCount) : gap
-        if let node = options.willingNode, options.entry?.isComplete(wanted) == true {
+        // A lack of memory passes, so the node is asked again.
+        if let node = options.refusal == .noMemory ? options.suitableNode : options.willingNode,
+            options.entry?.isComplete(wanted) == true
+        {
             return .askNode(node.id, wanted)
         }
-        guard fitsWhole || options.refusal != .noMemory, let layers = options.window(for: gap),
-            options.entry?.wouldGain(by: layers) == true
-        else { return .pass }
-        return .load(layers)
+        let window = options.window(for: gap)
+        if options.hasLiveBudget, options.entry?.isComplete(gap) == true,
+            window?.contains(gap) != true
+        {
+            return .retry
+        }
+        guard let window, options.entry?.wouldGain(by: window) == true else { return .pass }
+        return .load(window)
     }
 }

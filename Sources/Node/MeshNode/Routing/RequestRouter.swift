@@ -47,6 +47,7 @@ package struct RequestRouter: Sendable {
 
     package subscript(id: RequestID) -> RoutedRequest? { requests[id] }
     func contains(_ id: RequestID) -> Bool { requests.contains(id) }
+    var all: [RoutedRequest] { requests.values }
     var ids: [RequestID] { requests.keys }
     var isEmpty: Bool { requests.isEmpty }
     func requestCount(of model: Digest) -> Int { requests.values.count { $0.model == model } }
@@ -289,7 +290,8 @@ package struct RequestRouter: Sendable {
         switch local {
         case .notDue: break
         // The next turn finds out whether the local node has refused or died.
-        case .postpone, .askNode: postponeOwnLayers(of: id, by: NodeSettings.ownLayersWait, at: now)
+        case .postpone, .retry, .askNode:
+            postponeOwnLayers(of: id, by: NodeSettings.ownLayersWait, at: now)
         case .load, .pass: requests.update(id) { $0.ownLayersAt = .never }
         }
     }
@@ -315,11 +317,9 @@ package struct RequestRouter: Sendable {
     mutating func stopRecruiting(for id: RequestID) { requests.update(id) { $0.wantedFrom = [] } }
 
     /// Returns a request if it should now ask nodes to free memory for its model. One request asks
-    /// for all of the same model, and only after this node has tried to load the layers itself.
+    /// for all of the same model.
     mutating func takeMemoryTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
-        guard let request = requests[id], request.nextMemoryAsk <= now, !request.isAuxiliary,
-            request.ownLayersAt == .never
-        else { return nil }
+        guard let request = requests[id], request.nextMemoryAsk <= now, !request.isAuxiliary else { return nil }
         for other in requests.values where other.model == request.model {
             requests.update(other.id) { $0.nextMemoryAsk = now + NodeSettings.wantedLayersRest }
         }
