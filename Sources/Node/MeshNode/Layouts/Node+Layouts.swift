@@ -28,34 +28,11 @@ extension Node {
         capacities[model]?.awaited.isEmpty == false
     }
 
-    /// The nodes that have answered. Those that serve nobody now have no memory, unless they are on
-    /// this computer.
+    /// The nodes that have answered.
     public func layoutComputers(for model: Digest, localNode: NodeID?, at now: Instant)
         -> [LayoutComputer]
     {
-        guard let answers = capacities[model]?.capacities else { return [] }
-        return zip(answers.keys, answers.values).map { node, capacity in
-            var computer = LayoutComputer(node, capacity)
-            computer.hasSlowPrompts = hasSlowPrompts(node)
-            computer.isLocal = localNode.map { $0 == node } ?? isOnThisComputer(node)
-            if !computer.isLocal {
-                computer.roundTrip = sessions.minimumRoundTrip(to: node) ?? .zero
-            }
-            if capacity.share.isEmpty, let own = gossip.known[node]?.signed.state.holding(of: model)
-            {
-                computer.held = own.layers
-            }
-            if isAway(node, at: now) {
-                computer.capacity.diskByteCount = 0
-                if node != localNode { computer.capacity.memoryByteCount = 0 }
-            } else if node == localNode, let entry = catalog[model] {
-                // The node may not have noticed a model that was just pulled.
-                computer.capacity.isStored = (0..<entry.holding.layerCount).map {
-                    capacity.stores($0) || entry.pieces[$0 + 1] == .complete
-                }
-            }
-            return computer
-        }
+        layoutRound(of: model, localNode: localNode, at: now).computers
     }
 
     // MARK: requests
@@ -137,70 +114,52 @@ extension Node {
         guard let request = requests.first(where: \.needsStages) ?? requests.first,
             let manifest = manifest(model)?.manifest
         else { return }
-        let computers = layoutComputers(for: model, localNode: request.load.localNode, at: now)
-        let hasAllLayers = (0..<manifest.layerCount).allSatisfy { layer in
-            catalog[model]?.pieces[layer + 1] == .complete
-                || computers.contains { $0.capacity.stores(layer) }
-        }
-        guard hasAllLayers,
-            let layout = Layout.plan(
-                settings.needs(of: manifest, positionCount: Layout.positionCount), on: computers,
-                isUrgent: request.needsStages)
-        else {
-            return capacities.conclude(model, .impossible)
-        }
-        let local = computers.first(where: \.isLocal)?.id
-        let runsHere =
-            request.loadsHere && canLoadAllLayers(of: model) && !layout.isCurrent
-            && layout.stages.count == 1 && (local == nil || local == layout.stages[0].id)
-        capacities.conclude(model, runsHere ? .unneeded : .arranged)
-        if !runsHere, !isWorthWaiting(request, insteadOf: layout, on: computers, at: now) {
-            assign(layout, to: computers, for: request, at: now)
+        let needs = settings.needs(of: manifest, positionCount: Layout.positionCount)
+        switch layoutRound(for: request, at: now).decide(needs) {
+        case .impossible: capacities.conclude(model, .impossible)
+        case .runHere: capacities.conclude(model, .unneeded)
+        case .awaitComputer: capacities.conclude(model, .arranged)
+        case .assign(let orders, let copiesLayers):
+            capacities.conclude(model, .arranged)
+            if copiesLayers { askToOffer(model, at: now) }
+            for order in orders {
+                if order.purpose == .owner { ownerView.asked(order.node, at: now) }
+                let message = LayerMessage.holdLayers(order.layers, of: model, order.purpose)
+                circle.send(.layers(message), to: order.node, into: &outgoing)
+            }
         }
     }
 
-    /// Whether a computer that would make a new layout unnecessary may soon return or appear.
-    private func isWorthWaiting(
-        _ request: RoutedRequest, insteadOf layout: Layout, on computers: [LayoutComputer],
-        at now: Instant
-    ) -> Bool {
-        guard !layout.isCurrent else { return false }
-        // Waiting for a computer as long as its replacement would take at most doubles the wait.
-        let mayReturn =
-            pipelines.client.hasOpened(request.id)
-            && pipelines.client.chain(of: request.id).contains { isAway($0.node, at: now) }
-            && now < request.disturbedAt + min(layout.copyTime, NodeSettings.rebootTime / 2)
-        let mayAppear =
-            request.needsStages && layout.copiedByteCount > 0
-            && now < request.beganAt + NodeSettings.quietMemberTime
-            && circle.members.contains { member in
-                member.takesModels && !computers.contains { $0.id == member.id }
-            }
-        return mayReturn || mayAppear
+    private func layoutRound(for request: RoutedRequest, at now: Instant) -> LayoutRound {
+        var round = layoutRound(of: request.model, localNode: request.load.localNode, at: now)
+        round.isUrgent = request.needsStages
+        round.canRunHere = request.loadsHere && canLoadAllLayers(of: request.model)
+        if pipelines.client.hasOpened(request.id),
+            pipelines.client.chain(of: request.id).contains(where: { isAway($0.node, at: now) })
+        {
+            round.absence = now.since(request.disturbedAt)
+        }
+        let answered = round.computers.map(\.id)
+        round.expectsComputer =
+            now < request.beganAt + NodeSettings.quietMemberTime
+            && circle.members.contains { $0.takesModels && !answered.contains($0.id) }
+        return round
     }
 
-    private mutating func assign(
-        _ layout: Layout, to computers: [LayoutComputer], for request: RoutedRequest,
-        at now: Instant
-    ) {
-        let model = request.model
-        // A working chain stays until the layers of a better one are on their disks.
-        let purpose: LayerMessage.Purpose =
-            request.needsStages ? .now : layout.copiedByteCount > 0 ? .store : .next
-        if layout.copiedByteCount > 0 { askToOffer(model, at: now) }
-        for computer in computers {
-            let (share, old) = (layout.share(of: computer.id), computer.capacity.share)
-            guard !isAway(computer.id, at: now) else {
-                if purpose == .now, !share.isEmpty {
-                    ask(computer.id, toLoad: share, of: model, at: now)
-                }
-                continue
-            }
-            // Layers beyond the current layout stay, since they help to read long prompts.
-            let isNews = share != old && !layout.isCurrent
-            guard isNews || purpose == .now && !share.isEmpty else { continue }
-            circle.send(
-                .layers(.holdLayers(share, of: model, purpose)), to: computer.id, into: &outgoing)
+    private func layoutRound(of model: Digest, localNode: NodeID?, at now: Instant) -> LayoutRound {
+        let pieces = catalog[model].map { $0.pieces.dropFirst().prefix($0.holding.layerCount) }
+        var round = LayoutRound(
+            isStoredHere: pieces?.map { $0 == .complete } ?? [], localNode: localNode)
+        guard let answers = capacities[model]?.capacities else { return round }
+        for (node, capacity) in zip(answers.keys, answers.values) {
+            var computer = LayoutComputer(node, capacity)
+            computer.hasSlowPrompts = hasSlowPrompts(node)
+            computer.isLocal = localNode.map { $0 == node } ?? isOnThisComputer(node)
+            computer.roundTrip =
+                computer.isLocal ? .zero : sessions.minimumRoundTrip(to: node) ?? .zero
+            let loaded = gossip.known[node]?.signed.state.holding(of: model)?.layers
+            round.add(computer, loaded: loaded, isAway: isAway(node, at: now))
         }
+        return round
     }
 }
