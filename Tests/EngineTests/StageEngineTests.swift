@@ -96,6 +96,21 @@ import Transformers
         #expect(stage.engine.cacheFigures.promisedByteCount == 8 * Stage.pageByteCount)
     }
 
+    @Test(arguments: [(4, 2), (3, 1), (1, 0)])
+    func `is taken from the newest requests when other programs need it`(
+        pageCount: Int, requestCount: Int
+    ) throws {
+        let stage = try Stage(cacheByteLimit: 8 * Stage.pageByteCount)
+        for number in 1...2 as ClosedRange<UInt64> {
+            try stage.open(request(number))
+            _ = try stage.run(request(number), 0..<64)
+        }
+        stage.engine.setCacheLimit(pageCount * Stage.pageByteCount)
+        var dropped: [RequestID] = []
+        _ = stage.engine.runRound { if case .cacheDropped(let id) = $0 { dropped.append(id) } }
+        #expect(dropped == [request(2), request(1)].dropLast(requestCount))
+    }
+
     @Test func `goes to the requests that began first`() throws {
         let stage = try Stage(cacheByteLimit: 4 * Stage.pageByteCount)
         let expected = try Stage()

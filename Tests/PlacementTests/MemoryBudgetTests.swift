@@ -36,6 +36,13 @@ import Testing
         #expect(budget.offer == 5_900)
     }
 
+    @Test func `adds an explicit cache to the weights, whatever other programs leave`() {
+        var budget = budget(available: 6_500)
+        #expect(budget.usable == 5_700)
+        budget.leastCacheByteCount = 3_000
+        #expect(budget.usable == budget.offer + 3_000)
+    }
+
     @Test func `takes three quarters of a computer that runs nothing else`() {
         #expect(budget(available: 7_900).offer == 6_000)
     }

@@ -320,7 +320,7 @@ public final class StageEngine: Sendable {
     public var counters: EngineCounters { shownCounters.withLock { $0 } }
 
     public func setCacheLimit(_ byteCount: Int) {
-        let before = state.withLock { exchange(&$0.pool.byteLimit, with: byteCount) }
+        let before = state.withLock { $0.limitCaches(to: byteCount) }
         if byteCount < before { bored_memory_return() }
     }
 

@@ -43,7 +43,7 @@ extension NodeLoop {
         let bounds = memory.cacheByteCounts
         let limit = min(
             max(Int(clamping: node.cacheRoom ?? .max), bounds.lowerBound), bounds.upperBound)
-        let step = limit == bounds.upperBound ? 0 : bounds.upperBound / 32
+        let step = limit > memory.cacheByteLimit ? 0 : bounds.upperBound / 32
         guard abs(limit - memory.cacheByteLimit) > step,
             compute.submit({ [engine] in engine.setCacheLimit(limit) })
         else { return }

@@ -2,17 +2,20 @@ public import Primitives
 
 /// Divides the memory that other programs leave between weights, KV caches and a reserve.
 ///
-/// New layers leave a fifth of the computer's memory available: half for KV caches, and half for
-/// output heads and for other programs to grow into. Layers are given back only when less than that
-/// second half is left, so that opening a browser tab moves none.
+/// Weights and KV caches share one pool, which leaves a tenth of the computer's memory for output
+/// heads and for other programs to grow into. New layers leave another tenth for KV caches. They
+/// are given back only when they exceed the pool, so that opening a browser tab moves none.
 public struct MemoryBudget: Sendable {
     /// How long after giving memory back a node takes no more.
     fileprivate static let restTime = Interval.seconds(15)
 
     /// The memory that the node offers for weights.
-    public private(set) var offer: UInt64
+    public private(set) var offer: UInt64 = 0
+    /// The memory that KV caches get even if weights and other programs leave them less.
+    public var leastCacheByteCount: UInt64
     /// The memory for weights and KV caches together.
-    public private(set) var usable: UInt64
+    public var usable: UInt64 { max(pool, offer + leastCacheByteCount) }
+    private var pool: UInt64 = 0
     private let total: UInt64
     private let ceiling: UInt64
     private var restsUntil = Instant.origin
@@ -24,21 +27,23 @@ public struct MemoryBudget: Sendable {
     ///   - available: The memory that would be available if the node used none.
     ///   - ceiling: The most to offer for weights.
     public init(total: UInt64, available: UInt64, ceiling: UInt64) {
-        (self.total, self.ceiling, offer, usable) = (total, ceiling, 0, 0)
+        self.total = total
+        self.ceiling = ceiling
+        leastCacheByteCount = total / 32
         update(available: available, wanted: [], at: .origin)
     }
 
     /// The memory that some weights leave for KV caches.
     public func cacheByteCount(beside weights: UInt64) -> UInt64 {
-        max(usable.less(weights), total / 32)
+        max(pool.less(weights), leastCacheByteCount)
     }
 
     public func hasJustShrunk(at now: Instant) -> Bool { now < restsUntil }
 
     /// - Parameter wanted: The size of the node's layers now, and then with each share.
     public mutating func update(available: UInt64, wanted: [UInt64], at now: Instant) {
-        usable = available.less(total / 10)
-        let kept = wanted.filter { $0 <= min(usable, ceiling) }.max() ?? 0
+        pool = available.less(total / 10)
+        let kept = wanted.filter { $0 <= min(pool, ceiling) }.max() ?? 0
         let target = min(ceiling, max(available.less(total / 5), total / 20, kept))
         // Every change is gossiped, so small ones count only if they decide about layers.
         let change = min(target, offer)..<max(target, offer)

@@ -4,6 +4,7 @@ import Identity
 import Membership
 import MeshNode
 import Placement
+import Placement
 import Platform
 import Presence
 import Primitives
@@ -55,7 +56,7 @@ extension NodeCommand {
             .init(.layers, .value("N"), "maximum layers to run per model, or a share such as 50%"),
             .init(
                 .cache, .value("SIZE"),
-                "memory for KV caches (default: half of --memory or 1G, up to a quarter of RAM)"
+                "memory for KV caches (default: what weights leave, or half of --memory)"
             ),
             .init(
                 .keep, .value("SECONDS"),
@@ -108,10 +109,14 @@ extension NodeCommand {
             loop.useAvailableMemory(isCurated: settings.curatedSwarm != nil)
         }
         loop.isCacheFixed = cache != nil
-        let share = max(Limits.cacheByteCountDefault, Int(clamping: loop.node.memoryByteCount / 2))
-        loop.cacheByteLimit = cache ?? min(share, Int(clamping: whole / 4))
+        if let cache { loop.node.memoryBudget?.leastCacheByteCount = UInt64(cache) }
+        let half = max(UInt64(Limits.cacheByteCountDefault), loop.node.memoryByteCount / 2)
+        let share = Int(clamping: min(half, whole / 4))
+        // A budget that follows other programs lets KV caches have whatever the weights leave.
+        let isPooled = loop.node.memoryBudget != nil && settings.curatedSwarm == nil
+        loop.cacheByteLimit = cache ?? (isPooled ? Int(MemoryBudget.ceiling(of: whole)) : share)
         loop.node.bufferByteLimit = Limits.bufferByteCount(
-            beside: cache ?? min(loop.cacheByteLimit, Limits.cacheByteCountDefault))
+            beside: cache ?? min(share, Limits.cacheByteCountDefault))
         if let seconds = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum) {
             loop.cacheKeepTime = .seconds(seconds)
         }
