@@ -108,6 +108,9 @@ public enum FailureText {
             return
                 "Two chains gave different results for \(model), and no third chain could break "
                 + "the tie. Try again, or run without --peer on a computer that has the model."
+        case .promptExceedsMemory(let limit):
+            return
+                "The KV caches of \(model) have room for only \(limit) tokens. Shorten the prompt."
         case .namesake(let pinned, let served):
             return
                 "\(model) is pinned to \(pinned) on this computer, but the reachable nodes serve "

@@ -69,10 +69,11 @@ public enum RequestError: Error, CustomStringConvertible {
             return "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
                 + "the response. Shorten it"
                 + (limit < Limits.positionCount ? ", or run it locally with --alone." : ".")
-        case .generation(.promptExceedsCaches(let tokenCount, let limit), let model, _, _):
+        case .generation(
+            .promptExceedsCaches(let tokenCount, let limit, let missing), let model, _, _):
             return
                 "The prompt has \(tokenCount) tokens, but the KV caches of \(model) have room for "
-                + "only \(limit). Shorten it, use --kv-cache q8, or raise the nodes' --cache."
+                + "only \(limit). Shorten it. " + Self.advice(forMissing: missing)
         case .generation(.privateCacheFull, _, _, _): return Self.privateCacheAdvice
         case .generation(.cancelled, _, _, _): return "Interrupted before the first token."
         case .generation(.request(let end), let model, _, let names):
@@ -86,6 +87,12 @@ public enum RequestError: Error, CustomStringConvertible {
         case .connectionFailed(let error): return "The connection to the mesh failed: \(error)"
         case .shuttingDown: return "The client is shutting down."
         }
+    }
+
+    /// Says how much memory a prompt's KV cache lacks, and how to get it.
+    public static func advice(forMissing byteCount: UInt64) -> String {
+        "\(FailureText.size(byteCount)) of memory is missing for it: use --kv-cache q8, close "
+            + "other programs or models, add a computer, or raise any --cache that you have set."
     }
 
     /// Whether a prompt leaves no room for a response, in the model's context or on its nodes.

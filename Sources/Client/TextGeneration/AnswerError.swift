@@ -9,7 +9,7 @@ public enum AnswerError: Error, Hashable, Sendable {
     /// The prompt fits the model's context, but exceeds the largest KV cache that nodes allocate.
     case promptTooLongForNodes(tokenCount: Int, limit: Int)
     /// The prompt's KV cache would not fit in the memory that the model's nodes have for it.
-    case promptExceedsCaches(tokenCount: Int, limit: Int)
+    case promptExceedsCaches(tokenCount: Int, limit: Int, missingByteCount: UInt64)
     case request(RequestEnd)
     /// The memory for the KV caches of the private layers is used up.
     case privateCacheFull
@@ -26,6 +26,7 @@ extension RequestEnd {
 
     /// Whether the request failed because the available nodes lack the memory for it.
     var isWantOfMemory: Bool {
+        if case .promptExceedsMemory = self { return true }
         guard case .failed(.stageLost(let loss)) = self else { return false }
         return loss.cause == .refused(.memory) || loss.cause == .failed(.memory)
     }

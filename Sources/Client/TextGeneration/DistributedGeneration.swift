@@ -305,6 +305,9 @@ public final class DistributedGeneration {
         case .requestFailed(request, let end):
             if let failure = generation.failure { throw .generation(failure) }
             if end.isComputeFailure(at: loop.node.id) { throw .generation(.notFinite(nodes: [])) }
+            if firstAt == nil, case .promptExceedsMemory(let limit) = end {
+                throw excess(over: limit)
+            }
             guard firstAt != nil, end.isWantOfMemory else { throw .request(end) }
             // Keep the partial response, as if it had reached its length limit.
             answer.isCutShort = true
@@ -325,7 +328,18 @@ public final class DistributedGeneration {
         else { return }
         let others = isLocal ? nil : CacheRoom(of: model.manifest.digest, knownTo: node)
         let limit = max(own, others?.positionCount(model.shape, format: format) ?? 0)
-        if limit < count { throw .promptExceedsCaches(tokenCount: count, limit: limit) }
+        if limit < count { throw excess(over: limit) }
+    }
+
+    private func excess(over limit: Int) -> AnswerError {
+        let (shape, count) = (model.shape, generation.promptCount)
+        let sizes = [count, limit].map {
+            RequestKVCache.byteCount(
+                shape: shape, layers: shape.layers, positionCount: $0, format: precision.cache)
+        }
+        return .promptExceedsCaches(
+            tokenCount: count, limit: limit, missingByteCount: UInt64(clamping: sizes[0] - sizes[1])
+        )
     }
 
     private func take(_ stages: [StageAssignment]) {

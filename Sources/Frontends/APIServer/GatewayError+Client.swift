@@ -33,9 +33,9 @@ extension GatewayError {
         case .generation(.generation(.promptTooLong(let count, let limit)), _, _, _),
             .generation(.promptTooLongForNodes(let count, let limit), _, _, _):
             self.init(InvalidRequest.contextLengthExceeded(tokenCount: count, limit: limit))
-        case .generation(.promptExceedsCaches(let count, let limit), _, _, _):
+        case .generation(.promptExceedsCaches(let count, let limit, let missing), _, _, _):
             self.init(InvalidRequest.contextLengthExceeded(tokenCount: count, limit: limit))
-            message += " A larger --cache on the model's nodes raises this limit."
+            message += " " + RequestError.advice(forMissing: missing)
         case .generation(.generation, _, _, _): self.init(.invalidRequest, error.description)
         case .generation(.cancelled, _, _, _): self = .canceled
         case .generation(.request(.tooMany), _, _, _):

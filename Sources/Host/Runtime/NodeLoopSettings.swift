@@ -120,9 +120,10 @@ public struct NodeLoopSettings: Sendable {
         settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         settings.ownerKeepTime = max(settings.ownerKeepTime, cacheKeepTime)
-        settings.layerNeeds = { manifest, positionCount in
+        settings.layerNeeds = { manifest, positionCount, format in
             (try? ModelShape(decoding: manifest.shape))?.needs(
-                ofLayers: manifest.layerPieces.map(\.byteCount), positionCount: positionCount)
+                ofLayers: manifest.layerPieces.map(\.byteCount), positionCount: positionCount,
+                format: format)
         }
         settings.residentByteCounts = { manifest, percent in
             let sizes = manifest.layerPieces.map(\.byteCount)

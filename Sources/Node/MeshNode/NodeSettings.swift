@@ -80,9 +80,10 @@ public struct NodeSettings: Sendable {
     /// neither claims nor pays for work on that model.
     public var layerWork: @Sendable (ModelManifest) -> [LayerWork]? = { _ in nil }
     /// Derives what a model's layers need for a context, or returns nil if that can't be told.
-    public var layerNeeds: @Sendable (ModelManifest, _ positionCount: Int) -> [LayerNeeds]? = {
-        _, _ in nil
-    }
+    public var layerNeeds:
+        @Sendable (ModelManifest, _ positionCount: Int, CacheFormat) -> [LayerNeeds]? = {
+            _, _, _ in nil
+        }
     /// The percentage of each mixture-of-experts layer that stays in memory if its model is larger
     /// than the node's memory. Below 100, the other experts are read from disk.
     public var expertMemoryPercent = 100
@@ -147,8 +148,10 @@ public struct NodeSettings: Sendable {
         return residentByteCounts(manifest, expertMemoryPercent) ?? sizes
     }
 
-    func needs(of manifest: ModelManifest, positionCount: Int) -> [LayerNeeds] {
-        layerNeeds(manifest, positionCount)
+    func needs(of manifest: ModelManifest, positionCount: Int, format: CacheFormat = .f16)
+        -> [LayerNeeds]
+    {
+        layerNeeds(manifest, positionCount, format)
             ?? manifest.layerPieces.map {
                 LayerNeeds(byteCount: $0.byteCount, weightCount: $0.byteCount)
             }

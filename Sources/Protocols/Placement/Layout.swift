@@ -21,6 +21,10 @@ public struct LayoutComputer: Hashable, Sendable {
     public var capacity: Capacity
     /// Its share or, without one, the layers that it has chosen and loaded by itself.
     public var held: LayerRange
+    /// The layers that it has in memory now.
+    public var loaded = LayerRange(0, 0)
+    /// Whether those stay in memory whatever its share, because they are its owner's.
+    public var keepsLoaded = false
     public var roundTrip = Interval.zero
     /// Whether the client runs on it.
     public var isLocal = false
@@ -60,11 +64,14 @@ public struct Layout: Hashable, Sendable {
 
     /// The layout to run a model on, or nil if it does not fit.
     ///
-    /// - Parameter isUrgent: Whether a request is waiting, which rules out a copy for speed alone.
+    /// - Parameters:
+    ///   - caches: The KV cache for which each layer must have room, if any.
+    ///   - isUrgent: Whether a request is waiting, which rules out a copy for speed alone.
     public static func plan(
-        _ layers: [LayerNeeds], on computers: [LayoutComputer], isUrgent: Bool = false
+        _ layers: [LayerNeeds], on computers: [LayoutComputer], caches: [UInt64]? = nil,
+        isUrgent: Bool = false
     ) -> Layout? {
-        let search = LayoutSearch(layers, computers.sorted { $0.id < $1.id })
+        let search = LayoutSearch(layers, computers.sorted { $0.id < $1.id }, caches: caches)
         guard var current = search.current else {
             if let local = search.local { return local }
             guard let first = search.first, let frugal = search.frugal else { return nil }

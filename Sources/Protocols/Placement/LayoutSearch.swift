@@ -26,10 +26,13 @@ struct LayoutSearch {
 
     private let layers: [LayerNeeds]
     private let computers: [LayoutComputer]
+    /// The KV cache for which each layer must have room. The one in `layers` is only preferred.
+    private let caches: [UInt64]?
     /// The seconds per token that a further computer must save, since it may also be turned off.
     private let stageTime: Double
 
-    init(_ layers: [LayerNeeds], _ computers: [LayoutComputer]) {
+    init(_ layers: [LayerNeeds], _ computers: [LayoutComputer], caches: [UInt64]?) {
+        self.caches = caches
         let isMixed = computers.contains { !$0.hasSlowPrompts }
         let computers = computers.map { computer in
             var computer = computer
@@ -52,6 +55,19 @@ struct LayoutSearch {
     var local: Layout? {
         computers.lazy.filter(\.isLocal).compactMap { cheapest([$0], Rules()) }.first {
             $0.copiedByteCount == 0
+        }
+    }
+
+    /// Whether any layout exists. Filling each computer in turn is faster than a search.
+    var hasRoom: Bool {
+        orders.contains { order in
+            var end = 0
+            for computer in order {
+                forEachShare(of: computer, from: end, Rules(fitsDisk: false)) { share, _, _ in
+                    end = share.upper
+                }
+            }
+            return end == layers.count
         }
     }
 
@@ -145,14 +161,19 @@ struct LayoutSearch {
     ) {
         let capacity = computer.capacity
         var (bytes, cache, copied) = (UInt64(0), UInt64(0), UInt64(0))
+        var required: UInt64 = 0
+        let kept = layers.indices.filter { computer.keepsLoaded && computer.loaded.contains($0) }
+            .reduce(0) { $0 + layers[$1].byteCount }
         // Fractions of a millisecond differ from one measurement to the next.
         var time = stageTime + Double(computer.roundTrip.milliseconds) / 1_000
         for layer in (lower..<layers.count).prefix(capacity.layerLimit) {
             bytes += layers[layer].byteCount
             cache += layers[layer].cacheByteCount
+            required += caches?[layer] ?? 0
             if !capacity.stores(layer) { copied += layers[layer].byteCount }
             time += Double(layers[layer].weightCount) / computer.speed
             guard bytes <= capacity.memoryByteCount, !rules.isHeld || computer.held.contains(layer),
+                required <= capacity.cacheByteCount(beside: max(bytes, kept)),
                 !rules.fitsDisk || copied <= capacity.diskByteCount,
                 !rules.fitsCache
                     || cache <= min(capacity.cacheByteCount, capacity.usableByteCount.less(bytes))

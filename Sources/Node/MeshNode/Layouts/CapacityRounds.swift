@@ -1,3 +1,4 @@
+internal import Placement
 internal import Primitives
 internal import Wire
 
@@ -21,11 +22,13 @@ struct CapacityRounds: Sendable {
         var isForWaiting: Bool
         var hasRecruited = false
         var verdict = Verdict.arranged
+        /// The layout that the nodes were last told, if any.
+        var stages: [ChainStage] = []
     }
 
     /// The time between rounds while a request waits, and while the model has a chain.
     private static let waitingInterval = Interval.seconds(1)
-    private static let reviewInterval = Interval.seconds(30)
+    static let reviewInterval = Interval.seconds(30)
     /// How long a waiting request waits for a node's capacity.
     static let answerTime = Interval.seconds(3)
 
@@ -46,6 +49,7 @@ struct CapacityRounds: Sendable {
         var round = Round(askedAt: now, awaited: nodes, isForWaiting: isWaiting)
         if let last = rounds[model], now < last.askedAt + Self.answerTime * 2 {
             round.verdict = last.verdict
+            round.stages = last.stages
         }
         rounds[model] = round
     }
@@ -73,7 +77,11 @@ struct CapacityRounds: Sendable {
         return true
     }
 
-    mutating func conclude(_ model: Digest, _ verdict: Verdict) {
-        rounds.update(model) { ($0.isOpen, $0.verdict) = (false, verdict) }
+    mutating func conclude(_ model: Digest, _ verdict: Verdict, stages: [ChainStage] = []) {
+        rounds.update(model) {
+            $0.isOpen = false
+            $0.verdict = verdict
+            $0.stages = stages
+        }
     }
 }

@@ -19,7 +19,9 @@ package struct LayoutRound: Sendable {
         case runHere
         /// A computer that would make a new layout unnecessary may soon return or appear.
         case awaitComputer
-        case assign([Order], copiesLayers: Bool)
+        /// No layout has room for a new prompt.
+        case refuse(tokenLimit: Int)
+        case assign(Layout, [Order])
     }
 
     package private(set) var computers: [LayoutComputer] = []
@@ -31,6 +33,11 @@ package struct LayoutRound: Sendable {
     package var absence: Interval?
     /// Whether the request is new, and a computer that takes models has not answered.
     package var expectsComputer = false
+    /// The model's longest prompt, if that is long enough to matter.
+    package var prompt: LongPrompt?
+    /// Whether that prompt has no chain yet, and whether this process would compute it itself.
+    package var isPromptNew = false
+    package var isPromptForClient = false
     private var away: [NodeID] = []
     private let isStoredHere: [Bool]
     private let localNode: NodeID?
@@ -46,7 +53,9 @@ package struct LayoutRound: Sendable {
     package mutating func add(_ answer: LayoutComputer, loaded: LayerRange?, isAway: Bool) {
         var computer = answer
         if answer.capacity.share.isEmpty, let loaded { computer.held = loaded }
+        computer.loaded = loaded ?? computer.loaded
         if isAway {
+            computer.keepsLoaded = true
             away.append(answer.id)
             computer.capacity.diskByteCount = 0
             if answer.id != localNode { computer.capacity.memoryByteCount = 0 }
@@ -59,13 +68,23 @@ package struct LayoutRound: Sendable {
         computers.append(computer)
     }
 
-    package func decide(_ layers: [LayerNeeds]) -> Decision {
-        guard layers.indices.allSatisfy(isStored),
-            let layout = Layout.plan(layers, on: computers, isUrgent: isUrgent)
+    package func decide(_ needs: @escaping (_ positionCount: Int) -> [LayerNeeds]) -> Decision {
+        let planner = LayoutPlanner(computers, needs: needs)
+        let limit = prompt == nil ? 0 : planner.positionCountMaximum
+        let fits = prompt?.tokenCount ?? 0 <= limit
+        let positionCount = fits ? min(prompt?.positionCount ?? 0, limit) : 0
+        guard (0..<planner.layerCount).allSatisfy(isStored),
+            let layout = planner.layout(for: positionCount, isUrgent: isUrgent)
         else { return .impossible }
+        if !fits, isPromptNew {
+            if canRunHere, isPromptForClient { return .runHere }
+            return expectsComputer ? .awaitComputer : .refuse(tokenLimit: limit)
+        }
         if runsHere(layout) { return .runHere }
         if isWorthWaiting(insteadOf: layout) { return .awaitComputer }
-        return .assign(orders(for: layout), copiesLayers: layout.copiedByteCount > 0)
+        // Layers beyond the current layout help to read long prompts, if those leave them room.
+        let keepsOthers = layout.isCurrent && planner.fits(positionCount, on: layout.stages)
+        return .assign(layout, orders(for: layout, keepsOtherLayers: keepsOthers))
     }
 
     private func isStored(_ layer: Int) -> Bool {
@@ -86,7 +105,7 @@ package struct LayoutRound: Sendable {
         return isUrgent && expectsComputer && layout.copiedByteCount > 0
     }
 
-    private func orders(for layout: Layout) -> [Order] {
+    private func orders(for layout: Layout, keepsOtherLayers: Bool) -> [Order] {
         // A working chain stays until the layers of a better one are on their disks.
         let purpose: LayerMessage.Purpose =
             isUrgent ? .now : layout.copiedByteCount > 0 ? .store : .next
@@ -96,8 +115,7 @@ package struct LayoutRound: Sendable {
             guard !away.contains(computer.id) else {
                 return isNeededNow ? Order(node: computer.id, layers: share, purpose: .owner) : nil
             }
-            // Layers beyond the current layout stay, since they help to read long prompts.
-            let isNews = share != computer.capacity.share && !layout.isCurrent
+            let isNews = share != computer.capacity.share && !keepsOtherLayers
             guard isNews || isNeededNow else { return nil }
             return Order(node: computer.id, layers: share, purpose: purpose)
         }

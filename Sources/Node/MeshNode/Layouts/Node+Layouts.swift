@@ -43,10 +43,15 @@ extension Node {
         -> CapacityRounds.Verdict
     {
         let model = request.model
-        guard isTransient, hasLayouts(model), !request.isLocal, !request.isAuxiliary,
-            request.allowedPeers == nil,
-            let nodes = layoutNodes(for: model, at: now)
-        else { return .unneeded }
+        guard takesLayout(request), let nodes = layoutNodes(for: model, at: now) else {
+            return .unneeded
+        }
+        // Loading the whole model here would take the room that a long prompt is waiting for.
+        if isWaiting, capacities[model]?.verdict ?? .arranged == .arranged,
+            requests(for: model).contains(where: { $0.needsStages && LongPrompt($0) != nil })
+        {
+            router.postponeOwnLayers(of: request.id, at: now)
+        }
         // The states of an idle client expire, and the first search for holders renews them.
         guard !isWaiting || request.beganAt + NodeSettings.holderSearchInterval <= now else {
             return .arranged
@@ -65,6 +70,15 @@ extension Node {
         guard chain.count > 1, chain.allSatisfy({ $0.node != self.id && !isAway($0.node, at: now) })
         else { return }
         arrange(for: request, isWaiting: false, at: now)
+    }
+
+    func takesLayout(_ request: RoutedRequest) -> Bool {
+        isTransient && hasLayouts(request.model) && !request.isLocal && !request.isAuxiliary
+            && request.allowedPeers == nil
+    }
+
+    func requests(for model: Digest) -> [RoutedRequest] {
+        router.ids.compactMap { router[$0] }.filter { $0.model == model && !$0.isAuxiliary }
     }
 
     func hasLayouts(_ model: Digest) -> Bool {
@@ -108,20 +122,25 @@ extension Node {
 
     mutating func concludeRound(of model: Digest, at now: Instant) {
         guard capacities.isRipe(model, at: now) else { return }
-        let requests = router.ids.compactMap { router[$0] }.filter {
-            $0.model == model && !$0.isAuxiliary
+        let requests = requests(for: model).sorted {
+            $0.load.promptTokenCount > $1.load.promptTokenCount
         }
         guard let request = requests.first(where: \.needsStages) ?? requests.first,
             let manifest = manifest(model)?.manifest
         else { return }
-        let needs = settings.needs(of: manifest, positionCount: Layout.positionCount)
-        switch layoutRound(for: request, at: now).decide(needs) {
+        let round = layoutRound(for: request, longest: requests[0], at: now)
+        switch round.decide(needs(of: manifest, for: requests[0])) {
         case .impossible: capacities.conclude(model, .impossible)
         case .runHere: capacities.conclude(model, .unneeded)
         case .awaitComputer: capacities.conclude(model, .arranged)
-        case .assign(let orders, let copiesLayers):
+        case .refuse(let limit):
             capacities.conclude(model, .arranged)
-            if copiesLayers { askToOffer(model, at: now) }
+            for request in requests where request.load.promptTokenCount > limit {
+                if !pipelines.client.hasChain(request.id) { refuse(request.id, tokenLimit: limit) }
+            }
+        case .assign(let layout, let orders):
+            capacities.conclude(model, .arranged, stages: layout.stages)
+            if layout.copiedByteCount > 0 { askToOffer(model, at: now) }
             for order in orders {
                 if order.purpose == .owner { ownerView.asked(order.node, at: now) }
                 let message = LayerMessage.holdLayers(order.layers, of: model, order.purpose)
@@ -130,8 +149,13 @@ extension Node {
         }
     }
 
-    private func layoutRound(for request: RoutedRequest, at now: Instant) -> LayoutRound {
+    private func layoutRound(for request: RoutedRequest, longest: RoutedRequest, at now: Instant)
+        -> LayoutRound
+    {
         var round = layoutRound(of: request.model, localNode: request.load.localNode, at: now)
+        round.prompt = LongPrompt(longest)
+        round.isPromptNew = !pipelines.client.hasChain(longest.id)
+        round.isPromptForClient = localNode(for: longest, at: now) == nil
         round.isUrgent = request.needsStages
         round.canRunHere = request.loadsHere && canLoadAllLayers(of: request.model)
         if pipelines.client.hasOpened(request.id),
@@ -157,6 +181,8 @@ extension Node {
             computer.isLocal = localNode.map { $0 == node } ?? isOnThisComputer(node)
             computer.roundTrip =
                 computer.isLocal ? .zero : sessions.minimumRoundTrip(to: node) ?? .zero
+            computer.loaded =
+                ownerLayers(on: node).first { $0.model == model }?.layers ?? computer.loaded
             let loaded = gossip.known[node]?.signed.state.holding(of: model)?.layers
             round.add(computer, loaded: loaded, isAway: isAway(node, at: now))
         }

@@ -233,6 +233,24 @@ package struct ChainPlanner: Sendable {
         return stages.count == wanted.count ? stages : nil
     }
 
+    /// The chains in which each node runs only its share, for the layouts that are held.
+    func chains(on layouts: [[ChainStage]]) -> [[StageAssignment]] {
+        layouts.compactMap { shares in
+            let holders = candidates().compactMap { candidate -> ChainCandidate? in
+                guard let share = shares.first(where: { $0.id == candidate.id })?.layers,
+                    candidate.holding.layers.contains(share)
+                else { return nil }
+                var candidate = candidate
+                candidate.holding.layers = share
+                return candidate
+            }
+            guard case .stages(let stages) = choose(request.layers, among: holders) else {
+                return nil
+            }
+            return stages
+        }
+    }
+
     /// Chooses a single node outside a request's chain to take over from a stage that is leaving.
     package func successor(of leaver: NodeID, _ layers: LayerRange) -> StageAssignment? {
         guard let place = chain.firstIndex(where: { $0.node == leaver && $0.layers == layers })

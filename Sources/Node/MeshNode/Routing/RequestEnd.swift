@@ -20,6 +20,8 @@ public enum RequestEnd: Hashable, Sendable {
     /// The request's pipeline failed, for example because a stage was lost and could not be
     /// replaced.
     case failed(RequestFailure)
+    /// The KV cache of a request's prompt does not fit beside the weights. This many tokens would.
+    case promptExceedsMemory(tokenLimit: Int)
     /// The model's manifest is unknown. Call `Node.findModel` first.
     case unknownModel
     /// The node has reached its limit of concurrent requests.
