@@ -49,7 +49,9 @@ extension Node {
         }
         let planner = planner(for: request, at: now)
         switch planner.firstChain() {
-        case .stages(let stages):
+        case .stages(let fastest):
+            guard let stages = chainWithRoom(for: request, insteadOf: fastest, planner, at: now)
+            else { return wait(for: [request.layers], id, planner, at: now) }
             if let peer = planner.neglectedCandidate(beside: stages) {
                 gossip.askOwnState(of: peer, into: &outgoing)
             }

@@ -9,9 +9,7 @@ internal import Wire
 extension Node {
     mutating func receive(_ message: LayerMessage, from peer: NodeID, at now: Instant) {
         switch message {
-        case .capacity(let capacity):
-            capacities.receive(capacity, from: peer)
-            concludeRound(of: capacity.model, at: now)
+        case .capacity(let capacity): receive(capacity, from: peer, at: now)
         case .ownerLayers(let all):
             guard isTransient else { return }
             ownerView.receive(all, from: peer, at: now)
