@@ -77,6 +77,7 @@ extension AnswerLoop {
         var completed = request.asked
         completed.activations = completed.activations ?? settings.precision.activations
         completed.kvCache = completed.kvCache ?? settings.precision.cache
+        completed.usableContextLength = request.usableContextLength
         completed.leaveOut(damagedImages: request.damagedImages)
         let (asked, id) = (completed, request.id)
         let job: @Sendable () -> Void = { [messages, settings] in

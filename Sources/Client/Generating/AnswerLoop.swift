@@ -185,22 +185,41 @@ struct AnswerLoop: ~Copyable {
         guard let request = requests.removeValue(forKey: id) else { return nil }
         encoders.forget(id)
         images?.remove(id)
-        scheduler.remove(id)
         fleetWatch.waits[id] = nil
-        for index in request.answers.indices where request.answers[index].isUnderWay {
-            scheduler.release(request.answers[index].generation.request)
-            request.answers[index].generation.cancel(on: &session.loop)
-        }
+        cancelAnswers(of: request)
         return request
     }
 
     mutating func fail(_ id: ClientRequestID, _ error: AnswerError) {
+        if case .promptExceedsCaches(_, let limit, _) = error, shorten(id, to: limit) { return }
         let model = requests[id]?.model?.traits.name ?? ""
         if case .request = error, let known = blockage(of: id, named: model) {
             return fail(id, known)
         }
         let (hasPeers, names) = (session.loop.node.peerCount > 0, session.loop.node.names)
         fail(id, .generation(error, model: model, hasPeers: hasPeers, names: names))
+    }
+
+    /// Starts a request again without its oldest messages, if it allows that. A customer's has
+    /// reserved its quota already.
+    private mutating func shorten(_ id: ClientRequestID, to limit: Int) -> Bool {
+        guard let request = requests[id], let model = request.model, request.asked.cutsLongChats,
+            request.account == nil, limit > 0, limit < request.usableContextLength ?? .max,
+            !request.answers.contains(where: \.hasBegun)
+        else { return false }
+        cancelAnswers(of: request)
+        request.answers = []
+        request.usableContextLength = limit
+        tokenize(request, model)
+        return true
+    }
+
+    private mutating func cancelAnswers(of request: RunningRequest) {
+        scheduler.remove(request.id)
+        for index in request.answers.indices where request.answers[index].isUnderWay {
+            scheduler.release(request.answers[index].generation.request)
+            request.answers[index].generation.cancel(on: &session.loop)
+        }
     }
 
     mutating func fail(_ id: ClientRequestID, _ error: RequestError) {

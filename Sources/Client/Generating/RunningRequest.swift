@@ -35,6 +35,8 @@ final class RunningRequest: @unchecked Sendable {
     /// The name by which its model is sought, which is the default's if it has named none.
     var modelName = ""
     var model: OpenedModel?
+    /// The tokens that the memory has room for, once the prompt has exceeded them.
+    var usableContextLength: Int?
     var wakeWait: WakeWait?
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.

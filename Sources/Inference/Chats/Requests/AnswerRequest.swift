@@ -46,6 +46,8 @@ public struct AnswerRequest: Hashable, Sendable {
     /// Whether an overlong chat drops its oldest messages instead of being rejected, and an
     /// overlong infill the text farthest from its gap.
     public var cutsLongChats = false
+    /// The tokens that the memory has room for, once a prompt has exceeded them.
+    public var usableContextLength: Int?
     /// How long the model stays loaded afterward, or nil for the default.
     public var keepSeconds: Int?
     /// Identifies the client for fair scheduling. Empty if unknown.
@@ -65,7 +67,8 @@ public struct AnswerRequest: Hashable, Sendable {
     /// The length to which an overlong prompt is shortened. It leaves a quarter of the context for
     /// the response, or its token limit if that is less.
     public func promptTokenLimit(for model: ModelTraits) -> Int {
-        model.contextLength - min(max(1, maximumTokenCount ?? .max), model.contextLength / 4)
+        let length = min(model.contextLength, usableContextLength ?? .max)
+        return length - min(max(1, maximumTokenCount ?? .max), length / 4)
     }
 }
 
