@@ -105,6 +105,14 @@ import Testing
         #expect(plan["quantisations"]?.array?.count == 3 && plan["missingBytes"]?.integer != 0)
     }
 
+    @Test func `a plan says how long a context fits`() throws {
+        let path = try TinyModelFile().write(in: mesh)
+        let plan = try json(try model(nil, "plan \(path) --json", memory: "1G"))
+        let count = try #require(plan["usableContextLength"]?.integer)
+        let run = try model(nil, "plan \(path)", memory: "1G")
+        #expect(run.output.contains("memory for all \(count) tokens"), "\(run.output)")
+    }
+
     @Test func `layers are spread over the nodes of a mesh`() throws {
         let path = try TinyModelFile(innerSize: 1_024).write(in: mesh)
         let options = ["--memory", "1M", "--no-local-discovery", "--no-port-mapping"]

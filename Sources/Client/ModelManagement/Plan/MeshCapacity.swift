@@ -105,8 +105,28 @@ public struct MeshCapacity {
         }
     }
 
-    /// The layout that a request from this computer would give a model in a household, if any.
-    func layout(of model: PlannedModel, here: ComputeSpeed?) -> MeshPlan? {
+    /// The most tokens that a request has room for: in a household on the widest layout, and
+    /// otherwise on the given stages.
+    func positionCount(of model: PlannedModel, on stages: [MeshPlan.Stage]) -> Int {
+        if let planner = planner(for: model), planner.layout(for: 0) != nil {
+            return planner.positionCountMaximum
+        }
+        return stages.map { stage in
+            let weights = stage.layers.reduce(0) { $0 + model.pieceByteCounts[1 + $1] }
+            // A default offer is at most 3/4 of the memory, and leaves KV caches another 1/10.
+            let offer = stage.node.memoryByteCount
+            let assumed = UInt64(min(offer, max(0, offer - weights) + offer / 15 * 2))
+            let stated = computers.first { $0.id.description == stage.node.id }?.capacity
+            let room = stated?.cacheByteCount(beside: UInt64(weights)) ?? assumed
+            let layers = LayerRange(stage.layers.lowerBound, stage.layers.upperBound)
+            return LayoutPlanner.positionCount {
+                RequestKVCache.byteCount(
+                    shape: model.outline.shape, layers: layers, positionCount: $0) <= room
+            }
+        }.min() ?? 0
+    }
+
+    private func planner(for model: PlannedModel) -> LayoutPlanner? {
         let (shape, nodes) = (model.outline.shape, nodes(for: model))
         let sizes = model.pieceByteCounts.dropFirst().prefix(shape.layerCount).map { UInt64($0) }
         var computers = computers.filter { computer in
@@ -117,10 +137,16 @@ public struct MeshCapacity {
         if let local, !computers.contains(where: { $0.capacity.isStored.contains(true) }) {
             computers[local].capacity.isStored = sizes.map { _ in true }
         }
-        guard sizes.reduce(0, +) >= Layout.leastByteCount,
-            let needs = shape.needs(ofLayers: sizes, positionCount: Layout.positionCount),
-            let layout = Layout.plan(needs, on: computers)
+        guard sizes.reduce(0, +) >= Layout.leastByteCount, sizes.count == shape.layerCount,
+            !computers.isEmpty
         else { return nil }
+        return LayoutPlanner(computers) { shape.needs(ofLayers: sizes, positionCount: $0) ?? [] }
+    }
+
+    /// The layout that a request from this computer would give a model in a household, if any.
+    func layout(of model: PlannedModel, here: ComputeSpeed?) -> MeshPlan? {
+        guard let layout = planner(for: model)?.layout(for: 0) else { return nil }
+        let (nodes, local) = (nodes(for: model), computers.firstIndex(where: \.isLocal))
         return MeshPlan(
             layout.stages.compactMap { stage in
                 guard var node = nodes.first(where: { $0.id == stage.id.description }),

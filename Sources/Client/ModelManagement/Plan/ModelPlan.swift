@@ -1,5 +1,6 @@
 import Downloads
 public import ModelMeasurement
+import Primitives
 public import Store
 import Transformers
 
@@ -12,6 +13,9 @@ public struct ModelPlan: Sendable {
     /// The expected tokens per second with tensor parallelism, and the computers that take part.
     /// Nil if that would gain nothing.
     public private(set) var group: (generation: Double, memberCount: Int)?
+    /// The most tokens that a request has memory for; nil if the model does not fit or generates
+    /// no text.
+    public let usableContextLength: Int?
     /// A slower way to run a model that does not fit, if there is one.
     public let diskOffer: DiskOffer?
     private let nodes: [PlanNode]
@@ -45,6 +49,10 @@ public struct ModelPlan: Sendable {
         let placement =
             mesh.layout(of: model, here: here) ?? MeshPlan(workload, nodes: nodes, speed: here)
         self.placement = placement
+        let longest = min(model.outline.shape.contextLength, Limits.longCachePositionCount)
+        usableContextLength =
+            placement.fits && !isLocal
+            ? min(longest, mesh.positionCount(of: model, on: placement.stages)) : nil
         speed = here.map { SpeedForecast(workload, stages: placement.stages, here: $0) }
         diskOffer =
             placement.fits || isLocal || mesh.lacksLayers

@@ -89,6 +89,11 @@ extension ModelPlan {
             let size = sizeText(model.outline.visionByteCount)
             rows.append(["vision encoder", "\(size), which a client needs for images"])
         }
+        if let count = usableContextLength {
+            let whole = model.outline.shape.contextLength
+            let part = count < whole ? "about \(count) of the model's \(whole)" : "all \(whole)"
+            rows.append(["context", "memory for \(part) tokens"])
+        }
         if let speed {
             let prompt = "for \(ModelWorkload.promptTokenCount) tokens"
             rows.append(["prompt", "about \(Self.text(speed.prompt)) tokens/s \(prompt)"])
@@ -210,6 +215,7 @@ extension ModelPlan {
         line.add("offeredBytes", offeredByteCount)
         line.add("missingBytes", placement.missingByteCount)
         line.add("alone", isAlone)
+        if let usableContextLength { line.add("usableContextLength", usableContextLength) }
         if let byteCount = model.remote?.missingByteCount {
             line.add("downloadBytes", byteCount)
             line.add("downloadSeconds", Self.seconds(toDownload: byteCount, at: downloadRate))
