@@ -276,7 +276,9 @@ extension Node {
         }
         let needed = (0...manifest.layerCount).filter { !loaded.contains($0) }
             .reduce(0) { $0 + manifest.pieces[$1].byteCount }
-        let spare = offeredRAMByteCount.less(used)
-        return Int(min(1, Double(spare) / Double(needed)) * Double(Share.whole))
+        let sizes = manifest.layerPieces.map(\.byteCount)
+        return Share.limit(
+            spareByteCount: offeredRAMByteCount.less(used), of: needed,
+            hasExperts: settings.residentByteCounts(manifest, 1) ?? sizes != sizes)
     }
 }

@@ -64,6 +64,16 @@ public struct Share: Hashable, Sendable {
 
     var size: Int { upper - lower }
 
+    /// The largest share of some weights that fits in a helper's spare memory. The kernel maps the
+    /// pages around those that are read, which for the small matrices of experts adds about a sixth
+    /// of all their weights to any share.
+    public static func limit(spareByteCount: UInt64, of byteCount: UInt64, hasExperts: Bool) -> Int
+    {
+        guard spareByteCount < byteCount else { return whole }
+        let part = Double(spareByteCount) / Double(byteCount) - (hasExperts ? 1.0 / 6 : 0)
+        return Int(max(0, part) * Double(whole))
+    }
+
     public func panels(of matmul: Matmul) -> Range<Int> {
         let (count, half) = (matmul.panelCount, Self.whole / 2)
         return (count * lower + half) / Self.whole..<(count * upper + half) / Self.whole
