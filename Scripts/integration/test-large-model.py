@@ -5,6 +5,8 @@ usage: Scripts/integration/test-large-model.py BORED [full]
 
 With `full`, a dense model of 14 GB runs on computers of 8 GB, which takes 22 GB of memory and
 30 GB of disk. Otherwise both are about 20 times smaller. The weights are random. Needs root.
+
+A second fleet then gets a prompt whose KV cache fits on none of its computers.
 """
 
 import contextlib
@@ -15,7 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from lab import ROOT
+from lab import ROOT, wide_model
 from lab.commands import JSON, Process
 from lab.computers import Hardware
 from lab.core import Lab
@@ -145,13 +147,50 @@ def run(home: Home) -> None:
     check_lost_source(home)
 
 
+def check_long_context(lab: Lab) -> None:
+    """An eighth of Qwen3-4B's weights, of its KV cache for 32,000 tokens, and of the 6.5 GB that
+    the system leaves on a desktop of 8 GB."""
+    home = Household(lab, [Hardware(800 << 20, link=CABLE)] * 3)
+    template = "{% for message in messages %}{{ message.content }};{% endfor %}"
+    wide_model.write(file := lab.directory / "big.gguf", 36, 64, 768, 19, template)
+    home.run("bench", "model", "import", str(file), "--name", "big")
+    file.unlink()
+    text = "x" * 3_300
+
+    def context() -> int:
+        return int(json.loads(home.run("desk", "model", "plan", "big", "--json"))["usableContextLength"])
+
+    def chain(prompt: str) -> dict[str, list[int]]:
+        return layout(response(home.run("desk", PROMPT[0], prompt, *PROMPT[2:]))["chain"])
+
+    home.start_node("desk")
+    home.serve("desk")
+    check(f"one computer has room for {(count := context())} tokens", 2_000 < count < len(text))
+    error = home.call("desk", "/v1/completions", {"model": "big", "prompt": text})["error"]
+    check(f"and refuses more: {error['message']}", "of memory is missing" in error["message"])
+    turns = [("user", text), ("assistant", "Yes"), ("user", "Hi")]
+    body: JSON = {"model": "big", "stream": False, "options": {"num_predict": 1},
+                  "messages": [{"role": role, "content": said} for role, said in turns]}
+    check("a chat drops old messages", home.call("desk", "/api/chat", body)["prompt_eval_count"] < 100)
+    lab.computers["desk"].stop()
+    lab.computers["desk"].start()
+    home.join()
+    check(f"three have room for {(count := context())}", count > 2 * len(text))
+    check("a short prompt takes one of them", len(chain("Hi")) == 1)
+    check(f"a long one takes more: {(wide := chain(text))}", len(wide) > 1)
+    check("and that layout stays", chain("Hi") == wide)
+
+
 def main() -> None:
     if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["full"]):
         sys.exit(__doc__)
     # The small model fills all three computers, so that noisy speeds leave it one split.
     sizes = (40, 14_336, 8 * 10**9) if sys.argv[2:] else (15, 2_080, 400 << 20)
-    with isolated("tc", "curl"), Lab(Path(sys.argv[1]), ROOT / ".build/large-model-logs") as lab:
-        run(Home(lab, *sizes))
+    with isolated("tc", "curl"):
+        with Lab(Path(sys.argv[1]), ROOT / ".build/large-model-logs") as lab:
+            run(Home(lab, *sizes))
+        with Lab(Path(sys.argv[1]), ROOT / ".build/long-context-logs") as lab:
+            check_long_context(lab)
 
 
 if __name__ == "__main__":

@@ -17,13 +17,13 @@ def string(text: str) -> bytes:
     return struct.pack("<Q", len(text)) + text.encode()
 
 
-def metadata(layer_count: int, inner_size: int) -> list[bytes]:
+def metadata(layer_count: int, inner_size: int, hidden_size: int, head_count: int) -> list[bytes]:
     numbers = {
         "llama.block_count": layer_count,
         "llama.context_length": 8_192,
-        "llama.embedding_length": HIDDEN_SIZE,
+        "llama.embedding_length": hidden_size,
         "llama.feed_forward_length": inner_size,
-        "llama.attention.head_count": 1,
+        "llama.attention.head_count": head_count,
         "llama.attention.key_length": HEAD_SIZE,
         "llama.attention.value_length": HEAD_SIZE,
         "llama.rope.dimension_count": HEAD_SIZE,
@@ -44,27 +44,30 @@ def metadata(layer_count: int, inner_size: int) -> list[bytes]:
     return [*fields, string("llama.attention.layer_norm_rms_epsilon") + struct.pack("<If", 6, 1e-5)]
 
 
-def write(path: Path, layer_count: int, inner_size: int) -> None:
-    """A layer takes 2 MiB, and 24 KiB more for each unit of `inner_size`."""
-    vocabulary = [HIDDEN_SIZE, len(TOKENS)]
-    shapes = {"token_embd": vocabulary, "output": vocabulary, "output_norm": [HIDDEN_SIZE]}
+def write(path: Path, layer_count: int, inner_size: int, hidden_size: int = HIDDEN_SIZE,
+          head_count: int = 1, template: str = "") -> None:
+    """By default, a layer takes 2 MiB, and 24 KiB more for each unit of `inner_size`."""
+    vocabulary = [hidden_size, len(TOKENS)]
+    shapes = {"token_embd": vocabulary, "output": vocabulary, "output_norm": [hidden_size]}
     for layer in range(layer_count):
         for names, shape in (
-            ("attn_norm ffn_norm", [HIDDEN_SIZE]),
-            ("attn_q attn_k attn_v", [HIDDEN_SIZE, HEAD_SIZE]),
-            ("attn_output", [HEAD_SIZE, HIDDEN_SIZE]),
-            ("ffn_gate ffn_up", [HIDDEN_SIZE, inner_size]),
-            ("ffn_down", [inner_size, HIDDEN_SIZE]),
+            ("attn_norm ffn_norm", [hidden_size]),
+            ("attn_q attn_k attn_v", [hidden_size, head_count * HEAD_SIZE]),
+            ("attn_output", [head_count * HEAD_SIZE, hidden_size]),
+            ("ffn_gate ffn_up", [hidden_size, inner_size]),
+            ("ffn_down", [inner_size, hidden_size]),
         ):
             shapes |= {f"blk.{layer}.{name}": shape for name in names.split()}
-    fields = metadata(layer_count, inner_size)
+    fields = metadata(layer_count, inner_size, hidden_size, head_count)
+    if template:
+        fields.append(string("tokenizer.chat_template") + struct.pack("<I", 8) + string(template))
     header = b"GGUF" + struct.pack("<IQQ", 3, len(shapes), len(fields)) + b"".join(fields)
     offset, noise = 0, random.Random(1)
     for name, shape in shapes.items():
         is_matrix = len(shape) == 2
         header += string(f"{name}.weight")
         header += struct.pack(f"<I{len(shape)}QIQ", len(shape), *shape, is_matrix, offset)
-        offset += 2 * shape[0] * shape[1] if is_matrix else 4 * HIDDEN_SIZE
+        offset += 2 * shape[0] * shape[1] if is_matrix else 4 * hidden_size
     with path.open("wb") as file:
         file.write(header + bytes(-len(header) % 32))
         for shape in shapes.values():
@@ -73,4 +76,4 @@ def write(path: Path, layer_count: int, inner_size: int) -> None:
                 halves[1::2] = halves[1::2].translate(SMALL)
                 file.write(halves)
             else:
-                file.write(struct.pack("<f", 1) * HIDDEN_SIZE)
+                file.write(struct.pack("<f", 1) * hidden_size)
