@@ -20,6 +20,7 @@ import Wire
         var free: Int?
         var hasNode = false
         var refusal: OwnerHolding.State?
+        var hasLongPrompt = false
         var waited = Interval.seconds(1)
     }
 
@@ -51,6 +52,7 @@ import Wire
             for: try #require(router[id]), catalog: catalog, settings: settings)
         options.node = situation.hasNode ? LocalOptions.LocalNode(Self.node) : nil
         options.freeByteCount = situation.free.map { UInt64($0 * PieceModel.pieceByteCount) } ?? total
+        options.hasLongPrompt = situation.hasLongPrompt
         options.refusal = situation.refusal
         return Remedy(
             for: [Self.gap], layout: situation.layout, options: options,
@@ -72,6 +74,7 @@ import Wire
         (Situation(free: 3), .retry),
         (Situation(stored: LayerRange(0, 8), free: 3), .pass),
         (Situation(layout: .arranged), .load(whole)),
+        (Situation(layout: .arranged, hasLongPrompt: true), .postpone),
         (Situation(layout: .arranged, memory: 23), .postpone),
         (Situation(layout: .impossible, memory: 12), .load(whole)),
         (Situation(layout: .impossible, memory: 11), .postpone),

@@ -275,7 +275,9 @@ extension Node {
         }
         let needed = (0...manifest.layerCount).filter { !loaded.contains($0) }
             .reduce(0) { $0 + manifest.pieces[$1].byteCount }
-        let spare = hosting.offer.ramByteCount.less(used)
-        return Int(min(1, Double(spare) / Double(needed)) * Double(Share.whole))
+        let sizes = manifest.layerPieces.map(\.byteCount)
+        return Share.limit(
+            spareByteCount: hosting.offer.ramByteCount.less(used), of: needed,
+            hasExperts: settings.residentByteCounts(manifest, 1) ?? sizes != sizes)
     }
 }

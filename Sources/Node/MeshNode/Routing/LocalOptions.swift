@@ -36,6 +36,8 @@ package struct LocalOptions: Sendable {
     /// Why the local node does not run the model, or nil if it may.
     package var refusal: OwnerHolding.State?
     package var hasOtherRequests = false
+    /// Whether a long prompt for the model is waiting for a chain.
+    package var hasLongPrompt = false
 
     package init(for request: RoutedRequest, catalog: ModelCatalog, settings: NodeSettings) {
         self.request = request

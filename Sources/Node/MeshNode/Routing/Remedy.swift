@@ -44,7 +44,8 @@ package struct Remedy: Hashable, Sendable {
             switch layout {
             case .unneeded: false
             case .impossible: options.fit == .tooLarge
-            case .arranged: options.fit < .ample
+            // The whole model would take the room that a long prompt is waiting for.
+            case .arranged: options.fit < .ample || options.hasLongPrompt
             }
         local = isLayoutBetter ? .postpone : Self.local(for: missing, options, at: now)
         let startsLoading = if case .load = local { true } else { false }
