@@ -1,28 +1,9 @@
 internal import Circle
 internal import Gossip
-internal import Identity
 internal import Pipelines
 public import Primitives
 internal import Sessions
-public import Wire
-
-/// What an observer knows at first hand of a node that it queries regularly.
-public struct WatchedNode: Sendable {
-    /// Whether the node is still there.
-    public enum Contact: Sendable {
-        /// It has never responded, so it may merely be out of the observer's reach.
-        case untried
-        case responding, silent, left
-    }
-
-    public internal(set) var contact = Contact.untried
-    /// The stages in the node's last reply. Nil if it has sent none.
-    public internal(set) var activity: (stages: [StageActivity], at: Instant)?
-    public var isGone: Bool { contact == .silent || contact == .left }
-    var askedAt = Instant.origin
-    /// Queries are counted instead of seconds, so that a stalled observer blames no one.
-    var unansweredCount = 0
-}
+internal import Wire
 
 /// Lets an observer follow the requests on a mesh. See "Activity" in Protocol.md.
 extension Node {
@@ -36,14 +17,7 @@ extension Node {
         watched.removeAll { !nodes.contains($0) && (isFull || !$1.isGone) }
         for id in nodes {
             var node = watched[id] ?? WatchedNode()
-            // An acknowledgment counts too, because a node need not answer `askActivity`.
-            if let path = sessions.path(to: id), path.heardAt >= node.askedAt {
-                (node.contact, node.unansweredCount) = (.responding, 0)
-            } else if node.contact == .responding {
-                node.unansweredCount += 1
-                if node.unansweredCount >= Limits.unansweredQueryCount { node.contact = .silent }
-            }
-            node.askedAt = now
+            node.asked(heardAt: sessions.path(to: id)?.heardAt, at: now)
             watched[id] = node
             gossip.askOwnState(of: id, into: &outgoing)
             outgoing.send([MessageKind.askActivity.rawValue], to: id)
@@ -64,11 +38,4 @@ extension Node {
         guard !isTransient, circle.contains(peer) else { return }
         outgoing.send(StageActivity.encoded(pipelines.server.activity(at: now)), to: peer)
     }
-}
-
-extension Limits {
-    /// An observer that has more entries than this forgets the nodes that have gone.
-    fileprivate static let goneNodeCount = 256
-    /// The consecutive queries that a watched node must miss to count as silent.
-    public static let unansweredQueryCount = 2
 }

@@ -9,6 +9,13 @@ internal import Sessions
 /// NAT traversal: reaches peers behind NAT through relay circuits at common peers, and opens such
 /// circuits for others (see reachability in Protocol.md).
 extension Node {
+    /// Whether traffic to a peer goes through a relay.
+    public func isRelayed(_ peer: NodeID) -> Bool { sessions.isRelayed(peer) }
+    /// The keep-alive interval for home relays, derived from the measured NAT mapping timeout.
+    public var keepAliveInterval: Interval { reachability.keepAliveInterval }
+    /// A peer's address, if there is a session with it.
+    public func address(of peer: NodeID) -> PeerAddress? { sessions.address(of: peer) }
+
     // MARK: requesting circuits
 
     /// Asks other nodes to open a relay circuit to a peer, if it can't be reached directly.
@@ -200,13 +207,4 @@ extension MessageQueue {
     fileprivate mutating func send(_ message: ChannelMessage, to peer: NodeID) {
         send(message.encoded, to: peer, priority: .control)
     }
-}
-
-extension Node {
-    /// Whether traffic to a peer goes through a relay.
-    public func isRelayed(_ peer: NodeID) -> Bool { sessions.isRelayed(peer) }
-    /// The keep-alive interval for home relays, derived from the measured NAT mapping timeout.
-    public var keepAliveInterval: Interval { reachability.keepAliveInterval }
-    /// A peer's address, if there is a session with it.
-    public func address(of peer: NodeID) -> PeerAddress? { sessions.address(of: peer) }
 }

@@ -1,17 +1,30 @@
 internal import Accounting
 internal import Gossip
+internal import Groups
 internal import Identity
 internal import Kademlia
 internal import Pieces
 internal import Pipelines
 internal import Policies
 internal import Primitives
+internal import Rendezvous
 internal import Sessions
+internal import Tasks
 internal import Wire
 
 /// Copies what a node's protocol cores know about its peers into plain values, so that decisions
 /// such as chain selection can be made, and tested, without the cores.
 extension Node {
+    /// A snapshot of all counters of the node and its protocol cores.
+    public var metrics: NodeMetrics {
+        NodeMetrics(
+            node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
+            gossip: gossip.counters, policies: policies.counters,
+            pieces: pieceCore.counters, pipelines: pipelines.counters, groups: groups.counters,
+            rendezvous: rendezvous.counters,
+            accounting: accounting.journal.counters, tasks: tasks.output.counters)
+    }
+
     func holders(of model: Digest, among states: [SignedState]? = nil, at now: Instant)
         -> ModelHolders
     {

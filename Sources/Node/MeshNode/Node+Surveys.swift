@@ -1,5 +1,5 @@
 internal import Gossip
-public import Identity
+internal import Identity
 internal import Kademlia
 public import Primitives
 internal import Sessions
@@ -81,20 +81,5 @@ extension Node {
             keys: keys, record: record, settings: settings.gossip,
             puzzleBitCount: settings.puzzleBitCount, initialSequence: settings.firstSequence,
             seed: random.next())
-    }
-}
-
-extension NodeSettings {
-    /// The settings for a client that estimates a swarm from a sample. Background DHT maintenance
-    /// is all but disabled, because the sampling lookups do that work.
-    public static func visitor(swarm: SwarmKey, firstSequence: UInt64) -> NodeSettings {
-        var settings = NodeSettings(swarm: swarm, firstSequence: firstSequence)
-        settings.flags = [.transient]
-        settings.allowsPrefixCache = false
-        settings.neighbourhoodLimit = Limits.surveyNodeCount
-        settings.kademlia.joinLookupInterval = .hours(1)
-        settings.kademlia.livenessInterval = .hours(1)
-        settings.kademlia.livenessIntervalMaximum = .hours(1)
-        return settings
     }
 }

@@ -38,18 +38,6 @@ public struct NodeMetrics: Sendable {
     }
 }
 
-extension Node {
-    /// A snapshot of all counters of the node and its protocol cores.
-    public var metrics: NodeMetrics {
-        NodeMetrics(
-            node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
-            gossip: gossip.counters, policies: policies.counters,
-            pieces: pieceCore.counters, pipelines: pipelines.counters, groups: groups.counters,
-            rendezvous: rendezvous.counters,
-            accounting: accounting.journal.counters, tasks: tasks.output.counters)
-    }
-}
-
 /// The node's own counters of traffic and dropped work. Each core has separate counters.
 public struct NodeCounters: NamedCounters, Hashable {
     public var unknownKinds: UInt64 = 0

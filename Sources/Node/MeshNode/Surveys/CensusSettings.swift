@@ -1,3 +1,5 @@
+public import Identity
+internal import Kademlia
 public import Primitives
 
 /// The sample size, traffic budget and time budget of a census, which estimates a swarm's size and
@@ -29,4 +31,19 @@ public struct CensusSettings: Sendable {
     public var modelCount = 8
 
     public init() {}
+}
+
+extension NodeSettings {
+    /// The settings for a client that estimates a swarm from a sample. Background DHT maintenance
+    /// is all but disabled, because the sampling lookups do that work.
+    public static func visitor(swarm: SwarmKey, firstSequence: UInt64) -> NodeSettings {
+        var settings = NodeSettings(swarm: swarm, firstSequence: firstSequence)
+        settings.flags = [.transient]
+        settings.allowsPrefixCache = false
+        settings.neighbourhoodLimit = Limits.surveyNodeCount
+        settings.kademlia.joinLookupInterval = .hours(1)
+        settings.kademlia.livenessInterval = .hours(1)
+        settings.kademlia.livenessIntervalMaximum = .hours(1)
+        return settings
+    }
 }
