@@ -119,8 +119,7 @@ extension Node {
                 ? reachability.isWanted(end.record.id, at: now)
                 : reachability.allows(relay, at: now),
             knownRecord(of: end.record.id)?.encoded == end.record.encoded
-                || end.record.isAuthentic(
-                    suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
+                || settings.isAuthentic(end.record)
         else { return }
         if !end.wasAsked, !sessions.isKnown(end.record.id) {
             reachability.missedDial(by: end.record.id, from: end.address, through: relay, at: now)

@@ -40,10 +40,8 @@ extension Node {
     public mutating func meet(
         _ records: [NodeRecord], at now: Instant, into outbox: inout Outbox
     ) {
-        let isGood = { [settings] (record: NodeRecord) in
-            record.isAuthentic(suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
-        }
-        for record in records.prefix(Limits.seedCount) where record.id != id && isGood(record) {
+        for record in records.prefix(Limits.seedCount)
+        where record.id != id && settings.isAuthentic(record) {
             directory.learn(record)
             if memberList != nil { directory.household.learn(record) }
             dial(record, at: now, into: &outbox)
@@ -359,14 +357,5 @@ extension Node {
 
     private mutating func restartBootstrapIfAlone(at now: Instant) {
         if sessions.establishedPeers.isEmpty, !isLeaving { directory.becameIsolated(at: now) }
-    }
-}
-
-extension SessionCore {
-    /// The peers to ask for node states. A reply is long, so metered ones are the last resort.
-    var informants: [NodeID] {
-        let peers = establishedPeers
-        let unmetered = peers.filter { record(of: $0)?.isMetered == false }
-        return unmetered.isEmpty ? peers : unmetered
     }
 }

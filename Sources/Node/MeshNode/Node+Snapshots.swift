@@ -100,12 +100,8 @@ extension Node {
     var directPeers: [DirectPeer] {
         let links = gossip.activePeers
         return sessions.establishedPeers.compactMap { id in
-            guard let address = sessions.directAddress(of: id), let record = sessions.record(of: id)
-            else { return nil }
-            var peer = DirectPeer(record, at: address)
-            peer.isGossipLink = links.contains(id)
-            peer.heardAt = sessions.heardAt(from: id)
-            peer.minimumRoundTrip = sessions.minimumRoundTrip(to: id)
+            var peer = sessions.directPeer(id)
+            peer?.isGossipLink = links.contains(id)
             return peer
         }
     }

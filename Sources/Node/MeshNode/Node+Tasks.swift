@@ -184,8 +184,7 @@ extension Node {
             case .referred(let source):
                 // Without a record, the first request fails and the worker turns to its client.
                 if knownRecord(of: source.id)?.sequence ?? 0 < source.sequence,
-                    source.isAuthentic(
-                        suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
+                    settings.isAuthentic(source)
                 {
                     directory.learn(source)
                 }
