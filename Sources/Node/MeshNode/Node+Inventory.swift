@@ -72,17 +72,7 @@ extension Node {
 
     /// The other nodes that are known to be in the circle, whether or not they are running.
     public var circleMembers: [CircleMember] {
-        guard let admission = sessions.admission, let list = admission.members else {
-            return circle.members.filter { !hasDeparted($0.id) }
-        }
-        guard admission.isMember(id) else {
-            return circle.members.filter { certificate(of: $0.id)?.member == admission.member.id }
-        }
-        let listed = list.current.compactMap { member in
-            member.node.map { CircleMember(id: $0, name: member.label) }
-        }
-        return circle.members.filter { !hasDeparted($0.id) }
-            + listed.filter { circle.member($0.id) == nil }
+        admission?.nodes(in: circle, own: id) { certificate(of: $0)?.member } ?? circle.members
     }
 
     public var isInFleet: Bool { circle.settings.key == .fleet }

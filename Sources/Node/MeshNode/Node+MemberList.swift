@@ -46,10 +46,7 @@ extension Node {
         apply(events, at: now, into: &outbox)
     }
 
-    /// Whether a node was revoked, or has left a household.
-    func hasDeparted(_ node: NodeID) -> Bool {
-        revocations.members.contains(node) || memberList?.hasDeparted(node) == true
-    }
+    func hasDeparted(_ node: NodeID) -> Bool { admission?.hasDeparted(node) == true }
 
     /// Whether a message from a peer may carry the fleet key's signature. Older nodes still listen
     /// to a key that was stolen with its computer.
@@ -88,8 +85,7 @@ extension Node {
         guard let list = memberList, !isTransient, !isLeaving else { return }
         let members = Set(list.current.compactMap(\.node))
         let states = knownStates.filter { members.contains($0.state.id) }
-        directory.household.keep(only: members)
-        for signed in states where directory.household.learn(signed.record) {
+        if directory.household.update(members: members, records: states.map(\.record)) {
             deadlines.seeds = now
         }
         guard !isLineSpared, !hasDeparted(id) else { return }

@@ -1,12 +1,9 @@
 internal import Gossip
 internal import Identity
-internal import Kademlia
-internal import Policies
 public import Primitives
 internal import Reachability
 internal import Rendezvous
 internal import Sessions
-internal import Wire
 
 /// Connects a node to the mainline DHT, in a curated swarm or if its fleet has turned rendezvous
 /// on.
@@ -40,14 +37,9 @@ extension Node {
     }
 
     private var rendezvousSecret: Bytes32? {
-        if let swarm = settings.curatedSwarm { return swarm.curator.raw }
-        let invited = settings.rendezvousSecret
-        let isPolicyCurrent = policy?.sequence ?? 0 >= invited?.policySequence ?? 0
-        guard let admission = sessions.admission, admission.isMember(id) else { return nil }
-        if let list = admission.members, list.rendezvousRevision > 0, !admission.isNewcomer {
-            return list.rendezvousSecret
-        }
-        return (isPolicyCurrent ? policy?.rendezvousSecret : invited)?.value
+        settings.curatedSwarm?.curator.raw
+            ?? admission?.rendezvousSecret(
+                of: id, policy: policy, invited: settings.rendezvousSecret)
     }
 
     private var rendezvousSituation: RendezvousCore.Situation? {

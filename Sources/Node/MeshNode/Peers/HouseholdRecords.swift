@@ -24,8 +24,10 @@ struct HouseholdRecords: Sendable {
         return old?.addresses != record.addresses
     }
 
-    mutating func keep(only members: Set<NodeID>) {
+    /// Forgets former members, and learns the members' records. Returns whether any is news.
+    mutating func update(members: Set<NodeID>, records running: [NodeRecord]) -> Bool {
         records.removeAll { id, _ in !members.contains(id) }
+        return running.count { learn($0) } > 0
     }
 
     func has(_ address: PeerAddress) -> Bool { all.contains { $0.addresses.contains(address) } }
