@@ -91,24 +91,15 @@ extension Node {
     /// this node volunteers as a relay or the requester is on this computer or the local network.
     private mutating func openChannel(from asker: NodeID, to target: NodeID, at now: Instant) {
         guard !isTransient, reachability.allows(asker, at: now),
-            let asking = sessions.record(of: asker), let asked = sessions.record(of: target),
-            asked.reach != nil, let askerAddress = sessions.directAddress(of: asker),
-            let targetAddress = sessions.directAddress(of: target)
+            let asking = sessions.directPeer(asker), let asked = sessions.directPeer(target),
+            asked.record.reach != nil
         else { return }
-        let isBrief = record.reach?.isRelay != true && !askerAddress.isPrivate
+        let isBrief = record.reach?.isRelay != true && !asking.address.isPrivate
         guard
             let numbers = sessions.openChannel(from: asker, to: target, isBrief: isBrief, at: now)
         else { return }
-        outgoing.send(
-            .channelOpened(
-                ChannelEnd(
-                    wasAsked: false, number: numbers.peer, address: askerAddress, record: asking)),
-            to: target)
-        outgoing.send(
-            .channelOpened(
-                ChannelEnd(
-                    wasAsked: true, number: numbers.asker, address: targetAddress, record: asked)),
-            to: asker)
+        outgoing.send(asking.introduction(number: numbers.peer, wasAsked: false), to: target)
+        outgoing.send(asked.introduction(number: numbers.asker, wasAsked: true), to: asker)
     }
 
     private mutating func use(
@@ -143,7 +134,7 @@ extension Node {
             sessions.knock(at: peer, now: now, into: &outbox)
         }
         let peers = directPeers
-        chooseAnchors(among: peers)
+        reachability.chooseAnchors(among: peers, isInFleet: isInFleet, isMetered: isLineSpared)
         if record.isHidden { reachability.noteFailedPunches(sessions.failedPunchCount) }
         publishAddresses(at: now)
         guard record.isHidden || record.reach?.anchors.isEmpty == false else { return }
@@ -151,59 +142,14 @@ extension Node {
         // learn.
         let isCutOff =
             stageCount > 0 && now.since(sessions.lastHeardAt) >= NodeSettings.stageSilenceTime
-        for anchor in reachability.anchorIDs {
-            let heardAt = sessions.heardAt(from: anchor) ?? now
-            guard isCutOff || now.since(heardAt) >= reachability.keepAliveInterval else { continue }
-            outgoing.send(.keepAlive, to: anchor)
-        }
+        reachability.sendKeepAlives(over: sessions, isCutOff: isCutOff, at: now, into: &outgoing)
         // Probes pass an open port whatever the NAT's timeout is.
         guard record.isHidden else { return }
         // A metered node serves nobody, so frequent keep-alives would only cost its owner.
-        if !isLineSpared { probeShortTimeout(at: now) }
-        measureMappingLife(with: peers, at: now)
-    }
-
-    mutating func chooseAnchors(among peers: [DirectPeer]) {
-        func candidates(_ isAble: (DirectPeer) -> Bool) -> [RelayCandidate] {
-            peers.filter(isAble).map {
-                RelayCandidate($0.record, at: $0.address, isLink: $0.isGossipLink)
-            }
+        if !isLineSpared {
+            reachability.probeShortTimeout(over: sessions, at: now, into: &outgoing)
         }
-        reachability.chooseAnchors(
-            among: candidates(\.canBeHomeRelay),
-            neighbors: isInFleet ? candidates(\.canBeLocalRelay) : [],
-            count: isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount)
-    }
-
-    private mutating func probeShortTimeout(at now: Instant) {
-        guard let anchor = reachability.shortTimeout.anchor ?? reachability.anchorIDs.first,
-            let wait = reachability.shortTimeout.advance(
-                anchor: anchor, heardAt: sessions.heardAt(from: anchor),
-                longestSilence: sessions.longestSilence(before: anchor), at: now)
-        else { return }
-        outgoing.send(.askKnock(seconds: UInt8(wait.seconds)), to: anchor)
-    }
-
-    /// Measures how long this node's NAT keeps an idle mapping, by asking a silent peer to send a
-    /// packet after a delay.
-    private mutating func measureMappingLife(with peers: [DirectPeer], at now: Instant) {
-        if let helper = reachability.mappingLife.helper {
-            reachability.mappingLife.look(
-                heardAt: sessions.heardAt(from: helper),
-                silence: sessions.longestSilence(before: helper), at: now)
-        }
-        guard reachability.mappingLife.wantsTrial(at: now) else { return }
-        let anchors = reachability.anchorIDs
-        let spare = peers.filter { $0.canTimeMapping(homeRelays: anchors, at: now) }
-        guard !spare.isEmpty else { return }
-        let helper = spare[random.below(spare.count)].id
-        let wait = reachability.mappingLife.begin(with: helper, at: now)
-        outgoing.send(.askKnock(seconds: UInt8(wait.seconds)), to: helper)
-    }
-}
-
-extension MessageQueue {
-    fileprivate mutating func send(_ message: ChannelMessage, to peer: NodeID) {
-        send(message.encoded, to: peer, priority: .control)
+        reachability.measureMappingLife(
+            over: sessions, with: peers, random: &random, at: now, into: &outgoing)
     }
 }

@@ -87,7 +87,7 @@ extension Node {
         adoptAgreedAddress(at: now)
         // A code that is printed right after joining must name the relay.
         if isInFleet, origin.isPrivate, !origin.isLoopback, !reachability.isLocal(address) {
-            chooseAnchors(among: directPeers)
+            reachability.chooseAnchors(among: directPeers, isInFleet: true, isMetered: isLineSpared)
         }
         publishAddresses(at: now)
     }

@@ -1,5 +1,6 @@
 package import Identity
 package import Primitives
+internal import Reachability
 
 /// A snapshot of a peer with which this node has a session without a relay. Such peers can help
 /// with NAT traversal and with measuring the uplink.
@@ -37,5 +38,11 @@ package struct DirectPeer: Sendable {
     package func canTimeMapping(homeRelays: [NodeID], at now: Instant) -> Bool {
         canBeHomeRelay && record.reach?.isOpen == true && !isGossipLink && !homeRelays.contains(id)
             && now.since(heardAt ?? now) >= NodeSettings.helperSilence
+    }
+
+    /// The message with which a relay tells one end of a circuit that this peer is at the other.
+    func introduction(number: UInt32, wasAsked: Bool) -> ChannelMessage {
+        .channelOpened(
+            ChannelEnd(wasAsked: wasAsked, number: number, address: address, record: record))
     }
 }
