@@ -1,6 +1,5 @@
 internal import Accounting
 internal import Circle
-internal import Groups
 internal import Identity
 internal import Pieces
 internal import Pipelines
@@ -33,13 +32,6 @@ extension Node {
 
     // MARK: both sides
 
-    /// The ID under which a connected peer pays and is paid: its fleet member, or else its own.
-    func member(of peer: NodeID) -> NodeID { certificate(of: peer)?.member ?? peer }
-
-    private func keepsAccounts(_ peer: NodeID) -> Bool {
-        sessions.record(of: peer)?.flags.contains(.keepsAccounts) == true
-    }
-
     private mutating func layerWork(of model: Digest) -> [LayerWork] {
         let describe = settings.layerWork
         return accounting.layerWork(of: model) {
@@ -52,20 +44,13 @@ extension Node {
     mutating func receiveAccounting(
         _ kind: MessageKind, _ bytes: [UInt8], from peer: NodeID, at now: Instant
     ) {
-        guard kind != .voucher else {
-            let payer = member(of: peer)
-            return accounting.stage.receive(
-                bytes, from: peer, payer: payer, &accounting.journal, at: now)
-        }
         // A stage may claim before any step has come back through it.
         var reader = ByteReader(bytes.dropFirst())
-        if let number = try? reader.readUInt64() {
+        if kind != .voucher, let number = try? reader.readUInt64() {
             noteChain(of: RequestID(entry: id, number: number))
         }
-        guard kind == .claim else {
-            return accounting.client.receive(groupClaim: bytes, from: peer, &accounting.journal)
-        }
-        accounting.client.receive(bytes, from: peer, &accounting.journal, at: now, into: &outgoing)
+        accounting.receive(
+            kind, bytes, from: peer, as: sessions.member(of: peer), at: now, into: &outgoing)
     }
 
     mutating func fireAccounting(at now: Instant) {
@@ -79,7 +64,8 @@ extension Node {
     /// Where a client stands under the payment terms of this node's fleet.
     mutating func payment(of peer: NodeID) -> PeerPayment {
         guard peer != id else { return .accepted }
-        return accounting.payment(of: member(of: peer), signs: keepsAccounts(peer))
+        return accounting.payment(
+            of: sessions.member(of: peer), signs: sessions.keepsAccounts(peer))
     }
 
     /// Opens or closes a stage's account of a request together with its KV cache.
@@ -90,7 +76,7 @@ extension Node {
             let layers = layerWork(of: offer.model)
             guard offer.layers.upper <= layers.count else { return }
             let entry = offer.request.entry
-            let payer = keepsAccounts(entry) ? member(of: entry) : nil
+            let payer = sessions.keepsAccounts(entry) ? sessions.member(of: entry) : nil
             let knowsGroups =
                 circle.contains(entry) && offer.entryRecord.capabilities.contains(.tensorParallel)
             accounting.stage.open(
@@ -106,13 +92,7 @@ extension Node {
     }
 
     mutating func account(forComputed step: Step, at now: Instant) {
-        let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isHashed ? .cacheHit : .step
-        let model = accounting.stage.groupModel(of: .init(step.request))
-        let isShared = pass == .step && step.rowCount <= Limits.shortStepRowCount
-        let goesOn = accounting.stage.add(
-            step.position..<step.position + step.rowCount, as: pass, stepIndex: step.index,
-            group: isShared ? model.flatMap(groups.status(for:)) : nil,
-            of: .init(step.request), &accounting.journal, at: now, into: &outgoing)
+        let goesOn = accounting.add(step, groups: groups, at: now, into: &outgoing)
         if !goesOn { pipelines.server.abort(step.request, reason: .busy, into: &outgoing) }
     }
 
@@ -130,14 +110,9 @@ extension Node {
             let layers = layerWork(of: routed.model)
             accounting.client.open(request.number, customer: routed.load.customer, layers: layers)
         }
-        let paid = stages.map {
-            ClientAccounts.Stage(
-                seat: $0.seat, record: $0.record,
-                payee: sessions.isEstablished($0.record.id) ? member(of: $0.record.id) : nil,
-                layers: $0.layers,
-                firstStepIndex: $0.firstStepIndex, replayCount: $0.replayCount)
+        accounting.setChain(stages, of: request) { node in
+            sessions.isEstablished(node) ? sessions.member(of: node) : nil
         }
-        accounting.client.setChain(paid, of: request.number)
         return stages
     }
 
@@ -148,8 +123,7 @@ extension Node {
         accounting.client.delivered(
             positions, stepIndex: stepIndex, of: id.number, provenSeats: proven,
             cachingSeat: pipelines.client.cachingSeat(of: id, upTo: positions.upperBound),
-            &accounting.journal,
-            at: now, into: &outgoing)
+            &accounting.journal, at: now, into: &outgoing)
         if let isCanceled = accounting.isCanceled(draining: id),
             pipelines.client.lastStepIndex(of: id) == stepIndex
         {
@@ -160,11 +134,11 @@ extension Node {
     mutating func pay(
         _ worker: NodeID, forTask work: UInt64, of customer: CustomerID, at now: Instant
     ) {
-        guard worker != id, keepsAccounts(worker) else { return }
+        guard worker != id, sessions.keepsAccounts(worker) else { return }
         accounting.client.pay(
-            worker, as: member(of: worker), forTask: work, of: customer, &accounting.journal,
-            at: now,
-            into: &outgoing)
+            worker, as: sessions.member(of: worker), forTask: work, of: customer,
+            &accounting.journal,
+            at: now, into: &outgoing)
     }
 
     /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps
@@ -186,8 +160,4 @@ extension Node {
             pipelines.client.close(id, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
         }
     }
-}
-
-extension StageAccounts.Request {
-    fileprivate init(_ id: RequestID) { self.init(client: id.entry, number: id.number) }
 }

@@ -20,7 +20,7 @@ extension Node {
     /// The computers that help this node or could, and those that it helps.
     public var group: (status: GroupStatus, leaders: [NodeID]) {
         // A client's ID means nothing to users, but its computer's does.
-        (groups.status, Set(groups.helped.map { member(of: $0.leader) }).sorted())
+        (groups.status, Set(groups.helped.map { sessions.member(of: $0.leader) }).sorted())
     }
 
     /// Completes a `lead` effect with the port of the leader's socket.
@@ -137,7 +137,7 @@ extension Node {
             if !isForced, times[index] > GroupSettings.roundTripLimit { obstacle = .distant }
             if !peer.capabilities.contains(.tensorParallel) { obstacle = .older }
             return GroupCore.Neighbor(
-                peer.id, payee: member(of: peer.id), address: address, obstacle: obstacle)
+                peer.id, payee: sessions.member(of: peer.id), address: address, obstacle: obstacle)
         }
     }
 

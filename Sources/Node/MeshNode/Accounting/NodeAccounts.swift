@@ -1,7 +1,10 @@
 internal import Accounting
+internal import Groups
+internal import Identity
 internal import Pipelines
 internal import Primitives
 internal import Trust
+internal import Wire
 
 /// A node's accounting state: its accounts as a stage and as a client, and what they need to know
 /// about its requests and models.
@@ -53,6 +56,44 @@ struct NodeAccounts: Sendable {
         }
     }
 
+    /// Passes a voucher to the stage's accounts, or a claim to the client's.
+    mutating func receive(
+        _ kind: MessageKind, _ bytes: [UInt8], from peer: NodeID, as member: NodeID,
+        at now: Instant, into outgoing: inout MessageQueue
+    ) {
+        switch kind {
+        case .voucher: stage.receive(bytes, from: peer, payer: member, &journal, at: now)
+        case .claim: client.receive(bytes, from: peer, &journal, at: now, into: &outgoing)
+        default: client.receive(groupClaim: bytes, from: peer, &journal)
+        }
+    }
+
+    /// Counts a step that this node has computed, and returns whether its request may go on. Only
+    /// short steps are shared with a group's helpers.
+    mutating func add(
+        _ step: Step, groups: GroupCore, at now: Instant, into outgoing: inout MessageQueue
+    ) -> Bool {
+        let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isHashed ? .cacheHit : .step
+        let model = stage.groupModel(of: .init(step.request))
+        let isShared = pass == .step && step.rowCount <= Limits.shortStepRowCount
+        return stage.add(
+            step.position..<step.position + step.rowCount, as: pass, stepIndex: step.index,
+            group: isShared ? model.flatMap(groups.status(for:)) : nil,
+            of: .init(step.request), &journal, at: now, into: &outgoing)
+    }
+
+    /// Tells the client's accounts which stages run a request, and who is paid for each.
+    mutating func setChain(
+        _ stages: [SeatedStage], of request: RequestID, payee: (NodeID) -> NodeID?
+    ) {
+        let paid = stages.map {
+            ClientAccounts.Stage(
+                seat: $0.seat, record: $0.record, payee: payee($0.record.id), layers: $0.layers,
+                firstStepIndex: $0.firstStepIndex, replayCount: $0.replayCount)
+        }
+        client.setChain(paid, of: request.number)
+    }
+
     // MARK: draining
 
     /// Keeps an ended request open for its steps in flight, if this node pays for them and has
@@ -77,4 +118,8 @@ struct NodeAccounts: Sendable {
         return zip(draining.keys, draining.values).filter { $1.deadline <= now }
             .map { ($0, $1.isCanceled) }
     }
+}
+
+extension StageAccounts.Request {
+    init(_ id: RequestID) { self.init(client: id.entry, number: id.number) }
 }

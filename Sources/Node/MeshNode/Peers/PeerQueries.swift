@@ -11,6 +11,13 @@ extension SessionCore {
         return unmetered.isEmpty ? peers : unmetered
     }
 
+    /// The ID under which a connected peer pays and is paid: its fleet member, or else its own.
+    func member(of peer: NodeID) -> NodeID { certificate(of: peer)?.member ?? peer }
+
+    func keepsAccounts(_ peer: NodeID) -> Bool {
+        record(of: peer)?.flags.contains(.keepsAccounts) == true
+    }
+
     /// A snapshot of a peer, if the session with it is established and uses no relay.
     func directPeer(_ id: NodeID) -> DirectPeer? {
         guard let address = directAddress(of: id), let record = record(of: id) else { return nil }
