@@ -144,12 +144,16 @@ extension Node {
             && circle.member(state.id)?.servesDuring.contains(state.presence) == true
     }
 
+    /// Whether a node would work for this one now.
+    func isAvailable(_ state: NodeState) -> Bool {
+        state.presence == .idle || isServingCircle(state)
+    }
+
     /// Whether one of a household's computers is off, silent or not serving.
     func isAway(_ node: NodeID, at now: Instant) -> Bool {
         guard settings.circle.isHome, node != id else { return false }
         guard let signed = gossip.known[node]?.signed else { return true }
-        return signed.state.presence != .idle && !isServingCircle(signed.state)
-            || isSuspected(signed.record, at: now)
+        return !isAvailable(signed.state) || isSuspected(signed.record, at: now)
     }
 
     // MARK: requests
@@ -181,18 +185,11 @@ extension Node {
             return nil
         }
         let states = knownStates.filter { !isSuspected($0.record, at: now) }
-        // Among nodes that are all close, those that need no copy come first.
-        let ranks = states.enumerated().map { index, signed in
-            let distance = LinkTable.distance(
-                measured: sessions.roundTrip(to: signed.state.id), from: gossip.ownState.coordinate,
-                to: signed.state.coordinate)
-            let isStored = signed.state.holding(of: model)?.hasAllPieces == true
-            return (
-                max(distance, NodeSettings.closeMicroseconds), isStored ? 0 : 1, distance, index
-            )
-        }
-        let nodes = states.indices.sorted { ranks[$0] < ranks[$1] }
-            .map { Neighbor(states[$0].state, states[$0].record) }
+        let nodes = Recruitment.rank(states, for: model) { state in
+            LinkTable.distance(
+                measured: sessions.roundTrip(to: state.id), from: gossip.ownState.coordinate,
+                to: state.coordinate)
+        }.map { Neighbor($0.state, $0.record) }
         return Recruitment(for: manifest, among: nodes, resident: settings.residentByteCounts) {
             takesModels($0) && (isInRegion($0) || !sessions.isKnown($0))
         }

@@ -3,7 +3,6 @@ internal import Gossip
 internal import Groups
 public import Identity
 internal import Pieces
-internal import Pipelines
 public import Primitives
 internal import Sessions
 public import Tasks
@@ -129,12 +128,9 @@ extension Node {
 
     /// The idle peers that may run a job's tasks, those with a session first.
     private func workerCandidates(in scope: WorkerScope, at now: Instant) -> [NodeRecord] {
-        let records = gossip.known.values.map(\.signed).filter { signed in
-            let peer = signed.record.id
-            return signed.record.flags.contains(.runsTasks)
-                && (signed.state.presence == .idle || isServingCircle(signed.state))
-                && scope.peers?.contains(peer) != false && !verifier.policy.isBanned(peer)
-                && peer != scope.excluded
+        let records = gossip.known.values.map(\.signed).filter {
+            scope.admits($0.record) && isAvailable($0.state)
+                && !verifier.policy.isBanned($0.record.id)
         }.map(\.record)
         return records.filter { sessions.isEstablished($0.id) }
             + records.filter { !sessions.isEstablished($0.id) && !isSuspected($0, at: now) }

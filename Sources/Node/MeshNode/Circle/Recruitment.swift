@@ -1,6 +1,6 @@
 internal import Identity
 internal import Placement
-internal import Primitives
+package import Primitives
 package import Wire
 
 /// Decides which nodes of a circle a client asks to serve a model: as few as have room for it,
@@ -36,6 +36,19 @@ package struct Recruitment {
         servers = present.filter(isServer)
         candidates = others.filter { $0.presence == .idle } + others.filter { $0.presence != .idle }
         shortage = ModelShortage(of: manifest, at: servers + candidates, resident: resident)
+    }
+
+    /// Orders nodes by their distance in microseconds. Among those that are all close, the ones that
+    /// need no copy of the model come first.
+    package static func rank(
+        _ nodes: [SignedState], for model: Digest, distance: (NodeState) -> Int
+    ) -> [SignedState] {
+        let ranks = nodes.enumerated().map { index, signed in
+            let time = distance(signed.state)
+            let isStored = signed.state.holding(of: model)?.hasAllPieces == true
+            return (max(time, NodeSettings.closeMicroseconds), isStored ? 0 : 1, time, index)
+        }
+        return ranks.sorted { $0 < $1 }.map { nodes[$0.3] }
     }
 
     /// Whether a model would fit the nodes' memory, were it not for one copy of each loaded layer

@@ -1,3 +1,4 @@
+internal import Identity
 public import Primitives
 internal import Tasks
 
@@ -13,6 +14,11 @@ public struct WorkerScope: Sendable {
     public init(includesSelf: Bool, peers: [NodeID]? = nil) {
         self.includesSelf = includesSelf
         self.peers = peers
+    }
+
+    /// Whether a peer runs tasks, and may see this job's.
+    func admits(_ peer: NodeRecord) -> Bool {
+        peer.flags.contains(.runsTasks) && peers?.contains(peer.id) != false && peer.id != excluded
     }
 }
 

@@ -51,8 +51,7 @@ extension Node {
                 guard takesModels(node), let state = gossip.known[node]?.signed.state else {
                     return false
                 }
-                return (state.presence == .idle || isServingCircle(state))
-                    && state.holding(of: model)?.layers.isEmpty == false
+                return isAvailable(state) && state.holding(of: model)?.layers.isEmpty == false
             }
     }
 
