@@ -1,11 +1,9 @@
 internal import Gossip
 internal import Identity
 internal import Kademlia
-internal import Pieces
 internal import Pipelines
 internal import Placement
 package import Primitives
-internal import Sessions
 internal import Wire
 
 /// The node's unsolicited announcements: state changes go to its neighbors at once, and provider

@@ -1,10 +1,7 @@
 internal import Circle
-internal import Identity
 public import Pipelines
 public import Primitives
-internal import Sessions
 internal import Trust
-internal import Wire
 
 /// Connects the verification of a node's own requests to request routing, the pipeline client and
 /// the driver.

@@ -1,4 +1,3 @@
-internal import Identity
 public import Primitives
 internal import Sessions
 internal import Wire

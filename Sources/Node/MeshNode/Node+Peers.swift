@@ -13,7 +13,6 @@ internal import Reachability
 internal import Rendezvous
 internal import Sessions
 internal import Tasks
-internal import Trust
 public import Wire
 
 /// Handles a node's peers: bootstrapping, and the events of sessions, gossip and the DHT.

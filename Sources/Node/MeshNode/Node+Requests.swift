@@ -3,7 +3,6 @@ internal import Circle
 internal import Gossip
 internal import Groups
 internal import Identity
-internal import Kademlia
 internal import Pieces
 public import Pipelines
 internal import Placement

@@ -7,7 +7,6 @@ internal import Placement
 public import Primitives
 internal import Sessions
 internal import Trust
-internal import Wire
 
 /// Gathers the facts from which `PeerPermissions` decides what a peer may have this node do, and
 /// `TrustPolicy` which peers may compute for it.

@@ -1,4 +1,3 @@
-internal import Identity
 internal import Placement
 package import Primitives
 package import Wire

@@ -1,5 +1,4 @@
 public import Primitives
-internal import Wire
 
 /// Decides which nodes a fleet's administrator asks for which page of their vouchers, and when to
 /// repeat a request or give up. It performs no I/O and reads no clock.
