@@ -137,8 +137,7 @@ extension Node {
         guard worker != id, sessions.keepsAccounts(worker) else { return }
         accounting.client.pay(
             worker, as: sessions.member(of: worker), forTask: work, of: customer,
-            &accounting.journal,
-            at: now, into: &outgoing)
+            &accounting.journal, at: now, into: &outgoing)
     }
 
     /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps
