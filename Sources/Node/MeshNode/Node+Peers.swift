@@ -13,7 +13,6 @@ internal import Reachability
 internal import Rendezvous
 internal import Sessions
 internal import Tasks
-internal import Trust
 public import Wire
 
 /// Handles a node's peers: bootstrapping, and the events of sessions, gossip and the DHT.
@@ -40,10 +39,8 @@ extension Node {
     public mutating func meet(
         _ records: [NodeRecord], at now: Instant, into outbox: inout Outbox
     ) {
-        let isGood = { [settings] (record: NodeRecord) in
-            record.isAuthentic(suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
-        }
-        for record in records.prefix(Limits.seedCount) where record.id != id && isGood(record) {
+        for record in records.prefix(Limits.seedCount)
+        where record.id != id && settings.isAuthentic(record) {
             directory.learn(record)
             if memberList != nil { directory.household.learn(record) }
             dial(record, at: now, into: &outbox)
@@ -359,14 +356,5 @@ extension Node {
 
     private mutating func restartBootstrapIfAlone(at now: Instant) {
         if sessions.establishedPeers.isEmpty, !isLeaving { directory.becameIsolated(at: now) }
-    }
-}
-
-extension SessionCore {
-    /// The peers to ask for node states. A reply is long, so metered ones are the last resort.
-    var informants: [NodeID] {
-        let peers = establishedPeers
-        let unmetered = peers.filter { record(of: $0)?.isMetered == false }
-        return unmetered.isEmpty ? peers : unmetered
     }
 }
