@@ -15,6 +15,7 @@ import Testing
             lines.first
                 == "bored simulate --like GLM-4.5-Air --memory 14,14336M --line 1000 --seed 1")
         #expect(lines.last?.contains("4 nodes offer 56.0 GiB: too large by 1.2 GiB") == true)
+        #expect(lines.last?.contains("; digest ") == true)
     }
 
     @Test(arguments: [",", "8,", "0", "many", "8,14x"])

@@ -3,7 +3,7 @@ import Simulation
 import TestFigures
 import Testing
 
-/// Runs simulated worlds of production nodes. A failure prints the command that reproduces it.
+/// Runs simulated worlds of production nodes. A failure prints the settings that reproduce it.
 @Suite struct WorldTests {
     private func run(
         _ nodeCount: Int, seed: UInt64, _ change: (inout WorldSettings) -> Void = { _ in }
@@ -12,46 +12,50 @@ import Testing
         settings.roughFor = .seconds(15)
         change(&settings)
         let report = World(settings).run()
-        let command = "bored simulate --nodes \(nodeCount) --seed \(seed) --minutes 0.25"
-        return (report, "repeat with: \(command); \(report.verdict)")
+        let defaults = Mirror(reflecting: WorldSettings(nodeCount: nodeCount, seed: seed)).children
+        let changes = zip(Mirror(reflecting: settings).children, defaults)
+            .filter { "\($0.value)" != "\($1.value)" }
+            .map { changed, _ in "\(changed.label ?? "") = \(changed.value)" }
+        let start = "WorldSettings(nodeCount: \(nodeCount), seed: \(seed))"
+        return (report, "repeat with \(start) and \(changes); \(report.verdict)")
     }
 
     @Test(.slow, arguments: [UInt64](1...4))
     func `a world with loss, churn and partitions converges after the faults end`(seed: UInt64) {
-        let (report, command) = run(16, seed: seed)
-        #expect(report.verdict == .converged, command)
-        #expect(report.promptsFinished > 5, command)
+        let (report, settings) = run(16, seed: seed)
+        #expect(report.verdict == .converged, settings)
+        #expect(report.promptsFinished > 5, settings)
     }
 
     @Test func `a world without faults completes its requests`() {
-        let (report, command) = run(12, seed: 7) { $0.isCalm = true }
-        #expect(report.verdict == .converged, command)
-        #expect(report.crashCount == 0 && report.promptsFinished > 5, command)
+        let (report, settings) = run(12, seed: 7) { $0.isCalm = true }
+        #expect(report.verdict == .converged, settings)
+        #expect(report.crashCount == 0 && report.promptsFinished > 5, settings)
         // Half of the prompts share a prefix with an earlier one, so prefix caches get hits.
-        #expect(report.keptStepCount > 5, command)
+        #expect(report.keptStepCount > 5, settings)
     }
 
     @Test(.slow) func `a world converges with views much smaller than the swarm`() {
-        let (report, command) = run(32, seed: 3) { settings in
+        let (report, settings) = run(32, seed: 3) { settings in
             settings.isCalm = true
             settings.activeViewCount = 4
             settings.neighbourhoodCount = 16
         }
-        #expect(report.verdict == .converged, command)
+        #expect(report.verdict == .converged, settings)
     }
 
     @Test(.slow, arguments: [UInt64](1...4))
     func `losing stages causes no wrong, hung or leaked requests`(seed: UInt64) {
-        let (report, command) = run(16, seed: seed) { settings in
+        let (report, settings) = run(16, seed: seed) { settings in
             settings.isCalm = true
             settings.stageLossInterval = .milliseconds(700)
             settings.promptInterval = .milliseconds(200)
         }
-        #expect(report.verdict == .converged, command)
-        #expect(report.stagesLostCount > 10 && report.promptsFinished > 20, command)
-        #expect(report.keptStepCount > 5, command)
+        #expect(report.verdict == .converged, settings)
+        #expect(report.stagesLostCount > 10 && report.promptsFinished > 20, settings)
+        #expect(report.keptStepCount > 5, settings)
         // A request may fail with missing layers only if some layer really had no holder.
-        #expect(report.promptsFailedCovered == 0, command)
+        #expect(report.promptsFailedCovered == 0, settings)
     }
 
     @Test(.slow, arguments: [UInt64](1...4))

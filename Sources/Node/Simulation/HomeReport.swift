@@ -27,6 +27,8 @@ public struct HomeReport: Hashable, Sendable {
     /// bytes of model pieces that they downloaded.
     public var moveCount: Int
     public var fetchedByteCount: UInt64
+    /// A hash of the events. Two runs with the same seed have the same digest.
+    public var digest: UInt64
 
     /// The exit code of `bored simulate --like`: 0 after a response, 2 after a timeout or a memory
     /// shortage, 3 after a wrong result.
@@ -49,7 +51,7 @@ extension World {
         return HomeReport(
             fault: wrong, shortage: shortage, coveredAfter: covered,
             answeredAfter: promptsFinished > 0 ? now.since(start) : nil, shares: shares,
-            moveCount: moveCount, fetchedByteCount: fetchedByteCount)
+            moveCount: moveCount, fetchedByteCount: fetchedByteCount, digest: digest)
     }
 
     func joinHousehold(_ computer: SimulatedNode, _ settings: inout NodeSettings) {

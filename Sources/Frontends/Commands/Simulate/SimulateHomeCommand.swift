@@ -72,7 +72,8 @@ enum SimulateHomeCommand {
         let lent = report.shares.reduce(0) { $0 + $1.lentByteCount }
         let model = world.size.map { "\($0.name) has \(size($0.byteCount)) of layers" } ?? ""
         Console.sentence(
-            "  \(model); \(world.nodeCount) nodes offer \(size(lent)): \(words(report))")
+            "  \(model); \(world.nodeCount) nodes offer \(size(lent)): \(words(report)); digest "
+                + String(report.digest, radix: 16))
         guard report.shortage == nil, world.nodeCount <= 50 else { return }
         for (index, share) in report.shares.enumerated() {
             let layers = share.layers.isEmpty ? "no layers" : "layers \(share.layers.inclusiveText)"
@@ -96,6 +97,7 @@ enum SimulateHomeCommand {
     private static func object(_ report: HomeReport, _ world: WorldSettings) -> JSONLine {
         var line = JSONLine()
         line.add("seed", raw: String(world.seed))
+        line.add("digest", String(report.digest, radix: 16))
         line.add("fault", raw: report.fault.map { JSONText.quoted($0) } ?? "null")
         line.add(
             "answerSeconds", raw: report.answeredAfter.map { decimal($0.seconds, 1) } ?? "null")
