@@ -454,7 +454,7 @@ let package = Package(
             "MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
-                "Trust", "Circle", "MeshNode", "Simulation", "TestNetwork", "Policies",
+                "Trust", "Circle", "MeshNode", "Simulation", "TestNetwork", "TestNodes", "Policies",
             ]),
         tests(
             "Simulation",
@@ -581,7 +581,7 @@ let package = Package(
                 "Primitives", "Wire", "Presence", "Pipelines", "Platform", "Store", "Sensors",
                 "Runtime", "TestHost", "TestProcesses", "Identity", "Circle", "MeshNode",
                 "Checkpoints", "Pieces", "Sessions",
-                "ModelFiles", "TestNetwork",
+                "ModelFiles", "Simulation", "TestNetwork", "TestNodes",
             ]),
         tests(
             "Membership",

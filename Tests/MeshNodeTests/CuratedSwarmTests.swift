@@ -40,11 +40,9 @@ import Wire
         for _ in 0..<20 {
             for peer in network.nodes {
                 while let order = peer.node.hubOrder {
+                    peer.disk.insert(order.piece.root)
                     network.with(peer) {
                         $0.finish(order, isStored: true, at: network.now, into: &$1)
-                        $0.pieceStored(
-                            model: order.model.manifest.digest, pieceIndex: order.pieceIndex,
-                            isWhole: true, at: network.now, into: &$1)
                     }
                 }
             }

@@ -1,6 +1,7 @@
 import MeshNode
 import Placement
 import Primitives
+import Simulation
 import TestNetwork
 import Testing
 
@@ -9,6 +10,7 @@ struct DeviceBudgetTests {
     private let home = SmallFleet([2, 2])
 
     private func setGPU(layers: UInt64) {
+        home.network.nodes[1].driver.deviceByteCount = layers * SmallFleet.layer
         home.network.act(1) { $0.setDeviceMemory(layers * SmallFleet.layer, at: $1, into: &$2) }
         home.network.run(for: .seconds(20))
     }

@@ -8,7 +8,7 @@ import Wire
 /// Tests the layers that a node chooses when it has less disk quota than memory.
 @Suite struct DiskQuotaTests {
     /// Starts a node that downloads some models from a single provider, and lets it settle.
-    private func settle(_ names: [String], quotaPieceCount: Int) -> DiskNode {
+    private func settle(_ names: [String], quotaPieceCount: Int) -> Peer {
         let models = names.map { PieceModel(name: $0, layerCount: 4) }
         let network = DiskNetwork(models)
         let provider = network.add()

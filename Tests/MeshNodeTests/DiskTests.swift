@@ -76,7 +76,7 @@ import Wire
         let provider = network.add()
         network.give(old, to: provider)
         let taker = network.nodes[network.add()]
-        taker.hasDiskRoom = false
+        taker.store.hasRoom = false
         network.run(for: .seconds(3))
         let digest = old.digest
         network.act(1) { node, now, outbox in
@@ -89,7 +89,7 @@ import Wire
         let count = taker.notes.count(where: isFull)
         #expect((1...8).contains(count), "\(count) lines in a minute")
         #expect(taker.loaded[digest] == nil)
-        taker.hasDiskRoom = true
+        taker.store.hasRoom = true
         network.run(for: .seconds(70))
         #expect(taker.loaded[digest] == LayerRange(0, 4))
     }
@@ -134,10 +134,10 @@ import Wire
         network.act(index) { node, now, outbox in
             node.findModel(.digest(digest), isServed: true, at: now, into: &outbox)
         }
-        for _ in 0..<3_000 where taker.writtenChunkCount < 10 {
+        for _ in 0..<3_000 where taker.store.writtenChunkCount < 10 {
             network.run(for: .milliseconds(5))
         }
-        let first = taker.writtenChunkCount
+        let first = taker.store.writtenChunkCount
         #expect((10..<42).contains(first))
         for presence in [Presence.userActive, .idle] {
             network.act(index) { node, now, outbox in
@@ -148,6 +148,6 @@ import Wire
         }
         network.run(for: .seconds(20))
         #expect(taker.loaded[digest] == LayerRange(0, 2))
-        #expect(taker.writtenChunkCount == 42)
+        #expect(taker.store.writtenChunkCount == 42)
     }
 }

@@ -25,8 +25,9 @@ import Wire
         let (host, start) = (home.network.nodes[client], home.network.now)
         let rows = [UInt8](repeating: 0, count: 30 * 4 * home.models[0].signed.manifest.hiddenSize)
         var position = 0
-        (host.doneStepCount, home.network.layerTime) = (0, .milliseconds(2))
-        while host.doneStepCount < 40, home.network.now < start + .minutes(1) {
+        host.done = []
+        home.network.layerTime = .milliseconds(2)
+        while host.done.count < 40, home.network.now < start + .minutes(1) {
             home.network.act(client) {
                 while position < 1_200,
                     $0.step(
@@ -38,7 +39,7 @@ import Wire
             }
             home.network.run(for: .milliseconds(20))
         }
-        #expect(host.doneStepCount == 40)
+        #expect(host.done.count == 40)
         return home.network.now.since(start).seconds
     }
 

@@ -15,7 +15,7 @@ import Wire
         for model in models { network.give(model, to: network.add()) }
         network.run(for: .seconds(3))
         let newcomer = network.add { $0.flags = [.transient] }
-        network.nodes[newcomer].confirmsManifests = false
+        network.nodes[newcomer].store.confirmsManifests = false
         network.run(for: .milliseconds(headStartMilliseconds))
         network.act(newcomer) { node, now, outbox in
             node.findModel(.name("mine"), isServed: false, at: now, into: &outbox)

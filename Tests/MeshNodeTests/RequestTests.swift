@@ -103,7 +103,7 @@ import Wire
         let chosen = (entry.opened[first] ?? []).map(\.node)
         network.with(entry) { $0.closeRequest(first, at: network.now, into: &$1) }
         network.run(for: .seconds(1))
-        for holder in holders where chosen.contains(holder.id) { holder.opensCaches = false }
+        for holder in holders where chosen.contains(holder.id) { holder.hasCacheRoom = false }
         let second = network.open(entry, patience: .seconds(5))
         #expect(network.run(for: .seconds(5)) { entry.opened[second] != nil })
         let others = (entry.opened[second] ?? []).map(\.node)
@@ -113,7 +113,7 @@ import Wire
     @Test func `where every holder refuses, the request ends with a reason and not at once`() {
         let network = NodeNetwork()
         let (entry, holders) = village(network)
-        for holder in holders { holder.opensCaches = false }
+        for holder in holders { holder.hasCacheRoom = false }
         let request = network.open(entry, patience: .seconds(3))
         #expect(network.run(for: .seconds(60)) { entry.failed[request] != nil })
         #expect(entry.opened.isEmpty)

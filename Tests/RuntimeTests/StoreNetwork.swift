@@ -6,35 +6,77 @@ import Platform
 import Primitives
 import Runtime
 import Sessions
+import Simulation
 import Store
 import TestNetwork
+import TestNodes
 import Wire
 
-/// A node with a real model store.
-final class StoreComputer: NetworkNode<PeerAddress> {
+/// A real model store, as the store of a node in virtual time.
+final class RealStore: SimulatedStore {
     let store: ModelStore
-    var node: Node
     var isFull = false
-    var saved = (models: SharedModels(), inventories: InventoryTable())
     var receivedPieces: [PieceEntry] = []
     /// The last look at the store, or nil if that has changed since.
     var last: (facts: StoreFacts, needs: StoreNeeds)?
 
-    init(_ node: consuming Node, store: ModelStore, address: PeerAddress) {
-        self.node = node
-        self.store = store
-        super.init(address: address)
+    init(_ store: ModelStore) { self.store = store }
+
+    func add(_ signed: SignedManifest) -> Model? {
+        let known = store.model(signed.manifest.digest)
+        if known == nil, !isFull { try? store.add(signed) }
+        last = nil
+        return (signed, store.statuses(of: signed.manifest), known?.isKept ?? false)
     }
 
-    override var nextDeadline: Instant { node.nextDeadline }
+    func find(_ query: ManifestQuery) -> Model? {
+        let model = (store.currentModels() + store.models()).first { query.matches($0.manifest) }
+        return model.map { ($0.signed, store.statuses(of: $0.manifest), $0.isKept) }
+    }
+
+    func delete(_ model: Digest) {
+        try? store.delete(model)
+        last = nil
+    }
+
+    func chunk(_ index: Int, of piece: PieceEntry) -> [UInt8]? {
+        try? store.readChunk(index, of: piece)
+    }
+
+    func digests(of piece: PieceEntry) -> [Digest]? { store.chunkDigests(of: piece) }
+
+    func begin(_ piece: PieceEntry, digests: [Digest]) {
+        if !isFull { _ = try? store.begin(piece, chunkDigests: digests) }
+    }
+
+    func write(_ bytes: [UInt8], at index: Int, of piece: PieceEntry) {
+        guard !isFull else { return }
+        _ = try? store.store(bytes, chunk: index, of: piece)
+        receivedPieces.append(piece)
+    }
+
+    func finish(_ piece: PieceEntry) -> Bool {
+        last = nil
+        return store.isComplete(piece)
+    }
+
+    func remove(_ piece: PieceEntry) { try? store.evict(piece) }
+}
+
+extension Peer {
+    var disk: RealStore {
+        guard let disk = driver.store as? RealStore else { preconditionFailure("another store") }
+        return disk
+    }
+
+    var store: ModelStore { disk.store }
 }
 
 /// Three computers of a household in virtual time.
-final class StoreNetwork: VirtualNetwork<PeerAddress, StoreComputer> {
+final class StoreNetwork: PeerNetwork<Peer> {
     /// Has every published piece.
     let hub: ModelStore
     private let folder = "/dev/shm/bored-test-\(SystemEntropy.seed())"
-    private var outbox = Outbox()
 
     init(seed: UInt64) throws {
         hub = ModelStore(path: folder + "/hub")
@@ -44,7 +86,7 @@ final class StoreNetwork: VirtualNetwork<PeerAddress, StoreComputer> {
             try Files.makeDirectory(store.path + "/manifests")
             // Clocks that disagree, and that are far enough ahead of the real one to hide it.
             store.noteVersion(1 << 44 + UInt64(random.below(3)))
-            nodes.append(StoreComputer(makeNode(index), store: store, address: .numbered(index)))
+            nodes.append(Peer(makeNode(index), at: .numbered(index), store: RealStore(store)))
         }
         for index in 0..<3 { boot(index) }
     }
@@ -65,11 +107,9 @@ final class StoreNetwork: VirtualNetwork<PeerAddress, StoreComputer> {
 
     func boot(_ index: Int) {
         let computer = nodes[index]
-        computer.node = makeNode(index)
-        (computer.isUp, computer.last) = (true, nil)
-        act(computer) { [store = computer.store, saved = computer.saved] node, now, outbox in
-            node.restore(saved.models, stored: { store.model($0)?.signed }, at: now, into: &outbox)
-            node.restore(saved.inventories, at: now)
+        computer.disk.last = nil
+        start(computer, as: makeNode(index))
+        act(computer) { node, now, outbox in
             node.meet((0..<3).filter { $0 != index }.map { .numbered($0) }, at: now, into: &outbox)
         }
     }
@@ -82,21 +122,22 @@ final class StoreNetwork: VirtualNetwork<PeerAddress, StoreComputer> {
         }
     }
 
-    private func look(at computer: StoreComputer) {
+    private func look(at computer: Peer) {
         let (store, facts) = (computer.store, computer.node.storeFacts(at: now))
-        if let (known, needs) = computer.last, known == facts {
+        if let (known, needs) = computer.disk.last, known == facts {
             act(computer) { $0.setNeeds(needs, at: $1, into: &$2) }
         } else {
-            let needs = StoreUpkeep.tend(store, facts, spareByteCount: computer.isFull ? 0 : .max)
+            let needs = StoreUpkeep.tend(
+                store, facts, spareByteCount: computer.disk.isFull ? 0 : .max)
             var inventory = Inventory(of: computer.node.id)
             inventory.copies = store.copies()
-            computer.last = (facts, needs)
+            computer.disk.last = (facts, needs)
             act(computer) {
                 $0.setInventory(inventory, at: $1, into: &$2)
                 $0.setNeeds(needs, at: $1, into: &$2)
             }
             if needs.superseded.contains(where: { !store.contains($0.model) }) {
-                computer.last = nil
+                computer.disk.last = nil
             }
         }
         guard let order = computer.node.hubOrder else { return }
@@ -105,62 +146,9 @@ final class StoreNetwork: VirtualNetwork<PeerAddress, StoreComputer> {
     }
 
     /// Stores a piece as a download does. Every piece here is one chunk.
-    func copy(_ piece: PieceEntry, to computer: StoreComputer) throws {
+    func copy(_ piece: PieceEntry, to computer: Peer) throws {
         _ = try computer.store.begin(piece, chunkDigests: hub.chunkDigests(of: piece) ?? [])
         _ = try computer.store.store(hub.readChunk(0, of: piece) ?? [], chunk: 0, of: piece)
-        computer.last = nil
-    }
-
-    func act(_ computer: StoreComputer, _ body: (inout Node, Instant, inout Outbox) -> Void) {
-        body(&computer.node, now, &outbox)
-        while let effect = computer.node.nextEffect() { perform(effect, on: computer) }
-        send(&outbox, from: computer)
-    }
-
-    override func receive(_ packet: Packet, at computer: StoreComputer) {
-        act(computer) { $0.receive(packet.bytes.span, from: packet.from, at: $1, into: &$2) }
-    }
-
-    override func fire(_ computer: StoreComputer) { act(computer) { $0.fire(at: $1, into: &$2) } }
-
-    private func perform(_ effect: NodeEffect, on computer: StoreComputer) {
-        let store = computer.store
-        switch effect {
-        case .storeManifest(let signed):
-            let known = store.model(signed.manifest.digest)
-            if known == nil, !computer.isFull { try? store.add(signed) }
-            computer.last = nil
-            computer.node.manifestStored(
-                signed.manifest.digest, pieces: store.statuses(of: signed.manifest),
-                isKept: known?.isKept ?? false, at: now, into: &outbox)
-        case .findStoredModel(let query):
-            let model = (store.currentModels() + store.models()).first {
-                query.wanted.matches($0.manifest)
-            }
-            let found = model.map { ($0.signed, store.statuses(of: $0.manifest), $0.isKept) }
-            computer.node.answer(query, with: found, at: now, into: &outbox)
-        case .readChunk(let token, let piece, let index):
-            computer.node.chunkRead(
-                token, bytes: try? store.readChunk(index, of: piece), at: now, into: &outbox)
-        case .readChunkList(let token, let piece):
-            computer.node.chunkListRead(
-                token, digests: store.chunkDigests(of: piece), at: now, into: &outbox)
-        case .storeChunkList(let piece, let digests) where !computer.isFull:
-            _ = try? store.begin(piece, chunkDigests: digests)
-        case .storeChunk(let piece, let index, let bytes) where !computer.isFull:
-            _ = try? store.store(bytes, chunk: index, of: piece)
-            computer.receivedPieces.append(piece)
-        case .completePiece(let model, let index, let piece):
-            computer.last = nil
-            computer.node.pieceStored(
-                model: model, pieceIndex: index, isWhole: store.isComplete(piece), at: now,
-                into: &outbox)
-        case .deleteModel(let model):
-            try? store.delete(model)
-            computer.last = nil
-        case .keepSharedModels(let models): computer.saved.models = models
-        case .keepInventories(let table): computer.saved.inventories = table
-        default: break
-        }
+        computer.disk.last = nil
     }
 }

@@ -8,6 +8,7 @@ import Platform
 import Primitives
 import Store
 import TestNetwork
+import TestNodes
 import Testing
 import Wire
 
@@ -16,7 +17,7 @@ private final class Owner {
     let network: StoreNetwork
     /// The published revision of each model. An odd one changes only the chat template.
     var revisions = ["one": 0, "two": 0]
-    var computers: [StoreComputer] { network.nodes }
+    var computers: [Peer] { network.nodes }
 
     init(seed: UInt64) throws { network = try StoreNetwork(seed: seed) }
 
@@ -51,7 +52,7 @@ private final class Owner {
     }
 
     @discardableResult
-    func pull(_ name: String, on computer: StoreComputer, from source: String = "maker") throws
+    func pull(_ name: String, on computer: Peer, from source: String = "maker") throws
         -> ModelManifest
     {
         let (revision, keys) = (revisions[name] ?? 0, NodeKeys.seeded(9, suite: .simulated))
@@ -60,7 +61,7 @@ private final class Owner {
         (provenance.source.name, provenance.source.commit) = ("\(source)/\(name)", "\(revision)")
         (provenance.source.isPlain, provenance.previous) = (true, meaning(of: name, on: computer))
         _ = try network.hub.importModel(checkpoint, name: name, keys: keys)
-        computer.last = nil
+        computer.disk.last = nil
         return try computer.store.importModel(
             checkpoint, name: name, keys: keys, isNameUnique: true, source: nil,
             provenance: provenance,
@@ -69,16 +70,16 @@ private final class Owner {
     }
 
     /// Stores some pieces of another computer's model, as running a request does.
-    func copy(_ model: StoredModel, to computer: StoreComputer, pieces: [Int]) throws {
+    func copy(_ model: StoredModel, to computer: Peer, pieces: [Int]) throws {
         if !computer.store.contains(model.manifest.digest) { try computer.store.add(model.signed) }
         for index in pieces { try network.copy(model.manifest.pieces[index], to: computer) }
     }
 
-    func meaning(of name: String, on computer: StoreComputer) -> StoredModel? {
+    func meaning(of name: String, on computer: Peer) -> StoredModel? {
         computer.store.models(matching: name).first
     }
 
-    func delete(_ name: String, from computer: StoreComputer) throws {
+    func delete(_ name: String, from computer: Peer) throws {
         let copies = computer.node.inventories.flatMap(\.copies) + computer.store.copies()
         for model in Set(copies.filter { $0.name == name }.map(\.model)).sorted() {
             network.act(computer) { $0.askToDelete(model, at: $1, into: &$2) }
@@ -87,7 +88,7 @@ private final class Owner {
     }
 
     /// Flips a bit of a file in the store, or cuts the file short.
-    func damage(_ computer: StoreComputer) throws {
+    func damage(_ computer: Peer) throws {
         let paths = ["pieces", "pieces", "manifests"].flatMap { folder in
             Files.list("\(computer.store.path)/\(folder)").map {
                 "\(computer.store.path)/\(folder)/\($0)"
@@ -103,8 +104,8 @@ private final class Owner {
     }
 
     @discardableResult
-    func scrub(_ computer: StoreComputer) -> [PieceEntry] {
-        computer.last = nil
+    func scrub(_ computer: Peer) -> [PieceEntry] {
+        computer.disk.last = nil
         return computer.store.verify(computer.store.models().flatMap(\.manifest.pieces))
     }
 
@@ -114,20 +115,20 @@ private final class Owner {
         let computer = computers[index]
         guard computer.isUp else { return network.boot(index) }
         switch below(12) {
-        case 0...3 where !computer.isFull:
+        case 0...3 where !computer.disk.isFull:
             // A publisher may also withdraw a revision.
             revisions[name] = max(0, (revisions[name] ?? 0) + below(4) - 1)
             try pull(name, on: computer)
-        case 4...5 where !computer.isFull && other.isUp:
+        case 4...5 where !computer.disk.isFull && other.isUp:
             guard let model = meaning(of: name, on: other) else { break }
             try copy(model, to: computer, pieces: (0...below(3)).filter { model.isComplete[$0] })
         case 6: try delete(name, from: computer)
-        case 7: computer.isUp = false
+        case 7: network.stop(computer)
         case 8...9: try damage(computer)
         case 10: scrub(computer)
-        default: computer.isFull.toggle()
+        default: computer.disk.isFull.toggle()
         }
-        computer.last = nil
+        computer.disk.last = nil
     }
 }
 
@@ -147,7 +148,7 @@ private final class Owner {
             network.idle(seconds: [2, 2, 4, 30][network.random.below(4)])
         }
         for (index, computer) in computers.enumerated() {
-            computer.isFull = false
+            computer.disk.isFull = false
             if !computer.isUp { network.boot(index) }
         }
         // The pieces of a repaired manifest are hashed in the next round.
@@ -203,7 +204,7 @@ private final class Owner {
         let new = try owner.pull("one", on: desk)
         owner.network.idle(seconds: 20)
         #expect(owner.meaning(of: "one", on: laptop)?.manifest == new)
-        #expect(laptop.receivedPieces == [new.pieces[0]] && laptop.store.contains(old.digest))
+        #expect(laptop.disk.receivedPieces == [new.pieces[0]] && laptop.store.contains(old.digest))
         owner.network.idle(seconds: 620)
         #expect(owner.computers.map { $0.store.models().map(\.manifest) } == [[new], [new], []])
     }

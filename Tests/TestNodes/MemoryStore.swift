@@ -28,11 +28,16 @@ package final class MemoryStore: SimulatedStore {
         self.skipsWholeChunks = skipsWholeChunks
     }
 
+    /// Stores all pieces of a model, but not its manifest.
+    package func add(piecesOf manifest: ModelManifest) {
+        pieces.formUnion(manifest.pieces.map(\.root))
+    }
+
     /// Stores all of a model, as `bored pull` does.
     package func pull(_ model: PieceModel) {
         _ = add(model.signed)
         copies.remove(model.digest)
-        pieces.formUnion(model.pieces.map(\.root))
+        add(piecesOf: model.signed.manifest)
     }
 
     package func add(_ signed: SignedManifest) -> Model? {

@@ -1,14 +1,16 @@
 package import Identity
 package import MeshNode
+package import Pieces
 package import Pipelines
 public import Primitives
 package import Simulation
 public import TestNetwork
-import Wire
+package import Wire
 
 /// A whole node in a `PeerNetwork`, and how its computer behaves.
 open class Peer: NetworkNode<PeerAddress> {
     package var node: Node
+    package let keys: NodeKeys
     package let driver: DriverState
     /// How far its clock is ahead of the others'.
     package var clockLead = Interval.zero
@@ -22,14 +24,37 @@ open class Peer: NetworkNode<PeerAddress> {
     /// The step whose result it falsifies.
     package var falseStepIndex: Int?
     package var caches: Set<RequestID> = []
-    /// Every effect of its node so far.
-    package internal(set) var effects: [NodeEffect] = []
-    package internal(set) var openedCacheCount = 0
     var busyUntil = Instant.origin
     /// How often its node has stopped. Work that was begun before is lost.
     var stopCount = 0
 
+    // What its node has asked for and reported.
+
+    /// How many KV caches were asked for, and how many were opened.
+    package var openCacheCount = 0
+    package var openedCacheCount = 0
+    /// The model of the last KV cache that was asked for.
+    package var openedModel: Digest?
+    package var computeCount = 0
+    package var stored: [SignedManifest] = []
+    package var unloaded: [Digest] = []
+    package var blockWork: [BlockWork] = []
+    package var evidence: [Evidence] = []
+    package var notes: [NodeLogEntry] = []
+    package var opened: [RequestID: [StageAssignment]] = [:]
+    package var failed: [RequestID: RequestEnd] = [:]
+    package var waiting: [RequestID: RequestEnd] = [:]
+    package var done: [Step] = []
+    package var receipts: [StageReceipt] = []
+    package var found: [SignedManifest] = []
+    package var denied: [ManifestQuery] = []
+    /// The peers that have replied to its requests for node states.
+    package var answered: [NodeID] = []
+    /// The answer to each piece that it has handed off.
+    package var handedOff: [Digest: Bool] = [:]
+
     package init(_ node: consuming Node, at address: PeerAddress, store: any SimulatedStore) {
+        keys = node.keys
         self.node = node
         driver = DriverState(store: store)
         super.init(address: address)
@@ -42,9 +67,32 @@ open class Peer: NetworkNode<PeerAddress> {
             ? .never : .origin + max(.zero, deadline.since(.origin) - clockLead)
     }
 
-    package var keys: NodeKeys { read { $0.keys } }
     package var id: NodeID { keys.id }
 
     /// Reads through an `inout` argument, because a plain read would copy the node's tables.
     package func read<Value>(_ body: (inout Node) -> Value) -> Value { body(&node) }
+
+    func record(_ effect: NodeEffect, at now: Instant) {
+        switch effect {
+        case .storeManifest(let manifest): stored.append(manifest)
+        case .unload(let model): unloaded.append(model)
+        case .blocks(let work): blockWork.append(work)
+        case .keepEvidence(let proof): evidence.append(proof)
+        case .stage(.openCache(let offer)) where !ignoresOffers:
+            openCacheCount += 1
+            openedModel = offer.model
+        case .stage(.compute): computeCount += 1
+        case .event(.note(let note)): notes.append(note)
+        case .event(.requestOpened(let id, let chain)): opened[id] = chain
+        case .event(.requestFailed(let id, let end)): failed[id] = end
+        case .event(.requestWaiting(let id, _)): waiting[id] = read { $0.obstacle(to: id, at: now) }
+        case .event(.stepDone(let step)): done.append(step)
+        case .event(.receiptArrived(let receipt)): receipts.append(receipt)
+        case .event(.manifestFound(let manifest)): found.append(manifest)
+        case .event(.manifestMissing(let query)): denied.append(query)
+        case .event(.statesArrived(let sender, _)): answered.append(sender)
+        case .event(.pieceHandedOff(let root, _, let isKept)): handedOff[root] = isKept
+        default: break
+        }
+    }
 }

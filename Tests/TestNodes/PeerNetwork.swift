@@ -95,7 +95,9 @@ open class PeerNetwork<Computer: Peer>: VirtualNetwork<PeerAddress, Computer>, N
         input(&peer.node, now + peer.clockLead, &outbox)
     }
 
-    open func observe(_ effect: NodeEffect, on peer: Computer) { peer.effects.append(effect) }
+    open func observe(_ effect: NodeEffect, on peer: Computer) {
+        peer.record(effect, at: now + peer.clockLead)
+    }
 
     open func report(violation: String, on peer: Computer) {
         preconditionFailure("the node at \(peer.address): \(violation)")

@@ -108,7 +108,7 @@ extension World {
         simulated.machine?.node.setPaymentTerms(accounts.terms)
         if !isCurated {
             simulated.machine?.node.addModel(
-                model.manifest, pieces: pieceStatuses(of: simulated),
+                model.manifest, pieces: simulated.disk.statuses,
                 isServed: taskTime == nil && !self.settings.isHousehold && !simulated.isClient,
                 at: now,
                 into: &outbox)
@@ -118,7 +118,7 @@ extension World {
             simulated.machine?.node.setPresence(.meteredLine, at: now, into: &outbox)
         }
         simulated.machine?.node.meet(contacts(of: index), at: now, into: &outbox)
-        simulated.machine?.node.meet(simulated.keptPeers, at: now, into: &outbox)
+        simulated.machine?.node.meet(simulated.driver.saved.seeds, at: now, into: &outbox)
         performEffects(of: index)
     }
 
@@ -206,6 +206,7 @@ extension World {
 
     func stop(_ index: Int) {
         nodes[index].machine = nil
+        nodes[index].driver.stop()
         promptsFailed += nodes[index].prompts.count
         nodes[index].prompts = OrderedTable()
         nodes[index].caches = OrderedTable()

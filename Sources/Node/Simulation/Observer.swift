@@ -31,7 +31,7 @@ extension World {
         let suite: CryptoSuite = self.settings.usesRealCurves ? .sodium : .simulated
         let visitor = SimulatedNode(
             keys: .seeded(random.next(), suite: suite), address: World.address(index, life: 1),
-            random: &random, memoryByteCount: 0, layerLimit: nil,
+            model: model, random: &random, memoryByteCount: 0, layerLimit: nil,
             layerMicroseconds: self.settings.layerMicroseconds)
         var given = NodeSettings.visitor(
             swarm: SwarmKey(name: "world"), firstSequence: now.nanoseconds / 1_000_000)

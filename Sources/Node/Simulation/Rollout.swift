@@ -19,7 +19,7 @@ extension World {
         var settings = settings
         (settings.isInternet, settings.promptInterval) = (true, .hours(1_000_000))
         let (world, curator) = (World(settings), NodeKeys.seeded(0, suite: .simulated))
-        world.nodes[0].hasPiece = world.nodes[1].hasPiece
+        world.nodes[0].disk.hasPiece = world.nodes[1].disk.hasPiece
         world.configure = {
             $0.curatedSwarm = CuratedSwarm(curator: curator.signingKey)
             $0.software = SoftwareVersion(1, 0, 0)
@@ -46,7 +46,7 @@ extension World {
                 let rate = node.link?.down.bytesPerSecond ?? settings.lineBytesPerSecond
                 after(.sending(Int(order.piece.byteCount), at: rate), on: index) { [unowned self] in
                     downloading.remove(index)
-                    node.hasPiece[order.pieceIndex] = true
+                    node.disk.hasPiece[order.pieceIndex] = true
                     node.machine?.node.finish(order, isStored: true, at: now, into: &outbox)
                     performEffects(of: index)
                 }

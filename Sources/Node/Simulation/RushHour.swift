@@ -78,7 +78,8 @@ public final class RushHour {
         world.lightNodes = light
         niche = NicheModel(on: light, in: world)
         for node in world.nodes where lightCount > 0 {
-            node.keptPeers = (0..<2).compactMap { _ in light.record(world.random.below(lightCount))
+            node.driver.saved.seeds = (0..<2).compactMap { _ in
+                light.record(world.random.below(lightCount))
             }
         }
     }

@@ -1,28 +1,50 @@
 internal import Identity
 internal import MeshNode
+internal import Pieces
 internal import Primitives
 internal import Wire
 
-/// Simulated disks and downloads, for worlds whose layers have realistic sizes.
+/// A simulated computer's store, which has the world's model.
 ///
-/// The weights are not actually transferred. For each missing piece, a node's disk has every chunk
+/// The weights are not actually transferred. For each missing piece, the disk has every chunk
 /// except a final one of a few bytes. Nodes request that chunk through the normal protocol, and the
 /// piece is stored when a full download would have finished.
-extension World {
-    /// Returns the status of each piece on a node's disk, starting with the embedding and output
-    /// head.
-    func pieceStatuses(of simulated: SimulatedNode) -> [PieceStatus] {
-        simulated.hasPiece.indices.map { index in
-            simulated.hasPiece[index] ? .complete : model.lackingPieces[index]
-        }
+final class SimulatedDisk: SimulatedStore {
+    /// Whether each piece of the model is on disk.
+    var hasPiece: [Bool] = []
+    private let model: SimulatedModel
+
+    init(_ model: SimulatedModel) { self.model = model }
+
+    var statuses: [PieceStatus] {
+        hasPiece.indices.map { hasPiece[$0] ? .complete : model.lackingPieces[$0] }
     }
 
-    /// Returns a piece's index in the simulated model's manifest, or nil if the simulation doesn't
-    /// use realistic layer sizes.
-    func pieceIndex(_ piece: PieceEntry) -> Int? {
+    func add(_ manifest: SignedManifest) -> Model? { find(.digest(manifest.manifest.digest)) }
+
+    func find(_ query: ManifestQuery) -> Model? {
+        query.matches(model.manifest.manifest) ? (model.manifest, statuses, false) : nil
+    }
+
+    func chunk(_: Int, of piece: PieceEntry) -> [UInt8]? {
+        index(of: piece).map(SimulatedModel.lastChunk)
+    }
+
+    func digests(of piece: PieceEntry) -> [Digest]? { index(of: piece).map(model.chunkDigests) }
+    func finish(_ piece: PieceEntry) -> Bool { index(of: piece).map { hasPiece[$0] } ?? false }
+    func remove(_ piece: PieceEntry) { index(of: piece).map { hasPiece[$0] = false } }
+    func begin(_: PieceEntry, digests: [Digest]) {}
+    func write(_: [UInt8], at index: Int, of piece: PieceEntry) {}
+    func delete(_: Digest) {}
+
+    /// Returns a piece's index in the manifest, or nil unless the layers have realistic sizes.
+    private func index(of piece: PieceEntry) -> Int? {
         model.size == nil ? nil : model.manifest.manifest.pieces.firstIndex(of: piece)
     }
+}
 
+/// The time that loading and downloading take, in worlds whose layers have realistic sizes.
+extension World {
     /// Returns the time that a simulated node needs to load a range of layers from disk, skipping
     /// those already in memory.
     func loadTime(_ layers: LayerRange, of simulated: SimulatedNode) -> Interval {
@@ -40,7 +62,9 @@ extension World {
     /// Queues the download of a model piece behind a simulated node's earlier downloads.
     func download(_ pieceIndex: Int, index: Int) {
         // A piece from a hub is on disk already.
-        guard !nodes[index].hasPiece[pieceIndex] else { return store(pieceIndex, index: index) }
+        guard !nodes[index].disk.hasPiece[pieceIndex] else {
+            return store(pieceIndex, index: index)
+        }
         nodes[index].downloads.append(pieceIndex)
         if nodes[index].downloads.count == 1 { beginDownload(index) }
     }
@@ -54,7 +78,7 @@ extension World {
             !(simulated.machine?.awaits(piece, of: model.digest) ?? false)
         }
         guard let piece = simulated.downloads.first else { return }
-        var holders = nodes.filter { $0.isAlive && !$0.isClient && $0.hasPiece[piece] }
+        var holders = nodes.filter { $0.isAlive && !$0.isClient && $0.disk.hasPiece[piece] }
         if settings.isInternet {
             let known = Set(simulated.machine?.knownStates.map(\.state.id) ?? [])
             let near = holders.filter { known.contains($0.keys.id) }
@@ -92,7 +116,7 @@ extension World {
 
     private func store(_ pieceIndex: Int, index: Int) {
         let simulated = nodes[index]
-        simulated.hasPiece[pieceIndex] = true
+        simulated.disk.hasPiece[pieceIndex] = true
         simulated.machine?.node.pieceStored(
             model: model.digest, pieceIndex: pieceIndex, isWhole: true, at: now, into: &outbox)
     }

@@ -47,8 +47,8 @@ final class SimulatedNode {
     /// Whether the computer is frozen. Nothing runs, and incoming datagrams wait in `inbox`.
     var isPaused = false
     var inbox: [(bytes: [UInt8], from: PeerAddress)] = []
-    /// The peer records saved on disk, which survive a restart.
-    var keptPeers: [NodeRecord] = []
+    let driver: DriverState
+    let disk: SimulatedDisk
     var layerMicroseconds: Int
     /// If steps are queued: when the last one ends, and the time that all have taken.
     var computesUntil = Instant.origin
@@ -56,8 +56,6 @@ final class SimulatedNode {
     /// The memory that the node offers, and the maximum number of layers that it holds.
     var memoryByteCount: UInt64
     let layerLimit: Int?
-    /// Whether each piece of the model is on disk.
-    var hasPiece: [Bool] = []
     /// The model pieces that a simulated computer has queued for download, and the time until which
     /// its uplink is busy serving pieces to peers.
     var downloads: [Int] = []
@@ -73,11 +71,13 @@ final class SimulatedNode {
     var lastPrompt: [[UInt8]] = []
 
     init(
-        keys: NodeKeys, address: PeerAddress, random: inout SeededRandom, memoryByteCount: UInt64,
-        layerLimit: Int?, layerMicroseconds times: Range<Int>
+        keys: NodeKeys, address: PeerAddress, model: SimulatedModel, random: inout SeededRandom,
+        memoryByteCount: UInt64, layerLimit: Int?, layerMicroseconds times: Range<Int>
     ) {
         self.keys = keys
         self.address = address
+        disk = SimulatedDisk(model)
+        driver = DriverState(store: disk)
         place = (random.below(1_000), random.below(1_000))
         layerMicroseconds = times.lowerBound + random.below(times.count)
         self.memoryByteCount = memoryByteCount

@@ -1,54 +1,44 @@
 internal import Identity
-internal import MeshNode
-internal import Pipelines
-internal import Primitives
+package import MeshNode
+package import Pipelines
+package import Primitives
 internal import Tasks
-internal import Wire
+package import Wire
 
-/// The simulator's side of a node's I/O: performs the disk, memory and compute effects that nodes
-/// request.
-extension World {
+/// The simulator's side of a node's I/O: loading, downloading and computing, which take time.
+extension World: NodeDriver {
     /// Performs all of a node's pending effects, then sends its datagrams.
     func performEffects(of index: Int) {
-        let simulated = nodes[index]
-        while let effect = simulated.machine?.node.nextEffect() { perform(effect, for: index) }
+        performEffects(on: index)
         if accounts.terms != nil { writeLedger(of: index) }
         sendDatagrams(of: index)
     }
 
-    private func perform(_ effect: NodeEffect, for index: Int) {
-        let simulated = nodes[index]
+    package func state(of index: Int) -> DriverState { nodes[index].driver }
+
+    package func call(_ index: Int, _ input: (inout Node, Instant, inout Outbox) -> Void) {
+        if let machine = nodes[index].machine { input(&machine.node, now, &outbox) }
+    }
+
+    package func observe(_ effect: NodeEffect, on index: Int) {
         watch?(effect, index)
-        switch effect {
-        case .load(let model, let layers):
-            add(
-                .loaded(model: model, layers), for: index,
-                after: loadTime(layers, of: simulated))
-        case .stage(let work):
-            if let runStage { runStage(work, index) } else { perform(work, for: index) }
-        case .task(let work): perform(work, for: index)
-        case .readChunk(let token, let piece, _):
-            let bytes = pieceIndex(piece).map(SimulatedModel.lastChunk)
-            simulated.machine?.node.chunkRead(token, bytes: bytes, at: now, into: &outbox)
-        case .readChunkList(let token, let piece):
-            let digests = pieceIndex(piece).map(model.chunkDigests)
-            simulated.machine?.node.chunkListRead(token, digests: digests, at: now, into: &outbox)
-        case .readVouchers, .blocks: break
-        case .completePiece(_, let pieceIndex, _): download(pieceIndex, index: index)
-        case .storeManifest(let manifest) where model.size != nil:
-            simulated.machine?.node.manifestStored(
-                manifest.manifest.digest, pieces: pieceStatuses(of: simulated), at: now,
-                into: &outbox)
-        case .event(let event): handle(event, for: index)
-        case .keepCertificate: break
-        case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
-            .keepEvidence, .keepRevocations, .keepMembers, .keepSharedModels, .findStoredModel,
-            .findOwnerModel,
-            .checkDeposit,
-            .discardDeposit, .policy, .keepTaskEvidence, .keepInventories, .deleteModel, .setPause,
-            .group:
-            break
-        }
+        if case .event(let event) = effect { handle(event, for: index) }
+    }
+
+    package func start(_ load: DriverState.Load, on index: Int) {
+        add(.loaded(load), for: index, after: loadTime(load.layers, of: nodes[index]))
+    }
+
+    package func complete(_ piece: PieceEntry, index: Int, of model: Digest, on computer: Int) {
+        download(index, index: computer)
+    }
+
+    package func start(_ work: StageWork, on index: Int) {
+        if let runStage { runStage(work, index) } else { perform(work, for: index) }
+    }
+
+    package func report(violation: String, on index: Int) {
+        verdict = .wrong("node \(index): \(violation)")
     }
 
     private func handle(_ event: NodeEvent, for index: Int) {
@@ -63,12 +53,11 @@ extension World {
             sendSteps(ticket, index: index)
         case .stepDone(let step): stepDone(step.request, step, index: index)
         case .requestFailed(let ticket, let end): promptFailed(ticket, end, index: index)
-        case .vouchersArrived: break
-        case .keepSeeds(let records): simulated.keptPeers = records
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed, .pieceHandedOff, .inventoriesChanged, .modelUnloaded, .receiptArrived,
-            .hopMeasured,
-            .groupReported, .statesArrived, .prefixRestored, .cachesErased, .note:
+            .hopMeasured, .groupReported, .statesArrived, .prefixRestored, .cachesErased,
+            .vouchersArrived,
+            .keepSeeds, .note:
             break
         }
     }
@@ -107,10 +96,8 @@ extension World {
             return
         }
         switch task {
-        case .loaded(let model, let layers):
-            simulated.machine?.node.layersLoaded(
-                model: model, layers: layers, layerMicroseconds: simulated.layerMicroseconds,
-                at: now, into: &outbox)
+        case .loaded(let load):
+            finish(load, layerMicroseconds: simulated.layerMicroseconds, on: index)
         case .taskEnded(let token, let ending):
             // A task that was stopped does not end a second time.
             guard simulated.runningTask == token else { return }

@@ -84,7 +84,7 @@ extension World {
     }
 
     /// Performs a simulated node's work as a worker for tasks.
-    func perform(_ work: TaskWork, for index: Int) {
+    package func start(_ work: TaskWork, on index: Int) {
         let simulated = nodes[index]
         switch work {
         case .inquire(let inquiry, let client):

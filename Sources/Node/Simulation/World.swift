@@ -41,7 +41,7 @@ public final class World {
     /// The completion of a simulated node's asynchronous job: loading layers, a download or a
     /// stage's work.
     enum ShellAnswer {
-        case loaded(model: Digest, LayerRange)
+        case loaded(DriverState.Load)
         case downloaded(pieceIndex: Int)
         case stage(StageResult)
         case taskEnded(TaskToken, TaskEnding)
@@ -135,12 +135,12 @@ public final class World {
             let keys = NodeKeys.seeded(settings.seed << 20 | UInt64(index), suite: suite)
             let memory = settings.memoryByteCounts
             let node = SimulatedNode(
-                keys: keys, address: World.address(index, life: 0), random: &random,
+                keys: keys, address: World.address(index, life: 0), model: model, random: &random,
                 memoryByteCount: memory[index % memory.count],
                 layerLimit: settings.size == nil ? settings.layersPerNode : nil,
                 layerMicroseconds: settings.layerMicroseconds)
             node.isClient = index == settings.nodeCount
-            node.hasPiece = Array(
+            node.disk.hasPiece = Array(
                 repeating: settings.size == nil || index == 0 || node.isClient,
                 count: model.layerCount + 1)
             nodes.append(node)

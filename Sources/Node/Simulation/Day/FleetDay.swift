@@ -82,7 +82,7 @@ public final class FleetDay {
     private func prepare(_ index: Int) {
         let node = world.nodes[index]
         indexOfID[node.keys.id] = index
-        node.hasPiece = node.hasPiece.map { _ in true }
+        node.disk.hasPiece = node.disk.hasPiece.map { _ in true }
         (node.memoryByteCount, node.isClient) = (0, index >= carIndices.upperBound)
         guard carIndices.contains(index) else { return }
         cars.append(Car(settings, at: timeOfDay, random: &world.random))

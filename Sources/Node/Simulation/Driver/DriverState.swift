@@ -35,6 +35,7 @@ package final class DriverState {
     /// What other programs leave of the RAM, and what a GPU adds, as the node was last told.
     package var availableByteCount = UInt64.max
     package var deviceByteCount: UInt64?
+    private var ownerByteLimit: UInt64?
     var fleetByteLimit = UInt64.max
     /// The unannounced models that the owner has asked for during the current input.
     var privateModels: [Digest] = []
@@ -49,6 +50,8 @@ package final class DriverState {
     package func stop() {
         for model in loads.keys { unload(model) }
         fleetByteLimit = .max
+        availableByteCount = .max
+        deviceByteCount = nil
         overBudgetSince = nil
     }
 
@@ -59,6 +62,9 @@ package final class DriverState {
 
     func beginLoad(_ layers: LayerRange, of model: Digest, by node: inout Node) -> Load {
         let sizes = node.manifest(model).map { node.settings.layerByteCounts(of: $0.manifest) }
+        // A client has no budget of its own, and its weights are memory-mapped.
+        ownerByteLimit = node.isTransient ? nil : node.settings.memoryByteCount
+        deviceByteCount = deviceByteCount ?? node.settings.deviceByteCount
         loadCount += 1
         let load = Load(
             model: model, layers: layers, byteCount: sizes?[layers.range].reduce(0, +) ?? 0,
@@ -74,15 +80,13 @@ package final class DriverState {
         return true
     }
 
-    /// Returns the invariant that a node has broken, if any. A client has no budget of its own, and
-    /// announces nothing.
+    /// Returns the invariant that a node has broken, if any.
     func check(_ node: inout Node, at now: Instant) -> String? {
         privateModels = []
-        guard !node.isTransient else { return nil }
+        guard let ownerByteLimit else { return nil }
         let byteCount = loads.values.reduce(0) { $0 + $1.byteCount }
         let budget =
-            min(node.settings.memoryByteCount, availableByteCount, fleetByteLimit)
-            + (deviceByteCount ?? node.settings.deviceByteCount)
+            min(ownerByteLimit, availableByteCount, fleetByteLimit) + (deviceByteCount ?? 0)
         overBudgetSince = byteCount > budget ? overBudgetSince ?? now : nil
         if let since = overBudgetSince, since + Self.releaseTime < now {
             return "its loaded layers have exceeded its budget for too long"
