@@ -1,7 +1,8 @@
 #!/bin/bash
-# Checks that two builds give the same tokens and the same simulation digest.
+# Checks that two builds give the same tokens and the same simulation digest. Given each build's
+# bored-trace too, it compares the traces of so many seeds of every scenario.
 #
-# usage: Scripts/checks/compare-builds.sh BORED BORED
+# usage: Scripts/checks/compare-builds.sh BORED BORED [BORED-TRACE BORED-TRACE [SEEDS]]
 set -euo pipefail
 shopt -s inherit_errexit
 work=$(mktemp -d)
@@ -17,3 +18,9 @@ results "$1" > "$work/first"
 results "$2" > "$work/second"
 diff "$work/first" "$work/second"
 echo "Both builds give the same tokens and the same simulation digest."
+
+[ $# -gt 2 ] || exit 0
+"$3" all 1 "${5:-200}" | tee "$work/first" | { grep ';' || true; }
+"$4" all 1 "${5:-200}" | tee "$work/second" | { grep ';' || true; }
+diff "$work/first" "$work/second"
+echo "Both builds give the same traces."

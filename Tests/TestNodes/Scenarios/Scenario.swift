@@ -35,7 +35,8 @@ final class ScenarioPeer: Peer {
 
 /// One of a scenario's computers. Its node and its client share the store.
 final class ScenarioHost {
-    let store = MemoryStore(ScenarioRun.versions.flatMap { $0 }, skipsWholeChunks: true)
+    let store = MemoryStore(
+        ScenarioRun.versions.flatMap { $0 } + ScenarioRun.crowd, skipsWholeChunks: true)
     var memoryByteCount: UInt64 = 0
     /// Nil on a computer without a node.
     var settings: NodeSettings?
@@ -59,6 +60,10 @@ final class ScenarioRun: PeerNetwork<ScenarioPeer> {
                 name: name, layerCount: count, wholeChunkCount: 4, lastByteCount: 16,
                 version: UInt8($0))
         }
+    }
+    /// As many small models as a node has at a time.
+    static let crowd = (0..<Limits.modelsPerNode).map {
+        PieceModel(name: "fly\($0)", layerCount: 2, wholeChunkCount: 4, lastByteCount: 16)
     }
     static let layerByteCount: UInt64 = 1 << 20 + 16
     static let signer = NodeKeys.seeded(90_000, suite: .simulated)
@@ -109,7 +114,7 @@ final class ScenarioRun: PeerNetwork<ScenarioPeer> {
         look()
         if scenario == .fleet || scenario == .curated { publishModels() }
         run(for: .seconds(2))
-        for _ in 0..<16 {
+        for _ in 0..<12 {
             drawEvent()
             run(for: .milliseconds(pick([100, 700, 1_500, 3_000, 6_000])))
         }
@@ -224,8 +229,6 @@ final class ScenarioRun: PeerNetwork<ScenarioPeer> {
         if host.node == nil { nodes.append(peer) }
         host.node = peer
         peer.host = index
-        peer.driver.availableByteCount = .max
-        peer.driver.deviceByteCount = nil
         narrate("\(peer.name) starts as \(peer.id.short)")
         start(peer, as: node()) { node, now, outbox in
             for model in host.configured {

@@ -13,6 +13,7 @@ extension ScenarioRun {
     private enum Event {
         case request, localRequest, pull, pin, unpin, spread, keepAlive, pause, resume, starve
         case reboot, exit, update, delete, memory, device, damage, publish
+        case episode
     }
 
     /// How often each kind of event happens, relative to the others.
@@ -23,7 +24,7 @@ extension ScenarioRun {
         ]
         let ofOwners: [(event: Event, weight: Int)] = [
             (.localRequest, 8), (.pull, 2), (.pin, 3), (.unpin, 2), (.spread, 1), (.starve, 1),
-            (.delete, 1),
+            (.delete, 1), (.episode, 8),
         ]
         switch scenario {
         case .household: return common + ofOwners + [(.request, 6), (.publish, 1)]
@@ -63,6 +64,7 @@ extension ScenarioRun {
         case .device: setDeviceMemory(pick([0, 1, 3]) * Self.layerByteCount, on: nodeHost)
         case .damage: damage(nodeHost)
         case .publish: publishModels()
+        case .episode: playEpisode(with: number)
         }
     }
 
@@ -96,7 +98,7 @@ extension ScenarioRun {
         }
     }
 
-    private func reboot(_ index: Int, after time: Interval) {
+    func reboot(_ index: Int, after time: Interval) {
         let isOrderly = chance(percent: 50)
         if chance(percent: 50) { end(hosts[index].client, isOrderly: isOrderly) }
         end(hosts[index].node, isOrderly: isOrderly)
@@ -119,7 +121,7 @@ extension ScenarioRun {
         act(client) { $0.keep(model.digest, seconds: seconds, at: $1, into: &$2) }
     }
 
-    private func propose(_ model: PieceModel, isPinned: Bool, on index: Int) {
+    func propose(_ model: PieceModel, isPinned: Bool, on index: Int) {
         let client = client(on: index)
         addStored(model, to: client)
         act(client) { _ = $0.propose(model.digest, isPinned: isPinned, at: $1, into: &$2) }
@@ -132,19 +134,23 @@ extension ScenarioRun {
     }
 
     /// Divides a model evenly among the nodes, as `bored pull --spread` does by their memory.
-    private func spread(_ model: PieceModel) {
+    func spread(_ model: PieceModel) {
         pull(model, on: 0)
         let client = client(on: 0)
         addStored(model, to: client)
         let ids = hosts.compactMap(\.node?.id)
         let count = model.signed.manifest.layerCount
-        for (index, id) in ids.enumerated() {
-            let share = LayerRange(count * index / ids.count, count * (index + 1) / ids.count)
-            act(client) { $0.ask(id, toServe: model.digest, share: share, at: $1, into: &$2) }
+        // A node may ignore the first message, if it lacks the manifest then.
+        for _ in 0..<2 {
+            for (index, id) in ids.enumerated() {
+                let share = LayerRange(count * index / ids.count, count * (index + 1) / ids.count)
+                act(client) { $0.ask(id, toServe: model.digest, share: share, at: $1, into: &$2) }
+            }
+            run(for: .milliseconds(200))
         }
     }
 
-    private func update(_ number: Int, on index: Int) {
+    func update(_ number: Int, on index: Int) {
         let later = Self.versions[number].drop { $0.digest != models[number].digest }.dropFirst()
         guard let next = later.first else { return }
         models[number] = next

@@ -44,11 +44,15 @@ extension ScenarioRun {
     /// Runs a few models in turn, each of which only this computer's node may run.
     func askLocally(on index: Int) {
         for _ in 0..<pick([1, 1, 3]) {
-            let prompt = drawPrompt(pick(Array(models.prefix(4))))
-            prompt.scope = .localNode
-            ask(prompt, on: index)
-            run(for: .seconds(3), until: { !isRunning(prompt) })
+            complete(drawPrompt(pick(Array(models.prefix(4)))), within: .localNode, on: index)
         }
+    }
+
+    /// Starts a request, and gives it a few seconds to end.
+    func complete(_ prompt: ScenarioPrompt, within scope: ScenarioPrompt.Scope, on index: Int) {
+        prompt.scope = scope
+        ask(prompt, on: index)
+        run(for: .seconds(4), until: { !isRunning(prompt) })
     }
 
     func ask(_ prompt: ScenarioPrompt, on index: Int) {
@@ -69,6 +73,7 @@ extension ScenarioRun {
     /// Tells a client of a model in its computer's store. Returns false if it isn't there.
     @discardableResult
     func addStored(_ model: PieceModel, to client: ScenarioPeer) -> Bool {
+        closeUnusedModels(of: client)
         guard let stored = hosts[client.host].store.find(.digest(model.digest)) else {
             return false
         }
@@ -117,6 +122,15 @@ extension ScenarioRun {
         }
         if !run(for: .seconds(10), until: { prompts.isEmpty }) {
             trace.add(violation: "a request neither ends nor waits for anything", by: "*", at: now)
+        }
+    }
+
+    /// Makes room for another model, as a server's cache of open models does.
+    private func closeUnusedModels(of client: ScenarioPeer) {
+        let open = client.read { $0.openModels.map(\.digest) }
+        let unused = open.filter { model in !prompts.contains { $0.model.digest == model } }
+        for model in unused.prefix(max(0, open.count - 4)) {
+            act(client) { $0.forgetModel(model, at: $1, into: &$2) }
         }
     }
 
