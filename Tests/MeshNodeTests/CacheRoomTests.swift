@@ -88,11 +88,11 @@ import Wire
     }
 
     @Test func `gets one while the first computer works only for its owner`() {
-        let client = start(3)
+        let client = start(2)
         network.act(0) { $0.setPresence(.paused, at: $1, into: &$2) }
         #expect(ask(client, tokenCount: 10) == [36])
-        #expect(ask(client, tokenCount: 32_000)==[16, 20])
-        #expect(ask(client, tokenCount: 10) == [36])
+        #expect(ask(client, tokenCount: 32_000) == [16, 20])
+        #expect(loaded[0] == LayerRange(0, 36))
     }
 
     @Test(arguments: [true, false], [true, false])

@@ -53,7 +53,7 @@ package struct LayoutRound: Sendable {
     package mutating func add(_ answer: LayoutComputer, loaded: LayerRange?, isAway: Bool) {
         var computer = answer
         if answer.capacity.share.isEmpty, let loaded { computer.held = loaded }
-        computer.loaded = loaded ?? computer.loaded
+        if let loaded, !loaded.isEmpty { computer.loaded = loaded }
         if isAway {
             computer.keepsLoaded = true
             away.append(answer.id)
