@@ -158,7 +158,8 @@ def check_long_context(lab: Lab) -> None:
     text = "x" * 3_300
 
     def context() -> int:
-        return int(json.loads(home.run("desk", "model", "plan", "big", "--json"))["usableContextLength"])
+        plan = json.loads(home.run("desk", "model", "plan", "big", "--json"))
+        return int(plan["usableContextLength"])
 
     def chain(prompt: str) -> dict[str, list[int]]:
         return layout(response(home.run("desk", PROMPT[0], prompt, *PROMPT[2:]))["chain"])
@@ -171,7 +172,8 @@ def check_long_context(lab: Lab) -> None:
     turns = [("user", text), ("assistant", "Yes"), ("user", "Hi")]
     body: JSON = {"model": "big", "stream": False, "options": {"num_predict": 1},
                   "messages": [{"role": role, "content": said} for role, said in turns]}
-    check("a chat drops old messages", home.call("desk", "/api/chat", body)["prompt_eval_count"] < 100)
+    reply = home.call("desk", "/api/chat", body)
+    check("a chat drops old messages", reply["prompt_eval_count"] < 100)
     lab.computers["desk"].stop()
     lab.computers["desk"].start()
     home.join()

@@ -110,13 +110,12 @@ extension NodeCommand {
         }
         loop.isCacheFixed = cache != nil
         if let cache { loop.node.memoryBudget?.leastCacheByteCount = UInt64(cache) }
-        let half = max(UInt64(Limits.cacheByteCountDefault), loop.node.memoryByteCount / 2)
-        let share = Int(clamping: min(half, whole / 4))
+        let least = Limits.cacheByteCountDefault
+        let share = min(Int(whole / 4), max(least, Int(clamping: loop.node.memoryByteCount / 2)))
         // A budget that follows other programs lets KV caches have whatever the weights leave.
         let isPooled = loop.node.memoryBudget != nil && settings.curatedSwarm == nil
         loop.cacheByteLimit = cache ?? (isPooled ? Int(MemoryBudget.ceiling(of: whole)) : share)
-        loop.node.bufferByteLimit = Limits.bufferByteCount(
-            beside: cache ?? min(share, Limits.cacheByteCountDefault))
+        loop.node.bufferByteLimit = Limits.bufferByteCount(beside: cache ?? min(share, least))
         if let seconds = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum) {
             loop.cacheKeepTime = .seconds(seconds)
         }
