@@ -110,8 +110,8 @@ extension NodeCommand {
         }
         loop.isCacheFixed = cache != nil
         if let cache { loop.node.memoryBudget?.leastCacheByteCount = UInt64(cache) }
-        let half = max(UInt64(Limits.cacheByteCountDefault), loop.node.memoryByteCount / 2)
-        let share = Int(clamping: min(half, whole / 4))
+        let least = Limits.cacheByteCountDefault
+        let share = min(Int(whole / 4), max(least, Int(clamping: loop.node.memoryByteCount / 2)))
         // A budget that follows other programs lets KV caches have whatever the weights leave.
         let isPooled = loop.node.memoryBudget != nil && settings.curatedSwarm == nil
         loop.cacheByteLimit = cache ?? (isPooled ? Int(MemoryBudget.ceiling(of: whole)) : share)
