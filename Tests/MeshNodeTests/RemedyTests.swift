@@ -51,7 +51,8 @@ import Wire
         var options = LocalOptions(
             for: try #require(router[id]), catalog: catalog, settings: settings)
         options.node = situation.hasNode ? LocalOptions.LocalNode(Self.node) : nil
-        options.freeByteCount = situation.free.map { UInt64($0 * PieceModel.pieceByteCount) } ?? total
+        options.freeByteCount =
+            situation.free.map { UInt64($0 * PieceModel.pieceByteCount) } ?? total
         options.hasLongPrompt = situation.hasLongPrompt
         options.refusal = situation.refusal
         return Remedy(
@@ -88,7 +89,10 @@ import Wire
         (Situation(), [.recruitHolders, .askCircle]),
         (Situation(stored: LayerRange(0, 8)), [.recruitHolders, .askCircle, .askForMemory]),
         (Situation(free: 3), [.recruitHolders, .askCircle, .askForMemory]),
-        (Situation(hasNode: true, refusal: .noMemory), [.recruitHolders, .askCircle, .askForMemory]),
+        (
+            Situation(hasNode: true, refusal: .noMemory),
+            [.recruitHolders, .askCircle, .askForMemory]
+        ),
         (Situation(layout: .arranged), []), (Situation(layout: .impossible), []),
     ])
     func `others are asked unless a layout is in charge`(

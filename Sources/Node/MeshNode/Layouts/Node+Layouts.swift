@@ -59,7 +59,9 @@ extension Node {
 
     /// Looks for a better layout of a running request's model, if one is due.
     mutating func reviewLayout(for id: RequestID, at now: Instant) {
-        guard authority.hasFixedMembers, let request = router[id], !request.needsStages else { return }
+        guard authority.hasFixedMembers, let request = router[id], !request.needsStages else {
+            return
+        }
         let chain = pipelines.client.chain(of: id)
         guard chain.count > 1, chain.allSatisfy({ $0.node != self.id && !isAway($0.node, at: now) })
         else { return }

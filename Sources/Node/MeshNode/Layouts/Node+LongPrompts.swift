@@ -23,7 +23,8 @@ extension Node {
         let model = request.model
         guard isTransient, let prompt = LongPrompt(request), now < request.patienceEnd,
             case let household = layoutNodes(for: model, at: now),
-            let nodes = household ?? localOptions(for: request, at: now).suitableNode.map({ [$0.id] }),
+            let nodes = household
+                ?? localOptions(for: request, at: now).suitableNode.map({ [$0.id] }),
             chains.candidates().allSatisfy({ nodes.contains($0.id) }),
             let manifest = manifest(model)?.manifest
         else { return fastest }

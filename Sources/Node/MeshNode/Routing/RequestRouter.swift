@@ -319,7 +319,9 @@ package struct RequestRouter: Sendable {
     /// Returns a request if it should now ask nodes to free memory for its model. One request asks
     /// for all of the same model.
     mutating func takeMemoryTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
-        guard let request = requests[id], request.nextMemoryAsk <= now, !request.isAuxiliary else { return nil }
+        guard let request = requests[id], request.nextMemoryAsk <= now, !request.isAuxiliary else {
+            return nil
+        }
         for other in requests.values where other.model == request.model {
             requests.update(other.id) { $0.nextMemoryAsk = now + NodeSettings.wantedLayersRest }
         }

@@ -81,8 +81,13 @@ package final class DriverState {
     }
 
     /// Returns the invariant that a node has broken, if any.
-    func check(_ node: inout Node, at now: Instant) -> String? {
+    ///
+    /// - Parameter hadEffects: Whether the input caused any effect. Otherwise no claim has changed.
+    func check(_ node: inout Node, hadEffects: Bool, at now: Instant) -> String? {
         privateModels = []
+        for model in loads.keys where hadEffects && node.reason(forLoading: model, at: now) == nil {
+            return "it has loaded layers without a claim"
+        }
         guard let ownerByteLimit else { return nil }
         let byteCount = loads.values.reduce(0) { $0 + $1.byteCount }
         let budget =

@@ -32,12 +32,16 @@ package protocol NodeDriver: AnyObject {
 extension NodeDriver {
     /// Performs all of a node's queued effects, and then checks what it has loaded.
     package func performEffects(on computer: Computer) {
+        var hadEffects = false
         while let effect = nextEffect(on: computer) {
+            hadEffects = true
             observe(effect, on: computer)
             perform(effect, on: computer)
         }
         var violation: String?
-        call(computer) { node, now, _ in violation = state(of: computer).check(&node, at: now) }
+        call(computer) { node, now, _ in
+            violation = state(of: computer).check(&node, hadEffects: hadEffects, at: now)
+        }
         if let violation { report(violation: violation, on: computer) }
     }
 
