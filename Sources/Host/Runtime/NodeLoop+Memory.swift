@@ -24,7 +24,7 @@ struct MemoryWatch {
 
     init(_ settings: NodeLoopSettings) {
         device = settings.offeredDevice
-        cacheKeepTime = settings.cacheKeepTime
+        cacheKeepTime = settings.diskCache?.memoryOnlyTime ?? Limits.cacheKeepTimeDefault
         nextLook = settings.node.memoryBudget == nil && device == nil ? .never : .origin
         cacheByteLimit = settings.cacheByteLimit
         cacheByteCounts = (settings.isCacheFixed ? cacheByteLimit : 0)...cacheByteLimit

@@ -76,8 +76,6 @@ extension NodeCommand {
         var node = NodeSettings(
             swarm: settings.swarm.key, firstSequence: firstSequence)
         node.software = settings.software
-        let memory = try settings.byteCount(.memory).map { UInt64($0) }
-        let whole = MachineMemory.byteCount
         node.diskByteLimit = try settings.byteCount(.disk).map { UInt64($0) }
         (node.layerLimit, node.placement.layerPercent) = try settings.layerLimit()
         node.region = settings.string(.region) ?? ""
@@ -102,21 +100,7 @@ extension NodeCommand {
         loop.node.tensorParallelism = try settings.tensorParallelism()
         loop.node.expertMemoryPercent = try settings.percentage(.expertMemory, in: 1...100) ?? 100
         loop.jobs = try settings.jobPermission()
-        let cache = try settings.byteCount(.cache)
-        if let memory {
-            loop.node.memoryByteCount = memory
-        } else {
-            loop.useAvailableMemory(isCurated: settings.curatedSwarm != nil)
-        }
-        loop.isCacheFixed = cache != nil
-        if let cache { loop.node.memoryBudget?.leastCacheByteCount = UInt64(cache) }
-        let least = Limits.cacheByteCountDefault
-        let share = min(Int(whole / 4), max(least, Int(clamping: loop.node.memoryByteCount / 2)))
-        // A budget that follows other programs lets KV caches have whatever the weights leave.
-        let isPooled = loop.node.memoryBudget != nil && settings.curatedSwarm == nil
-        loop.cacheByteLimit = cache ?? (isPooled ? Int(MemoryBudget.ceiling(of: whole)) : share)
-        loop.node.bufferByteLimit = Limits.bufferByteCount(
-            beside: cache ?? min(share, Limits.cacheByteCountDefault))
+        try setMemory(of: &loop, settings)
         let seconds = try settings.integer(.keep, in: 0...Limits.cacheKeepSecondsMaximum)
         let keepSeconds = settings.isSet(.keep) ? seconds : nil
         loop.diskCache = DiskCache(in: directory)
@@ -141,6 +125,27 @@ extension NodeCommand {
         // A dedicated machine does not need to run at low priority.
         loop.isBackground = ![.always, .circle].contains(presence.policy.mode)
         return loop
+    }
+
+    /// Applies `--memory` and `--cache`, or their defaults.
+    private static func setMemory(of loop: inout NodeLoopSettings, _ settings: Settings) throws {
+        let memory = try settings.byteCount(.memory).map { UInt64($0) }
+        let whole = MachineMemory.byteCount
+        let cache = try settings.byteCount(.cache)
+        if let memory {
+            loop.node.memoryByteCount = memory
+        } else {
+            loop.useAvailableMemory(isCurated: settings.curatedSwarm != nil)
+        }
+        loop.isCacheFixed = cache != nil
+        if let cache { loop.node.memoryBudget?.leastCacheByteCount = UInt64(cache) }
+        let least = Limits.cacheByteCountDefault
+        let share = min(Int(whole / 4), max(least, Int(clamping: loop.node.memoryByteCount / 2)))
+        // A budget that follows other programs lets KV caches have whatever the weights leave.
+        let isPooled = loop.node.memoryBudget != nil && settings.curatedSwarm == nil
+        loop.cacheByteLimit = cache ?? (isPooled ? Int(MemoryBudget.ceiling(of: whole)) : share)
+        loop.node.bufferByteLimit = Limits.bufferByteCount(
+            beside: cache ?? min(share, least))
     }
 }
 
