@@ -36,6 +36,7 @@ struct SmallFleet {
             ($0.memoryByteCount, $0.weightsPerSecond) = (room * Self.layer, speed * Self.layer)
             ($0.expertMemoryPercent, $0.restoresPrefixes) = (expertPercent, takesLayers)
             $0.hasSlowPrompts = hasSlowPrompts
+            $0.circle.hasInventory = takesLayers
             $0.residentByteCounts = { manifest, percent in
                 manifest.layerPieces.map { $0.byteCount * UInt64(percent) / 100 }
             }

@@ -74,10 +74,12 @@ extension Node {
             circle.request(model, isServed: false)
         }
         host(at: now) { $0.dropUnclaimedModels(given: $1) }
-        guard claims(at: now).shared(on: model) != nil else { return }
+        guard let claim = claims(at: now).shared(on: model) else { return }
         apply(
             catalog.add(manifest, pieces: pieces, isServed: false, isKept: isKept, isShared: true),
             at: now)
+        // The node may have been waiting for this manifest from its peers, to serve the model.
+        if claim.isServed, catalog[model]?.isServed == false { adopt(model, from: nil, at: now) }
     }
 
     /// Whether this node's circle or its fleet's policy has asked it for a model.
