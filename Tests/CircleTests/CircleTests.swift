@@ -104,14 +104,14 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         (record.source.name, record.source.commit) = ("a/B:Q8_0", "c0ffee")
         (record.source.files, record.source.isPlain) = (Digest(recipient.raw), true)
         record.sampling = #"{"top_k":5}"#
+        let range = LoadedRange(model: model, layers: holding.layers, reason: .layout)
         let messages: [String: CircleMessage] = [
             "modelRecords": .records(own: [record], others: []),
             "askCapacity": .layers(.askCapacity(model)), "capacity": .layers(.capacity(capacity)),
             "holdLayers": .layers(.holdLayers(LayerRange(2, 200), of: model, .now)),
             "ownerLayers": .layers(.ownerLayers([OwnerHolding(holding, .ready)])),
             "keepModel": .layers(.keepModel(model, seconds: 300)),
-            "loadedRanges": .layers(
-                .loadedRanges([LoadedRange(model: model, layers: holding.layers, reason: .layout)])),
+            "loadedRanges": .layers(.loadedRanges([range])),
             "askInventory": .askInventory, "inventories": .inventories([inventory]),
             "deleteModel": .deleteModel([Deletion(of: model, on: recipient, stamp: copy.stamp)]),
             "setPause": .setPause(true), "wakeableInventories": .inventories([wakeable]),

@@ -13,8 +13,8 @@ internal import Wire
 /// Finds stages for this node's own requests, both initially and when a stage is lost or leaves.
 ///
 /// This extension only gathers inputs and applies decisions. `ChainPlanner` and `FailoverSearch`
-/// choose the nodes, `Remedy` and `RequestRouter` decide what to do if there are none, and the pipeline client
-/// installs the chain.
+/// choose the nodes, `Remedy` and `RequestRouter` decide what to do if there are none, and the
+/// pipeline client installs the chain.
 extension Node {
     /// Retries the search for stages of every request that lacks some, or has a stage that is
     /// leaving.

@@ -36,8 +36,6 @@ extension Node {
         return setsOnlyLimits ? .household : .managedHousehold
     }
 
-    var isManaged: Bool { authority.isManaged }
-
     /// Whether a connected peer may have a newer policy of the fleet than this node.
     public var isCatchingUpWithPolicy: Bool { policies.isCatchingUp }
 

@@ -19,7 +19,7 @@ func checkSizes(_ source: Source) -> [Finding] {
 /// Counts the lines of each type of a module with all of its extensions. A limit on files does not
 /// keep a type small, because it can always get another file.
 struct TypeSizes {
-    static let lineLimit = 7_000
+    static let lineLimit = 5_600
 
     private var types: [String: (lineCount: Int, path: String, line: Int)] = [:]
 

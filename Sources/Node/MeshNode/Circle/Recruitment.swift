@@ -37,8 +37,8 @@ package struct Recruitment {
         shortage = ModelShortage(of: manifest, at: servers + candidates, resident: resident)
     }
 
-    /// Orders nodes by their distance in microseconds. Among those that are all close, the ones that
-    /// need no copy of the model come first.
+    /// Orders nodes by their distance in microseconds. Among those that are all close, the ones
+    /// that need no copy of the model come first.
     package static func rank(
         _ nodes: [SignedState], for model: Digest, distance: (NodeState) -> Int
     ) -> [SignedState] {

@@ -80,8 +80,8 @@ extension Hosting {
         _ = evictOwnerClaims(toFit: offer.byteCount.less(needed), besides: model, given: facts)
     }
 
-    /// Ends the owner's least recently used claims until the rest fit a limit, and leave a place for
-    /// `model`. If the unused ones don't suffice, it ends none and returns false.
+    /// Ends the owner's least recently used claims until the rest fit a limit, and leave a place
+    /// for `model`. If the unused ones don't suffice, it ends none and returns false.
     mutating func evictOwnerClaims(
         toFit limit: UInt64, besides model: Digest? = nil, given facts: HostingFacts
     ) -> Bool {

@@ -3,8 +3,8 @@ internal import Placement
 internal import Primitives
 internal import Wire
 
-/// Tells `PlacementCore` what it needs to choose the layers of the announced claims, and tells peers
-/// what it has chosen.
+/// Tells `PlacementCore` what it needs to choose the layers of the announced claims, and tells
+/// peers what it has chosen.
 extension Hosting {
     mutating func followClaims(given facts: HostingFacts) {
         let claims = claims(given: facts)
@@ -55,8 +55,8 @@ extension Hosting {
         }
     }
 
-    /// Tells placement how much of the disk quota each model can have. That depends on the neighbors,
-    /// because only pieces that they hold may be evicted.
+    /// Tells placement how much of the disk quota each model can have. That depends on the
+    /// neighbors, because only pieces that they hold may be evicted.
     mutating func updateDiskRooms(given facts: HostingFacts) {
         for (model, var room) in catalog.diskRooms(holderCount: facts.sources.count) {
             room.reportsShortage = facts.authority.expectsEveryModel
@@ -133,7 +133,7 @@ extension Hosting {
         }
     }
 
-    /// Corrects the time per layer and token. Returns false if no layers of the model are announced.
+    /// Corrects the time per layer and token. Returns false if the model has no announced layers.
     mutating func setLayerTime(microseconds: Int, of model: Digest) -> Bool {
         guard catalog[model]?.loaded != nil else { return false }
         catalog.setLayerTime(microseconds: microseconds, of: model)
@@ -141,7 +141,7 @@ extension Hosting {
         return true
     }
 
-    /// Writes the announced layers, and the memory of all layers, into the state that a node gossips.
+    /// Writes the announced layers, and the memory of all layers, into a node's gossiped state.
     func describe(in state: inout NodeState) {
         // Peers must not count on layers that will arrive only tomorrow.
         let plans = catalog.isOverBudget ? [] : placement.holdings.filter { !$0.isReady }

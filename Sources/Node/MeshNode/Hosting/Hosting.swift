@@ -9,8 +9,8 @@ internal import Wire
 /// alone decides to load or unload.
 ///
 /// The driver holds at most one range of each model. An announced claim gets its range from
-/// `PlacementCore`, and `ModelCatalog` downloads what is missing. The owner's claims bring their own
-/// ranges, and stay out of the catalog, because running a private model must not announce it.
+/// `PlacementCore`, and `ModelCatalog` downloads what is missing. The owner's claims bring their
+/// own ranges, and stay out of the catalog, because running a private model must not announce it.
 ///
 /// Hosting performs no I/O and calls no other core: it reads `HostingFacts` and queues
 /// `HostingEvent`s.

@@ -66,7 +66,7 @@ extension Node {
     func sharesCaches(with peer: NodeID) -> Bool {
         guard settings.restoresPrefixes, !isCurated else { return false }
         return peer == id
-            || !isManaged && circle.contains(peer)
+            || !authority.isManaged && circle.contains(peer)
                 && (settings.circle.isHome || isOnThisComputer(peer))
     }
 

@@ -46,7 +46,7 @@ extension Node {
 
     /// Whether a computer that runs layers of a model has yet to switch to its update.
     public func awaitsUpdate(of model: Digest) -> Bool {
-        isInFleet && !isManaged
+        isInFleet && !authority.isManaged
             && circle.nodes(meaning: model).contains { node in
                 guard takesModels(node), let state = gossip.known[node]?.signed.state else {
                     return false
@@ -142,7 +142,7 @@ extension Node {
 
     /// An operator's policy may return to an earlier version.
     private func isNeeded(_ model: Digest) -> Bool {
-        isManaged || upkeep.fixed.contains(model) || stageCount(of: model) > 0
+        authority.isManaged || upkeep.fixed.contains(model) || stageCount(of: model) > 0
             || awaitsUpdate(of: model)
             || gossip.known.values.contains { $0.signed.state.demand(for: model) > 0 }
     }
@@ -152,7 +152,7 @@ extension Node {
         let new = signed.manifest.digest
         // A pin that is moved to an outdated version could move back and forth.
         let latest = (circle.ownRecords + heardRecords).decisive
-        guard !isManaged, !upkeep.fixed.contains(old), !awaitsUpdate(of: old),
+        guard !authority.isManaged, !upkeep.fixed.contains(old), !awaitsUpdate(of: old),
             latest.contains(where: { $0.model == new })
         else { return }
         if circle.models.isPinned(old) {
