@@ -225,6 +225,7 @@ extension Node {
         upkeep.manifests = []
         host(at: now) {
             $0.stopServing(model, given: $1)
+            $0.endStandIn(for: model, given: $1)
             $0.endOwnerClaim(on: model)
         }
         endGroups(of: model)

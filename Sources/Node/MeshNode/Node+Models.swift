@@ -55,7 +55,6 @@ extension Node {
 
     /// Makes a client forget a model that has left its store, so that it can't bring it back.
     public mutating func modelDeleted(_ model: Digest, at now: Instant, into outbox: inout Outbox) {
-        host(at: now) { $0.endStandIn(for: model, given: $1) }
         forget(deleted: model, at: now)
         settle(at: now, into: &outbox)
     }

@@ -220,10 +220,13 @@ package struct ModelCatalog: Sendable {
         models[model]?.wouldGain(by: layers) == true ? load(layers, of: model) : []
     }
 
-    /// Unloads the layers of a model that a client loaded for its own requests.
+    /// Unloads the layers of a model that a client has loaded, or is loading, for its own requests.
     mutating func unloadOwnLayers(of model: Digest) -> [CatalogEvent] {
-        guard models[model]?.loaded != nil else { return [] }
-        models.update(model) { $0.loaded = nil }
+        guard let entry = models[model], entry.loaded != nil || entry.isLoading else { return [] }
+        models.update(model) {
+            $0.loaded = nil
+            $0.work = .none
+        }
         return [.layers(.unload(model: model))]
     }
 
