@@ -5,6 +5,7 @@ import Pipelines
 import Placement
 import Primitives
 import TestNetwork
+import TestNodes
 import Testing
 import Wire
 
@@ -39,6 +40,22 @@ import Wire
         home.ask(client)
         home.leave(layers: 5, on: 0)
         #expect(home.ask(client).isEmpty)
+        #expect(home.loaded() == [0, 0])
+    }
+
+    @Test func `asks a node without memory again, but less than twice a second`() {
+        home.leave(layers: 5, on: 0)
+        _ = home.open(home.addClient())
+        #expect((2..<20).contains(home.network.nodes[0].ownerQuestionCount))
+    }
+
+    @Test(arguments: [0, 20])
+    func `unloads a deleted model, even one that is still loading`(loadSeconds: Int) {
+        let client = addClient()
+        home.network.loadTime = .seconds(loadSeconds)
+        home.ask(client)
+        home.network.act(client) { $0.modelDeleted(home.models[0].digest, at: $1, into: &$2) }
+        home.network.run(for: .seconds(30))
         #expect(home.loaded() == [0, 0])
     }
 

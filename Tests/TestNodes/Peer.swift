@@ -36,6 +36,7 @@ open class Peer: NetworkNode<PeerAddress> {
     /// The model of the last KV cache that was asked for.
     package var openedModel: Digest?
     package var computeCount = 0
+    package var ownerQuestionCount = 0
     package var stored: [SignedManifest] = []
     package var unloaded: [Digest] = []
     package var blockWork: [BlockWork] = []
@@ -74,6 +75,7 @@ open class Peer: NetworkNode<PeerAddress> {
 
     func record(_ effect: NodeEffect, at now: Instant) {
         switch effect {
+        case .findOwnerModel: ownerQuestionCount += 1
         case .storeManifest(let manifest): stored.append(manifest)
         case .unload(let model): unloaded.append(model)
         case .blocks(let work): blockWork.append(work)

@@ -132,6 +132,12 @@ final class ScenarioRun: PeerNetwork<ScenarioPeer> {
             setAvailableMemory(host.memoryByteCount, on: index)
         }
         finishPrompts()
+        // Pinned models may take all of the memory, which is final.
+        let pins = hosts[0].node?.read { $0.pins.filter(\.isPinned).map(\.model) } ?? []
+        for model in Self.versions.joined() where pins.contains(model.digest) {
+            propose(model, isPinned: false, on: 0)
+            run(for: .seconds(1))
+        }
         if scenario != .curated { pull(models[0], on: 0) }
         if !listed.isEmpty { publish([0], memoryByteLimit: nil) }
         let answeredCount = trace.answeredCount

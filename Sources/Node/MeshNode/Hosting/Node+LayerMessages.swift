@@ -43,8 +43,8 @@ extension Node {
         case .ownerLayers(let all):
             guard isTransient else { return }
             ownerView.receive(all, from: peer, at: now)
-            router.localNodeRefused(
-                all.map(\.holding).filter(\.layers.isEmpty).map(\.model), at: now)
+            let declined = all.filter { $0.state == .declined }.map(\.holding.model)
+            router.localNodeDeclined(declined, at: now)
             advanceRequests(at: now)
         case .loadedRanges(let ranges): if isTransient { ownerView.receive(ranges, from: peer) }
         case _ where !settings.circle.takesLayers || !permits(.addModel, by: peer): break

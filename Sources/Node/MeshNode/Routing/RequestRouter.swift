@@ -277,8 +277,8 @@ package struct RequestRouter: Sendable {
         requests.update(id) { if $0.loadsHere { $0.ownLayersAt = now + wait } }
     }
 
-    /// Ends the wait for the local node, which has refused some models.
-    mutating func localNodeRefused(_ models: [Digest], at now: Instant) {
+    /// Ends the wait for the local node, which has left some models to this client.
+    mutating func localNodeDeclined(_ models: [Digest], at now: Instant) {
         for request in requests.values
         where request.ownLayersAt != .never && models.contains(request.model) {
             postponeOwnLayers(of: request.id, by: .zero, at: now)
