@@ -200,8 +200,11 @@ extension Node {
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
         let layout = arrange(for: request, isWaiting: true, at: now)
-        let remedy = Remedy(
-            for: missing, layout: layout, options: localOptions(for: request, at: now), at: now)
+        var options = localOptions(for: request, at: now)
+        options.hasLongPrompt =
+            layout == .arranged
+            && requests(for: request.model).contains { $0.needsStages && LongPrompt($0) != nil }
+        let remedy = Remedy(for: missing, layout: layout, options: options, at: now)
         router.follow(remedy.local, for: id, at: now)
         switch remedy.local {
         case .askNode(let node, let layers): ask(node, toLoad: layers, of: request.model, at: now)

@@ -54,9 +54,10 @@ extension Hosting {
     {
         guard settings.runsOwnLayers, offer.live != nil else { return [] }
         return zip(catalog.digests, catalog.entries).compactMap { model, entry in
-            let users = requests.filter { $0.model == model }
-            guard entry.loaded != nil, !users.contains(where: \.isLocal) else { return nil }
-            return (model, entry.loadedByteCount, !users.isEmpty)
+            guard entry.loaded != nil,
+                !requests.contains(where: { $0.model == model && $0.isLocal })
+            else { return nil }
+            return (model, entry.loadedByteCount, requests.contains { $0.model == model })
         }
     }
 }

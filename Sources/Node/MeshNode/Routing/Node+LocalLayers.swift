@@ -37,9 +37,6 @@ extension Node {
         options.budgetByteCount = hosting.standInBudget
         options.freeByteCount = hosting.standInRoom(for: request.model, beside: router.all)
         options.hasOtherRequests = router.ids.count > 1
-        options.hasLongPrompt = requests(for: request.model).contains {
-            $0.needsStages && LongPrompt($0) != nil
-        }
         guard let id = request.load.localNode else { return options }
         var node = LocalOptions.LocalNode(id)
         let record = sessions.record(of: id)
