@@ -1,4 +1,5 @@
 import Circle
+import Identity
 import MeshNode
 import Policies
 import Primitives
@@ -6,13 +7,9 @@ import Testing
 
 /// Tests the ranking of claims directly, without a node.
 @Suite struct ClaimsTests {
-    private let models = (0..<12).map { Digest(Bytes32(hexadecimal: Self.hexadecimal($0))!) }
+    private let models = (0..<9).map { Digest.of([UInt8($0)], for: .token) }
     private var sources = Claims.Sources()
     private var claims: Claims { Claims(sources) }
-
-    private static func hexadecimal(_ number: Int) -> String {
-        String(repeating: String(number, radix: 16), count: 64)
-    }
 
     private mutating func pin(_ model: Digest) {
         _ = sources.circle.merge([sources.circle.decision(about: model, isPinned: true)])
