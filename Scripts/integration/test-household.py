@@ -335,7 +335,8 @@ class Household:
         expect(shown == {"memory": "360M", "threads": "1"}, f"set are {shown}")
         self.compare("large", self.laptop.run(prompt("large")))
         # Restarts must not make the desktop's sequence numbers look like a fast clock.
-        ahead = int(self.desktop.run("sudo cat /var/lib/bored/sequence")) / 1e3 - time.time()
+        saved = self.desktop.run("sudo cat /var/lib/bored/sequence").split()[0]
+        ahead = int(saved) / 1e3 - time.time()
         expect(ahead < 180, f"the desktop's sequence numbers are {ahead:.0f} s ahead")
         until(
             "the desktop lends 360 MiB",
