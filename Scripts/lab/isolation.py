@@ -49,6 +49,8 @@ def isolated(
         output_of("mount", "--make-shared", *(tmpfs if in_memory else ["--bind", work]), work)
         for directory in ("/run/netns", "/run/router-lab"):
             output_of("mount", "-o", "X-mount.mkdir", *tmpfs, directory)
+        # A node takes activity on any terminal for its user's, even on another lab's.
+        output_of("mount", "-t", "devpts", "-o", "newinstance,ptmxmode=666", "devpts", "/dev/pts")
         if not online:
             ip("link set lo up")
         yield Path(work)
