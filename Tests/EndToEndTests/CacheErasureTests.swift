@@ -54,6 +54,38 @@ struct CacheErasureTests {
         #expect(output.contains("left 0"), "\(output)")
     }
 
+    @Test(arguments: [
+        "chown -R root $own/kv-cache", "chmod 500 $own/kv-cache",
+        "touch $own/kv-cache/usage && chown root $own/kv-cache/usage",
+    ])
+    func `status names a cache that was copied back with other permissions`(harm: String) throws {
+        let output = try output("fill && \(harm)\nas ann \"$bored\" status || true")
+        #expect(output.contains("has the wrong owner or permissions"), "\(output)")
+    }
+
+    @Test func `a key and a block that can't be read are replaced`() throws {
+        let output = try output(
+            #"""
+            ask() {
+                as ann "$bored" prompt "$(seq -s ' ' 120)" --raw --as me --max-tokens 1 > /dev/null
+            }
+            ask && chown root $own/cache-key && rm $own/kv-cache/[0-9a-f]*
+            ask && ls $own/kv-cache/[0-9a-f]* > /dev/null && chmod 0 $own/kv-cache/[0-9a-f]*
+            ask && echo "unreadable: $(find $own -perm 0 -o -user root | wc -l)"
+            """#)
+        #expect(output.contains("unreadable: 0"), "\(output)")
+    }
+
+    @Test func `status mentions what a user has saved before the service's --keep`() throws {
+        let output = try output(
+            """
+            as ann "$bored" prompt "$(seq -s ' ' 120)" --raw --as me --max-tokens 1 > /dev/null
+            start --keep 600
+            as ann "$bored" status || true
+            """)
+        #expect(output.contains("Your own commands have saved"), "\(output)")
+    }
+
     @Test(arguments: ["--keep 600", ""])
     func `a user's commands obey the options of the service's last start`(options: String) throws {
         let output = try output(

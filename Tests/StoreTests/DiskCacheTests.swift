@@ -80,6 +80,14 @@ import Testing
         #expect(held(by: cache).isEmpty)
     }
 
+    @Test func `records its --keep again if the file is lost`() throws {
+        let node = try cache(day: 1)
+        try node.setMemoryOnly(seconds: 5)
+        try Files.remove(folder.path + "/cache-keep")
+        node.tidy()
+        #expect(try cache(day: 1).memoryOnlyTime == .seconds(5))
+    }
+
     @Test func `erases what it can, and reports a file that is left`() throws {
         let cache = try cache(day: 1)
         write(0..<3, to: cache)

@@ -154,12 +154,14 @@ public struct ComputerCondition: Sendable {
     /// The node's tensor-parallel groups and disk cache. Without a node, commands keep a cache.
     private var activity: [Finding] {
         let signals = presence?.signals ?? []
-        let cache =
-            signals.first { $0.name == PresenceReport.cacheSignal }?.value
-            ?? directory.flatMap { DiskCache(in: $0).sentence }
+        let own = directory.map { DiskCache(in: $0) }
+        var cache = signals.first { $0.name == PresenceReport.cacheSignal }?.value
+        if control?.path != directory?.path, let count = own?.usage.byteCount, count > 0 {
+            cache? += " Your own commands have saved \(sizeText(count)); see bored clear-cache."
+        }
         return signals.filter { $0.name == PresenceReport.groupSignal }
             .map { Finding(.thisNode, .good, $0.value) }
-            + (cache.map { [Finding(.promptCache, .good, $0)] } ?? [])
+            + ((cache ?? own?.sentence).map { [Finding(.promptCache, .good, $0)] } ?? [])
     }
 
     /// The damaged access files of this user's data directory that no node has reported.

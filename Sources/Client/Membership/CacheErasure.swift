@@ -33,8 +33,8 @@ public enum CacheErasure {
             }
             return nil
         } catch {
-            return "Cached prompts or their key are left in \(folder) (\(error)). Correct that, "
-                + "and run bored clear-cache."
+            return "Cached prompts or their key are left in \(folder) (\(error)). Delete kv-cache "
+                + "and cache-key there as root."
         }
     }
 }

@@ -209,11 +209,13 @@ struct CacheBlocks {
     private func read(_ file: BlockFile, byteCount: Int, _ block: Int) -> [UInt8]? {
         let nonceCount = RandomNonceSealing.nonceByteCount
         let size = nonceCount + byteCount + Sealing.tagByteCount
-        guard let bytes = disk.read(file.name, count: size) else { return nil }
-        let plain = RandomNonceSealing.open(
-            Array(bytes.dropFirst(nonceCount)), authenticating: [],
-            key: SealingKey(file.key.bytes), nonce: Array(bytes.prefix(nonceCount)))
-        if plain?.count == byteCount { return plain }
+        let plain = disk.read(file.name, count: size).flatMap { bytes in
+            RandomNonceSealing.open(
+                Array(bytes.dropFirst(nonceCount)), authenticating: [],
+                key: SealingKey(file.key.bytes), nonce: Array(bytes.prefix(nonceCount)))
+        }
+        // A file that exists but can't be read counts as damaged.
+        if plain?.count == byteCount || !disk.contains(file.name) { return plain }
         // A power cut damages many files, and all from here on are about to be computed anyway.
         for later in block..<secrets.count - 1 {
             for part in parts {

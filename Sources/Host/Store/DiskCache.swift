@@ -38,7 +38,7 @@ public final class DiskCache: Sendable {
     /// The files in which nodes record `--keep`: this directory's, and then the service's.
     private let policyPaths: [String]
     /// This process's own `--keep`, which holds even if its file could not be written.
-    private let ownKeepTime = Mutex<Interval?>(nil)
+    private let ownKeepSeconds = Mutex<Int?>(nil)
     public let allowance: Allowance
     /// The time in seconds since 1970.
     public let calendar: @Sendable () -> Int
@@ -64,7 +64,7 @@ public final class DiskCache: Sendable {
     /// The time for which this computer holds prompts in memory, if it keeps them off its disk. It
     /// is read anew each time, because a server outlives a restart of its node.
     public var memoryOnlyTime: Interval? {
-        if let own = ownKeepTime.withLock({ $0 }) { return own }
+        if let own = ownKeepSeconds.withLock({ $0 }) { return .seconds(own) }
         guard let path = policyPaths.first(where: { Files.byteCount($0) != nil }) else {
             return nil
         }
@@ -76,7 +76,7 @@ public final class DiskCache: Sendable {
 
     /// Makes a node's `--keep`, or its absence, the policy of every process beside it.
     public func setMemoryOnly(seconds: Int?) throws(SystemError) {
-        ownKeepTime.withLock { $0 = seconds.map { .seconds($0) } }
+        ownKeepSeconds.withLock { $0 = seconds }
         guard let seconds else { return try Files.remove(policyPaths[0]) }
         try Files.write(Array("\(seconds)\n".utf8), to: policyPaths[0])
         try erase()
@@ -144,6 +144,11 @@ public final class DiskCache: Sendable {
 
     /// The cache's size for people, and what keeps it from growing. Nil if there is nothing to say.
     public var sentence: String? {
+        guard !isDenied(R_OK | W_OK | X_OK, to: path), !isDenied(R_OK | W_OK, to: path + "/usage")
+        else {
+            return "Only in memory, because kv-cache in the data directory has the wrong owner or "
+                + "permissions. Delete it as root."
+        }
         let usage = usage
         guard usage.byteCount > 0 else {
             if memoryOnlyTime != nil { return "Only in memory, because of the node's --keep." }
@@ -158,8 +163,12 @@ public final class DiskCache: Sendable {
             + "To erase it, run bored clear-cache."
     }
 
-    /// Deletes expired files, and gives space back if the disk has filled up.
+    /// Deletes expired files, gives space back if the disk has filled up, and restores a lost
+    /// record of `--keep`.
     public func tidy() {
+        if let own = ownKeepSeconds.withLock({ $0 }), Files.byteCount(policyPaths[0]) == nil {
+            try? setMemoryOnly(seconds: own)
+        }
         if usage.byteCount > 0, memoryOnlyTime != nil { try? erase() }
         lock.withLock { _ in _ = tidied(adding: 0) }
     }
@@ -249,7 +258,9 @@ extension DataDirectory {
     /// no computer can find or decrypt the user's blocks.
     public func cacheKey() -> Digest? {
         let path = cacheKeyPath
-        if let size = Files.byteCount(path), size != 32 { try? Files.remove(path) }
+        if let size = Files.byteCount(path), size != 32 || isDenied(R_OK, to: path) {
+            try? Files.remove(path)
+        }
         if Files.byteCount(path) == nil {
             _ = try? Files.create(SystemEntropy.bytes(32), at: path, mode: 0o600)
         }
@@ -258,4 +269,10 @@ extension DataDirectory {
     }
 
     fileprivate var cacheKeyPath: String { file("cache-key") }
+}
+
+/// Whether a file exists, but its owner or its permissions keep this process from using it.
+private func isDenied(_ access: Int32, to path: String) -> Bool {
+    // The C string is valid for the duration of the call.
+    unsafe faccessat(AT_FDCWD, path, access, AT_EACCESS) != 0 && errno == EACCES
 }
