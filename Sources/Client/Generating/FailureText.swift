@@ -172,7 +172,8 @@ public enum FailureText {
                 + "\(advice.rawValue)."
         case .refused(.memory), .failed(.memory):
             "No node with layers \(layers) has enough free memory for this prompt. Try again "
-                + "later, shorten the prompt, or start nodes with a larger --cache."
+                + "later, shorten the prompt, close other programs, or raise any --cache that you "
+                + "have set."
         case .refused(let reason):
             "No node could take over from \(part): \(words(reason)). Try again."
         case .failed(let reason): "Generation failed at \(part): \(words(reason)). Try again."

@@ -12,8 +12,7 @@ struct MemoryWatch {
     fileprivate static let interval = Interval.milliseconds(500)
 
     fileprivate(set) var nextLook: Instant
-    fileprivate let cacheByteCounts: ClosedRange<Int>
-    fileprivate var cacheByteLimit: Int
+    fileprivate var cacheLimit: CacheLimit
     fileprivate var servesOwner = false
     fileprivate let device: (any ComputeDevice)?
     fileprivate var thrashing = ThrashingDetector()
@@ -26,8 +25,7 @@ struct MemoryWatch {
         device = settings.offeredDevice
         cacheKeepTime = settings.diskCache?.memoryOnlyTime ?? Limits.cacheKeepTimeDefault
         nextLook = settings.node.memoryBudget == nil && device == nil ? .never : .origin
-        cacheByteLimit = settings.cacheByteLimit
-        cacheByteCounts = (settings.isCacheFixed ? cacheByteLimit : 0)...cacheByteLimit
+        cacheLimit = CacheLimit(most: settings.cacheByteLimit, isFixed: settings.isCacheFixed)
     }
 }
 
@@ -55,14 +53,11 @@ extension NodeLoop {
             available = min(available, left - min(left, MachineMemory.parentsMappedByteCount))
         }
         boxedNode.value.setAvailableMemory(available, at: now, into: &outbox)
-        let bounds = memory.cacheByteCounts
-        let limit = min(
-            max(Int(clamping: node.cacheRoom ?? .max), bounds.lowerBound), bounds.upperBound)
-        let step = limit > memory.cacheByteLimit ? 0 : bounds.upperBound / 32
-        guard abs(limit - memory.cacheByteLimit) > step,
+        let room = Int(clamping: node.cacheRoom ?? .max)
+        guard let limit = memory.cacheLimit.next(forRoom: room, isComputing: node.isServing),
             compute.submit({ [engine] in engine.setCacheLimit(limit) })
         else { return }
-        memory.cacheByteLimit = limit
+        memory.cacheLimit.byteCount = limit
     }
 
     func relyOnDevice() { memory.device?.rely(forByteCount: Int(clamping: node.overflowByteCount)) }

@@ -98,7 +98,7 @@ final class AnswerPrinter {
         guard answer.isCutShort else { return }
         Console.note(
             "(response truncated after \(answer.ids.count) tokens: no node has memory for more; "
-                + "offer more with \(Installation.command(setting: "--cache SIZE")))")
+                + "close other programs or models, or raise any --cache that you have set)")
     }
 
     private func show(_ answer: Answer) {
