@@ -258,7 +258,7 @@ let package = Package(
                 "Tasks", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Images",
                 "Transformers", "Vision", "Chats", "Mailboxes", "Platform", "Store", "Engine",
                 "ImageDecoding", "Workloads", "Runtime", "MeshSession", "TextGeneration", "Circle",
-                "Policies",
+                "Policies", "Placement",
             ]),
         module(
             "Client/TaskRunning",

@@ -125,6 +125,13 @@ def check_other_program(home: Home) -> None:
     check("the model returns after it", home.is_right(home.run("desk", *PROMPT, "--wait", "60")))
 
 
+def check_alone(home: Home) -> None:
+    words = ["prompt", "Hi", "--model", "big", "--max-tokens", "1", "--alone"]
+    done = home.lab.run("desk", *words, "--data", home.lab.data("desk"), seconds=PATIENCE)
+    check("--alone runs it, and says what is missing",
+          done.returncode == 0 and "more memory, so it runs from disk" in done.stderr)
+
+
 def run(home: Home) -> None:
     home.join()
     # A policy without models or payment leaves layouts in force.
@@ -144,6 +151,7 @@ def run(home: Home) -> None:
     check("no restart has copied anything", stored == [home.pieces(each) for each in MACHINES])
     if home.lab.computers["desk"].cgroup:
         check_other_program(home)
+        check_alone(home)
     check_lost_source(home)
 
 
@@ -161,12 +169,18 @@ def check_long_context(lab: Lab) -> None:
         plan = json.loads(home.run("desk", "model", "plan", "big", "--json"))
         return int(plan["usableContextLength"])
 
+    def is_listed(count: int) -> bool:
+        """Whether agents are told about as much, which the memory's use makes vary."""
+        listed = home.call("desk", "/v1/models/big")["usable_context_length"]
+        return bool(abs(listed - count) < count / 10)
+
     def chain(prompt: str) -> dict[str, list[int]]:
         return layout(response(home.run("desk", PROMPT[0], prompt, *PROMPT[2:]))["chain"])
 
     home.start_node("desk")
     home.serve("desk")
     check(f"one computer has room for {(count := context())} tokens", 2_000 < count < len(text))
+    check("the API says so too", is_listed(count))
     error = home.call("desk", "/v1/completions", {"model": "big", "prompt": text})["error"]
     check(f"and refuses more: {error['message']}", "of memory is missing" in error["message"])
     turns = [("user", text), ("assistant", "Yes"), ("user", "Hi")]
@@ -179,6 +193,8 @@ def check_long_context(lab: Lab) -> None:
     home.join()
     check(f"three have room for {(count := context())}", count > 2 * len(text))
     check("a short prompt takes one of them", len(chain("Hi")) == 1)
+    home.serve("desk")
+    check("the API counts all three while one holds the model", is_listed(count))
     check(f"a long one takes more: {(wide := chain(text))}", len(wide) > 1)
     check("and that layout stays", chain("Hi") == wide)
 

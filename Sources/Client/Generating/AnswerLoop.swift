@@ -88,7 +88,7 @@ struct AnswerLoop: ~Copyable {
                 return answer.take(events) ? nil : answer
             }
             followFleet(isObserved: observers.isWaiting)
-            for completion in observers.takeReady(events, session.loop.node) {
+            for completion in observers.takeReady(events, on: &session.loop) {
                 let offered = session.loop.node.policyModels.map(\.description)
                 models.look(&session.loop) { [counters = images?.counters] view in
                     var view = view

@@ -153,6 +153,16 @@ struct ModelCache {
             ? Self.cutOff(from: model.requestedName) : .success(model)
     }
 
+    /// `--alone` runs a model of any size, so it only says why that will be slow.
+    private static func memoryNotices(for model: OpenedModel) -> [Outcome] {
+        let needed = model.text.manifest.layerPieces.reduce(0) { $0 + $1.byteCount }
+        guard case .all = model.localLayers, let available = MemoryReading()?.availableByteCount,
+            available < needed
+        else { return [] }
+        let missing = FailureText.size(needed - available)
+        return [.notice("\(model.traits.name) needs \(missing) more memory, so it runs from disk")]
+    }
+
     /// A revoked computer would otherwise wait for its former fleet.
     private static func cutOff(from name: String) -> Outcome {
         .failure(.unavailable(FleetModel.Obstacle.revoked.failure(of: name)))
@@ -311,8 +321,8 @@ struct ModelCache {
             }
             entries[name]?.state = .ready(model, nil)
             fetchMTPLayer(of: model, name, &loop)
-            let outcome = outcome(model, loop.node)
-            return takeWaiting(name).map { ($0, outcome) }
+            let outcomes = Self.memoryNotices(for: model) + [outcome(model, loop.node)]
+            return takeWaiting(name).flatMap { id in outcomes.map { (id, $0) } }
         case .failure(let reason):
             guard case .searching(var search) = entries[name]?.state else { return [] }
             let step = search.missed(reason, at: SystemClock.now())
@@ -503,12 +513,13 @@ struct ModelCache {
     /// Lists the models that a client can use: those on the mesh, and those that it can run from
     /// its store. The callback runs on a worker thread, and the built-in model comes last.
     func look(_ loop: inout NodeLoop, _ completion: @escaping @Sendable (MeshView) -> Void) {
+        let (format, offered) = (settings.precision.cache, loop.node.policyModels)
+        let fleet = FleetSnapshot(loop.node, at: SystemClock.now())
+        let household = HouseholdRoom(loop.node, fleet, settings.session)
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
             states: loop.node.workingStates,
-            models: loop.node.askableModels(format: settings.precision.cache))
-        let fleet = FleetSnapshot(loop.node, at: SystemClock.now())
-        let (format, offered) = (settings.precision.cache, loop.node.policyModels)
+            models: loop.node.askableModels(format: format, in: household))
         let loaded =
             fleet.held.map(\.model) + ready.map(\.digest).filter { loop.node.hasLoaded($0) }
         reader.require { [settings] in
@@ -520,7 +531,7 @@ struct ModelCache {
                 guard computesText && stored.generatesText || stored.sequencePurpose != nil else {
                     continue
                 }
-                var traits = ModelTraits(stored.manifest, format: format) {
+                var traits = ModelTraits(stored.manifest, format: format, in: household) {
                     CacheRoom($0, byteCount: session.loop.cacheByteLimit)
                 }
                 traits.isLoaded = loaded.contains(stored.manifest.digest)
@@ -566,11 +577,13 @@ extension Node {
     fileprivate var isDelisted: Bool { memberList != nil && admission?.isMember(id) == false }
 
     /// The models whose layers all have an available holder.
-    fileprivate func askableModels(format: CacheFormat) -> [ModelTraits] {
+    fileprivate func askableModels(format: CacheFormat, in household: HouseholdRoom)
+        -> [ModelTraits]
+    {
         HealthReport(self, states: workingStates).models.compactMap { line in
             guard line.isHeld, let manifest = manifest(line.digest)?.manifest else { return nil }
             let room = CacheRoom(of: line.digest, knownTo: self)
-            var traits = ModelTraits(manifest, format: format) { _ in room }
+            var traits = ModelTraits(manifest, format: format, in: household) { _ in room }
             traits.origin = curatedCatalog?[manifest.digest]?.origin ?? ""
             traits.aliases = curatedCatalog?[manifest.digest]?.aliases ?? []
             return traits
@@ -580,11 +593,14 @@ extension Node {
 
 extension ModelTraits {
     fileprivate init(
-        _ manifest: ModelManifest, format: CacheFormat, room: (ModelShape) -> CacheRoom
+        _ manifest: ModelManifest, format: CacheFormat, in household: HouseholdRoom,
+        otherwise room: (ModelShape) -> CacheRoom
     ) {
         self.init(manifest, chatTemplate: nil)
         guard generatesText, let shape = try? ModelShape(decoding: manifest.shape) else { return }
-        usableContextLength = room(shape).positionCount(shape, format: format)
+        usableContextLength =
+            household.positionCount(manifest, shape, format: format)
+            ?? room(shape).positionCount(shape, format: format)
     }
 
     fileprivate init(unloaded copy: ModelCopy) {

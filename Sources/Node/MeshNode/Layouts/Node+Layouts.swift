@@ -14,11 +14,17 @@ internal import Wire
 extension Node {
     // MARK: driver interface
 
-    /// Asks the household's nodes what they can do for a model. False if it has no layouts.
+    /// Asks a household's nodes, or the node of a computer that is on its own, what they can do for
+    /// a model. False for any other mesh.
     public mutating func askCapacities(
         for model: Digest, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
-        guard let nodes = layoutNodes(for: model, at: now) else { return false }
+        let own = knownStates.filter {
+            $0.record.capabilities.contains(.takesLayers) && circle.member($0.state.id) != nil
+                && isOnThisComputer($0.state.id)
+        }
+        let alone = own.count == 1 && knownStates.count == 1 ? [own[0].state.id] : nil
+        guard let nodes = layoutNodes(for: model, at: now) ?? alone else { return false }
         ask(nodes, about: model, isWaiting: false, at: now)
         settle(at: now, into: &outbox)
         return true
