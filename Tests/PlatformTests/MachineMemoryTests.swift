@@ -36,6 +36,12 @@ struct MachineMemoryTests {
         #expect((1...MachineMemory.hostByteCount).contains(MachineMemory.byteCount))
     }
 
+    @Test func `no figure exceeds the physical memory`() {
+        let host = MachineMemory.hostByteCount >> 20
+        machine.writeKilobytes(["MemTotal": 3 * host, "MemAvailable": 2 * host], to: "meminfo")
+        #expect(machine.total == host && machine.available == host)
+    }
+
     @Test func `nothing is read from a kernel that does not say what is available`() {
         machine.writeKilobytes(["MemTotal": 1_000, "MemFree": 900], to: "meminfo")
         #expect(machine.reading == nil)

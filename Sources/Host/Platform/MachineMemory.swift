@@ -48,7 +48,7 @@ package struct MemoryReading: Sendable {
         guard let total = machine["MemTotal"], let available = machine["MemAvailable"] else {
             return nil
         }
-        totalByteCount = total
+        totalByteCount = min(total, MachineMemory.hostByteCount)
         availableByteCount = available
         ownMappedByteCount = own.sum("RssFile")
         othersMappedByteCount = machine.sum("Mapped").less(machine.sum("Shmem", "Unevictable"))
@@ -73,6 +73,7 @@ package struct MemoryReading: Sendable {
         refaultByteCount = (refaultCount ?? 0) &* MachineMemory.pageSize
         othersMappedByteCount = othersMappedByteCount.less(ownMappedByteCount)
         availableByteCount += own.sum("RssAnon", "RssShmem")
+        availableByteCount = min(availableByteCount, totalByteCount)
     }
 }
 
