@@ -121,6 +121,8 @@ def check_other_program(home: Home) -> None:
         check("and the response ends unchanged on a new layout", home.is_right(output))
     else:
         check("and the response says why it ends", code == 1 and "other programs" in output)
+        listed = home.call("desk", "/v1/models/big")
+        check("the API promises no context", not listed.get("usable_context_length"))
     program.kill()
     check("the model returns after it", home.is_right(home.run("desk", *PROMPT, "--wait", "60")))
 
@@ -169,9 +171,9 @@ def check_long_context(lab: Lab) -> None:
         plan = json.loads(home.run("desk", "model", "plan", "big", "--json"))
         return int(plan["usableContextLength"])
 
-    def is_listed(count: int) -> bool:
+    def is_listed(count: int, machine: str = "desk") -> bool:
         """Whether agents are told about as much, which the memory's use makes vary."""
-        listed = home.call("desk", "/v1/models/big")["usable_context_length"]
+        listed = home.call(machine, "/v1/models/big")["usable_context_length"]
         return bool(abs(listed - count) < count / 10)
 
     def chain(prompt: str) -> dict[str, list[int]]:
@@ -192,6 +194,8 @@ def check_long_context(lab: Lab) -> None:
     lab.computers["desk"].start()
     home.join()
     check(f"three have room for {(count := context())}", count > 2 * len(text))
+    home.serve("attic")
+    check("the API says so where it is not stored", is_listed(count, "attic"))
     check("a short prompt takes one of them", len(chain("Hi")) == 1)
     home.serve("desk")
     check("the API counts all three while one holds the model", is_listed(count))

@@ -11,7 +11,7 @@ import Testing
 
     /// Launches an agent that prints its arguments and its settings file.
     private func launch(
-        _ agent: String, usable: Int = 64_000,
+        _ agent: String, usable: Int = 64_000, code: Int32 = 0,
         completion: @escaping @Sendable () -> String = { "{}" }
     ) throws -> String {
         let model =
@@ -27,7 +27,7 @@ import Testing
         let run = try mesh.launch(
             agent, script: #"echo "$*"; cat "$(echo "$*" | grep -o '/[^ ]*settings.json')""#,
             ["--listen", String(server.address.dropFirst("http://".count)), "--model", "m"])
-        #expect(run.code == 0, "\(run.output)")
+        #expect(run.code == code, "\(run.output)")
         return run.output.split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }
 
@@ -37,6 +37,10 @@ import Testing
             #expect(output.contains(words))
         }
         #expect(try !launch("claude").contains("needs about"))
+    }
+
+    @Test func `no agent starts while the model does not fit`() throws {
+        #expect(try launch("claude", usable: 0, code: 1).contains("does not fit"))
     }
 
     @Test func `a slow or failing model is reported, and the agent still starts`() throws {

@@ -57,7 +57,7 @@ struct Observers {
             (roomAskedAt, deadline) = (now, now + AnswerSettings.lookTime)
         }
         if let roomAskedAt, now < min(deadline, roomAskedAt + AnswerSettings.lookTime),
-            loop.node.awaitsCapacities(for: model)
+            loop.node.awaitsCapacities(for: model) || !loop.node.unknownModels.isEmpty
         {
             return []
         }

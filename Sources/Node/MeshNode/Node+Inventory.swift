@@ -60,6 +60,14 @@ extension Node {
 
     // MARK: driver interface, as a client
 
+    /// The chat models that running nodes store, and whose manifests this one lacks.
+    public var unknownModels: [(model: Digest, node: NodeID)] {
+        inventories.filter { isRunning($0.node) }.flatMap { inventory in
+            inventory.copies.filter { $0.kind == .chat && manifest($0.model) == nil }
+                .map { ($0.model, inventory.node) }
+        }
+    }
+
     /// The known inventories of the circle's nodes, including those that have left.
     public var inventories: [Inventory] {
         (ownInventory.map { [$0] } ?? []) + stock.table.inventories

@@ -10,7 +10,7 @@ import Store
 import Transformers
 import Wire
 
-/// The memory that a household's computers have for any model, as they have last stated it.
+/// The memory that a household's computers, or a single one, have last stated for any model.
 struct HouseholdRoom: Sendable {
     /// The digest for which computers are asked. It is no model's, so no layout is disturbed.
     static let anyModel = Digest(.zero)
@@ -27,12 +27,13 @@ struct HouseholdRoom: Sendable {
         self.fleet = fleet
     }
 
-    /// The longest context that a request can have. Nil outside a household, and for a model that
+    /// The longest context that a request can have. Nil in any other mesh, and for a model that
     /// does not fit.
-    func positionCount(_ manifest: ModelManifest, _ shape: ModelShape, format: CacheFormat) -> Int?
-    {
+    func positionCount(_ manifest: ModelManifest, format: CacheFormat) -> Int? {
         let sizes = manifest.layerPieces.map(\.byteCount)
-        guard !computers.isEmpty, sizes.count == shape.layerCount else { return nil }
+        guard !computers.isEmpty, let shape = try? ModelShape(decoding: manifest.shape),
+            sizes.count == shape.layerCount
+        else { return nil }
         let offers = computers.map { offer(of: $0, for: manifest.digest, layerByteCounts: sizes) }
         // A small model gets no layout, so one computer has to hold the whole cache.
         let groups = sizes.reduce(0, +) < Layout.leastByteCount ? offers.map { [$0] } : [offers]

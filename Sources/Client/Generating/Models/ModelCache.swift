@@ -522,6 +522,9 @@ struct ModelCache {
             models: loop.node.askableModels(format: format, in: household))
         let loaded =
             fleet.held.map(\.model) + ready.map(\.digest).filter { loop.node.hasLoaded($0) }
+        let manifests = loop.node.inventories.flatMap(\.copies).compactMap {
+            loop.node.manifest($0.model)?.manifest
+        }
         reader.require { [settings] in
             let (session, computesText) = (settings.session, settings.computesText)
             let store = session.store
@@ -551,10 +554,16 @@ struct ModelCache {
                 model.obstacle == nil && model.about.kind != .drafter
                     && !view.models.contains { $0.digest == model.about.model.description }
             }
-            view.models += others.map { ModelTraits(unloaded: $0.about) }
-            for (index, model) in view.models.enumerated() where model.origin.isEmpty {
+            view.models += others.map { other in
+                var traits = ModelTraits(unloaded: other.about)
+                traits.usableContextLength = manifests.first { $0.digest == other.about.model }
+                    .flatMap { household.positionCount($0, format: format) }
+                return traits
+            }
+            for (index, model) in view.models.enumerated() {
                 let listed = view.fleet.models.first { "\($0.about.model)" == model.digest }
-                view.models[index].origin = listed?.origin ?? ""
+                if model.origin.isEmpty { view.models[index].origin = listed?.origin ?? "" }
+                if case .memory = listed?.obstacle { view.models[index].usableContextLength = 0 }
             }
             let builtIn = view.models.partition { $0.name == EmbeddedModel.name }
             view.models[..<builtIn].sort { $0.name < $1.name }
@@ -599,7 +608,7 @@ extension ModelTraits {
         self.init(manifest, chatTemplate: nil)
         guard generatesText, let shape = try? ModelShape(decoding: manifest.shape) else { return }
         usableContextLength =
-            household.positionCount(manifest, shape, format: format)
+            household.positionCount(manifest, format: format)
             ?? room(shape).positionCount(shape, format: format)
     }
 

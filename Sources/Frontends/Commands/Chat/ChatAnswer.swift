@@ -53,7 +53,7 @@ struct ChatAnswer {
             self.end = end
         case .failed(let error):
             close()
-            let advice = error.isPromptTooLong ? " Use /clear to start over." : ""
+            let advice = error.isPromptTooLong ? " In a chat, /clear starts over." : ""
             throw CommandError(error.description + advice)
         case .notice(let text), .chain(.waiting(_, let text)):
             hideWaiting()

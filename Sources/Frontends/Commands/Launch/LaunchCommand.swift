@@ -133,6 +133,9 @@ enum LaunchCommand: Command {
             let contextLength = model["context_length"]?.integer
         else { throw CommandError("'\(name)' can't generate text. Choose another --model.") }
         let usable = model["usable_context_length"]?.integer ?? contextLength
+        guard usable > 0 else {
+            throw CommandError("'\(name)' does not fit in the free memory. See bored status.")
+        }
         return CodingAgent.Target(
             url: "http://\(server.address)", key: server.key ?? "none", model: id,
             contextLength: usable, modelContextLength: contextLength,

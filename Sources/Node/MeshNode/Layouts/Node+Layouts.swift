@@ -15,7 +15,7 @@ extension Node {
     // MARK: driver interface
 
     /// Asks a household's nodes, or the node of a computer that is on its own, what they can do for
-    /// a model. False for any other mesh.
+    /// a model, and for their `unknownModels`. False for any other mesh.
     public mutating func askCapacities(
         for model: Digest, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
@@ -25,6 +25,10 @@ extension Node {
         }
         let alone = own.count == 1 && knownStates.count == 1 ? [own[0].state.id] : nil
         guard let nodes = layoutNodes(for: model, at: now) ?? alone else { return false }
+        // The other searches stay free for requests.
+        for (other, node) in unknownModels.prefix(Limits.manifestQueryCount / 2) {
+            pieceCore.findManifest(.digest(other), from: [node], at: now, into: &outgoing)
+        }
         ask(nodes, about: model, isWaiting: false, at: now)
         settle(at: now, into: &outbox)
         return true
