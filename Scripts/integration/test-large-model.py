@@ -6,7 +6,8 @@ usage: Scripts/integration/test-large-model.py BORED [full]
 With `full`, a dense model of 14 GB runs on computers of 8 GB, which takes 22 GB of memory and
 30 GB of disk. Otherwise both are about 20 times smaller. The weights are random. Needs root.
 
-A second fleet then gets a prompt whose KV cache fits on none of its computers.
+A second fleet then gets a prompt whose KV cache fits on none of its computers, and a third one
+deletes a model while it is being copied.
 """
 
 import contextlib
@@ -23,6 +24,7 @@ from lab.computers import Hardware
 from lab.core import Lab
 from lab.household import CABLE, MACHINES, PATIENCE, PROMPT, Household, check, layout, response
 from lab.isolation import isolated
+from lab.links import Link
 from lab.waiting import until
 
 
@@ -203,6 +205,18 @@ def check_long_context(lab: Lab) -> None:
     check("and that layout stays", chain("Hi") == wide)
 
 
+def check_deletion(lab: Lab) -> None:
+    home = Household(lab, [Hardware(400 << 20, link=Link(20, 20))] * 3)
+    home.import_model(15, 2_080)
+    home.join()
+    client = lab.spawn("attic", "client", [str(lab.bored), *PROMPT, "--data", lab.data("attic")])
+    until("the model is being copied", lambda: "copying big" in lab.log("client"), PATIENCE)
+    home.run("desk", "rm", "big")
+    check("a request that waits for a deleted model fails",
+          client.wait(120) == 1 and "has been deleted" in lab.log("client"))
+    check("and has not brought it back", "big" not in home.run("attic", "status"))
+
+
 def main() -> None:
     if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["full"]):
         sys.exit(__doc__)
@@ -213,6 +227,8 @@ def main() -> None:
             run(Home(lab, *sizes))
         with Lab(Path(sys.argv[1]), ROOT / ".build/long-context-logs") as lab:
             check_long_context(lab)
+        with Lab(Path(sys.argv[1]), ROOT / ".build/deletion-logs") as lab:
+            check_deletion(lab)
 
 
 if __name__ == "__main__":

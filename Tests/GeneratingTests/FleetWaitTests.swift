@@ -74,6 +74,16 @@ import Wire
         #expect(look(at: 0, 6, hasResponded: true).last == .fail)
     }
 
+    @Test(arguments: [false, true], [false, true])
+    mutating func `nor for a deleted model`(isPatient: Bool, leavesManifest: Bool) {
+        wait = FleetWait(isPatient: isPatient)
+        #expect(look(at: 0) == [.wait])
+        fleet.members[0].inventory.copies = []
+        if !leavesManifest { fleet.members[1].inventory.copies = [] }
+        let line = "waiting, because big can't run: it has been deleted from all of your computers"
+        #expect(look(at: 2, 8) == [.say(line), .fail])
+    }
+
     @Test mutating func `a request with a timeout of its own is told, and keeps waiting`() {
         (wait, fleet.members[0].state) = (FleetWait(isPatient: true), nil)
         #expect(look(at: 0, 3_600) == [offline, .wait])

@@ -26,7 +26,7 @@ struct FleetWatch {
 extension AnswerLoop {
     /// A request that has no chain, or has yet to download what the client needs of its model.
     private struct Stall {
-        let model: Digest
+        let model: ModelManifest
         var isLoading = false
     }
 
@@ -55,10 +55,10 @@ extension AnswerLoop {
     private func stalls(at now: Instant) -> [ClientRequestID: Stall] {
         var stalls: [ClientRequestID: Stall] = [:]
         for (id, model) in models.downloads where requests[id] != nil {
-            stalls[id] = Stall(model: model.digest)
+            stalls[id] = Stall(model: model)
         }
         for (routed, place) in scheduler.running {
-            guard let request = requests[place.request], let model = request.model?.digest
+            guard let request = requests[place.request], let model = request.model?.text.manifest
             else { continue }
             // Between two attempts at its first chain, a request has no obstacle.
             let answer = request.answers[place.answer]
@@ -83,7 +83,7 @@ extension AnswerLoop {
                 fleetWatch.waits[id]
                 ?? FleetWait(isPatient: hasTimeout || request.asked.isBackground)
             let step = wait.look(
-                at: fleet, for: stall.model,
+                at: fleet, for: stall.model.digest,
                 hasResponded: request.answers.contains(where: \.hasBegun),
                 isLoading: stall.isLoading, at: now)
             fleetWatch.waits[id] = wait
@@ -91,8 +91,9 @@ extension AnswerLoop {
             case .wait: break
             case .say(let line): request.reportNotice(line)
             case .fail:
-                let name = fleet.models.first { $0.about.model == stall.model }?.about.name
-                if let error = blockage(of: id, named: name ?? "") { fail(id, error) }
+                let listed = fleet.models.first { $0.about.model == stall.model.digest }
+                let name = listed?.about.name ?? stall.model.name
+                if let error = blockage(of: id, named: name) { fail(id, error) }
             }
         }
     }

@@ -21,6 +21,7 @@ public struct FleetWait: Sendable {
     public private(set) var obstacle: FleetModel.Obstacle?
     /// What probably keeps it from running, if it times out without an obstacle.
     public private(set) var suspect: FleetModel.Obstacle?
+    private var name: String?
     private var blockedSince: Instant?
     private var shown: String?
     private var forecast = CopyForecast()
@@ -46,7 +47,8 @@ public struct FleetWait: Sendable {
         }
         let isCopying = exchange(&storedByteCount, with: stored).map { $0 < stored } ?? false
         // A response that has begun wakes nobody.
-        let found = model?.obstacle ?? (hasResponded ? model?.sleepers?.obstacle : nil)
+        var found = model?.obstacle ?? (hasResponded ? model?.sleepers?.obstacle : nil)
+        if fleet.hasNothing(of: digest) { found = .deleted }
         obstacle = fleet.isConclusive || found == .unknown && fleet.snapshot.isPrivate ? found : nil
         // Memory that is being filled is on offer again once the layers are loaded.
         if case .memory = obstacle, isLoading, obstacle?.offlineComputers == [] { obstacle = nil }
@@ -56,16 +58,17 @@ public struct FleetWait: Sendable {
         }.map { .disk($0.inventory.name, isFull: $0.inventory.isWritable) }
         hasBegun = hasBegun || hasResponded || isCopying && obstacle == nil
         let progress = forecast.progress(of: digest, in: fleet.snapshot, at: now)
-        guard let obstacle, let name = model?.about.name else {
+        name = model?.about.name ?? name
+        let name = name ?? digest.short
+        guard let obstacle else {
             blockedSince = nil
-            return progress.map { say("copying \(model?.about.name ?? digest.short): \($0)") }
-                ?? .wait
+            return progress.map { say("copying \(name): \($0)") } ?? .wait
         }
         let since = blockedSince ?? now
         blockedSince = since
         let mayRestart = hasBegun && !obstacle.isLasting
         // The first node may take long to find.
-        if !isPatient, obstacle != .unknown,
+        if !isPatient || obstacle == .deleted, obstacle != .unknown,
             since + (mayRestart ? NodeSettings.rebootTime : Self.patience) <= now
         {
             return .fail
@@ -83,6 +86,12 @@ public struct FleetWait: Sendable {
 }
 
 extension FleetReport {
+    /// Whether no computer has a piece of a model, and no policy is about to bring one.
+    fileprivate func hasNothing(of model: Digest) -> Bool {
+        snapshot.omittedCount == 0 && !snapshot.offered.contains(model)
+            && !(models.map(\.about) + earlier).contains { $0.model == model }
+    }
+
     /// Whether only the listed computers can serve a request, and all have said what they store.
     fileprivate var isConclusive: Bool {
         (snapshot.isPrivate || localNode?.isClosed == true) && !snapshot.members.isEmpty

@@ -223,6 +223,7 @@ extension Node {
             permits(.deleteModel(isImported: copy?.isImported ?? true), by: peer)
         else { return }
         if let copy { note(ofPeer: .deleted(model: copy.name), at: now) }
+        stock.noteDeletion(of: deletion.model, at: now)
         forget(deleted: deletion.model, at: now)
         emit(.deleteModel(deletion.model))
     }

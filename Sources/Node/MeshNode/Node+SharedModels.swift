@@ -100,6 +100,7 @@ extension Node {
     /// Starts serving or offering a model that the circle wants, fetching its manifest if
     /// necessary.
     mutating func adopt(_ model: Digest, from sponsor: NodeID?, at now: Instant) {
+        if sponsor != nil, stock.isJustDeleted(model, at: now) { return circle.forgetModel(model) }
         let manifest = pieceCore.manifest(model)
         host(at: now) { $0.adopt(model, manifest: manifest, from: sponsor, given: $1) }
     }

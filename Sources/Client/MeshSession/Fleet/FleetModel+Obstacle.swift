@@ -24,6 +24,8 @@ extension FleetModel {
         case storedOffline([String], isOneEnough: Bool)
         /// No computer has some pieces. `pull` is the command that downloads them, if one does.
         case incomplete(pull: String?)
+        /// No computer has any piece, so only a request that was waiting for it meets this.
+        case deleted
         /// Some pieces were only on this computer, whose disk has damaged them.
         case damaged(pull: String?)
         /// Some pieces went with a computer that is out of the fleet.
@@ -54,7 +56,7 @@ extension FleetModel.Obstacle {
     /// Whether no computer within reach will have the missing pieces, so that waiting is of no use.
     public var isLasting: Bool {
         switch self {
-        case .incomplete, .damaged, .lost, .revoked: true
+        case .incomplete, .deleted, .damaged, .lost, .revoked: true
         case .storedOffline, .unknown, .memory, .disk, .pins: false
         }
     }
@@ -64,7 +66,7 @@ extension FleetModel.Obstacle {
         switch self {
         case .storedOffline(let names, _): names
         case .memory(_, let absences): absences.filter { $0.cause == .offline }.map(\.name)
-        case .incomplete, .damaged, .lost, .unknown, .revoked, .disk, .pins: []
+        case .incomplete, .deleted, .damaged, .lost, .unknown, .revoked, .disk, .pins: []
         }
     }
 
@@ -76,6 +78,7 @@ extension FleetModel.Obstacle {
         case .unknown: "only part of it is here, and none of your nodes responds"
         case .revoked: "this computer was revoked, and the model is stored on the others"
         case .incomplete: "parts of it are on none of your computers"
+        case .deleted: "it has been deleted from all of your computers"
         case .damaged: "its only copy is damaged"
         case .lost(let model): "parts of it went with \(model.computer)"
         case .memory(let missing, let absences):
@@ -96,6 +99,7 @@ extension FleetModel.Obstacle {
         case .incomplete(let pull):
             (pull.map { "Run \($0)" } ?? "Import its file again")
                 + ", or delete it with bored rm."
+        case .deleted: "Pull or import it again."
         case .damaged(let pull):
             "To repair it, " + (pull.map { "run \($0)." } ?? "import its file again.")
         case .lost(let model): model.remedy()
@@ -136,7 +140,7 @@ extension FleetModel.Obstacle {
         case .pins(let names): .pins(names.map(naming.model))
         case .incomplete(let pull): .incomplete(pull: pull.map(naming.command))
         case .damaged(let pull): .damaged(pull: pull.map(naming.command))
-        case .unknown, .revoked: self
+        case .deleted, .unknown, .revoked: self
         }
     }
 

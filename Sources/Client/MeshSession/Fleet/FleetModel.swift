@@ -41,7 +41,7 @@ public struct FleetModel: Sendable {
         case .storedOffline, .memory, .disk, .lost, .damaged: true
         case .incomplete: isOwn || isPinned
         // The revocation is the fault.
-        case .unknown, .pins, .revoked, nil: false
+        case .deleted, .unknown, .pins, .revoked, nil: false
         }
     }
 

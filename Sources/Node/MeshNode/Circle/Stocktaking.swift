@@ -9,6 +9,8 @@ struct Stocktaking: Sendable {
     private static let answerTime = Interval.seconds(4)
     /// How often the table is saved only to record when its nodes were last seen.
     private static let saveInterval = Interval.hours(1)
+    /// How long the requests that were waiting for a deleted model may go on asking for it.
+    private static let afterDeletionTime = Interval.minutes(1)
 
     /// The contents of this node's store, once the driver has reported them.
     var own: Inventory?
@@ -19,6 +21,27 @@ struct Stocktaking: Sendable {
     /// The clients that have asked this node most recently.
     private var askers: [NodeID] = []
     private var nextSave = Instant.origin
+    /// The models that members have had deleted lately, with the stamps of their copies then.
+    private var deletions: [(model: Digest, stamps: [UInt64], until: Instant)] = []
+
+    mutating func noteDeletion(of model: Digest, at now: Instant) {
+        let deletion = (model, copies(of: model).map(\.stamp), now + Self.afterDeletionTime)
+        deletions = (deletions + [deletion]).suffix(Limits.modelsPerNode)
+    }
+
+    /// Whether a model was deleted a moment ago, and nobody has stored it again.
+    func isJustDeleted(_ model: Digest, at now: Instant) -> Bool {
+        guard let last = deletions.last(where: { $0.model == model }), now < last.until else {
+            return false
+        }
+        return !copies(of: model).contains {
+            $0.hasPiece.contains(true) && !last.stamps.contains($0.stamp)
+        }
+    }
+
+    private func copies(of model: Digest) -> [ModelCopy] {
+        (table.inventories + [own].compactMap(\.self)).compactMap { $0.copy(of: model) }
+    }
 
     /// Returns those of the given nodes that are due to be asked, and stops waiting for all others.
     mutating func ask(_ nodes: [NodeID], at now: Instant) -> [NodeID] {
