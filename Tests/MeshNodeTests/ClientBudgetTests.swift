@@ -93,6 +93,21 @@ import Wire
         #expect(home.chain(of: request, client) == [client])
     }
 
+    @Test(arguments: [10_100, 10_300, 10_500])
+    func `uses memory that is freed just before a request would give up`(milliseconds: Int) {
+        let (client, model) = (addClient(), home.models[0].digest)
+        home.leave(layers: 6, on: client)
+        home.network.act(client) {
+            _ = $0.openRequest(
+                model: model, positionLimit: 8, patience: .milliseconds(milliseconds + 10),
+                allowed: [$0.id], at: $1, into: &$2)
+        }
+        home.network.run(for: .milliseconds(milliseconds))
+        home.leave(layers: 10, on: client)
+        #expect(home.network.nodes[client].ended == [:])
+        #expect(home.loaded() == [0, 6])
+    }
+
     @Test func `gives up on a model that does not fit, without loading parts of it in turn`() {
         let client = addClient()
         home.leave(layers: 6, on: client)

@@ -65,8 +65,10 @@ package struct Remedy: Hashable, Sendable {
     private static func local(for missing: [LayerRange], _ options: LocalOptions, at now: Instant)
         -> Local
     {
-        guard options.runsLayers, options.request.ownLayersAt <= now, let first = missing.first,
-            let last = missing.last
+        // A turn that is still to come is taken before the request gives up.
+        let turn = options.request.ownLayersAt
+        guard options.runsLayers, turn != .never, min(turn, options.request.patienceEnd) <= now,
+            let first = missing.first, let last = missing.last
         else { return .notDue }
         let gap = LayerRange(first.lower, last.upper)
         let fitsWhole = options.fit > .tooLarge
