@@ -48,6 +48,11 @@ enum ClearCacheCommand: ModelManagingCommand {
         } else if !places.isEmpty {
             Console.line("Erased the cached prompts on \(places.joined(separator: ", ")).")
         }
+        if erased.count > (isNamed ? 1 : 0), Installation.isPresent, !settings.wantsJSON {
+            Console.note(
+                "(On the other computers, that covers the services. What a user's commands have "
+                    + "saved there needs that user's bored clear-cache.)")
+        }
         if !silent.isEmpty {
             problems.append(
                 "Not erased on \(silent.joined(separator: ", ")), where no node has confirmed it. "
