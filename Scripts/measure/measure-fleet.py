@@ -82,7 +82,7 @@ def layer_microseconds(lab: Lab, car: Computer) -> list[int]:
     """A lone node's time per layer of a prompt's token and of a generated one."""
     options = start_nodes(lab, [car], LAYER_COUNT)
     options += ["--model", "wide", "--raw", "--draft", "none", "--json"]
-    options += ["--logit-bias", "2=-100", "--max-tokens", "12"]
+    options += ["--logit-bias", "2=-100", "--max-tokens", "12", "--logprobs", "0"]
     speeds = []
     for _ in range(3):
         done = command(lab, "client", "prompt", letters(200), *options)
@@ -95,9 +95,10 @@ def measure(lab: Lab, cars: list[Computer], stage_count: int) -> tuple[float, fl
     """Tokens per second, and the bytes that the nodes send and receive for each."""
     options = start_nodes(lab, cars, LAYER_COUNT // stage_count)
     source, results = lab.directory / "in.jsonl", lab.directory / "out.jsonl"
+    # With logprobs, the client samples, as it does for the simulated cars that it may check.
     source.write_text("".join(json.dumps({
         "custom_id": str(number), "method": "POST", "url": "/v1/completions",
-        "body": {"model": "wide", "prompt": letters(NOISE.randrange(50, 150)),
+        "body": {"model": "wide", "prompt": letters(NOISE.randrange(50, 150)), "logprobs": 0,
                  "max_tokens": NOISE.randrange(10, 30), "logit_bias": {"2": -100}},
     }) + "\n" for number in range(5_000)))
     lab.spawn("client", "batch", [

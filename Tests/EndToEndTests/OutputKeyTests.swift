@@ -40,7 +40,8 @@ import Testing
         "pipelines": """
         malformed unsigned unknownRequests wrongSender stagesOpened stagesRefused stepsRun
         stepsRefused stagesExpired oldRows rowsNamed namesUnknown stagesLost stagesRevived
-        requestsMended requestsRewound handoffs cacheBytesGiven cacheBytesTaken
+        requestsMended requestsRewound handoffs cacheBytesGiven cacheBytesTaken ordersAccepted
+        tokensGenerated
         """,
         "node": """
         unknownKinds lettersWithoutRecord lettersRefused malformedChannelMessages overdrawn

@@ -30,7 +30,9 @@ final class EngineChain {
                 keys: keys, sequence: 1,
                 addresses: [PeerAddress(127, 0, 0, 1, port: UInt16(7_000 + number))],
                 flags: .linkAware, reach: Reach(),
-                capabilities: [.quantizedCache, .restoresPrefixes, isOlder ? [] : .tentativeSteps])
+                capabilities: [
+                    .quantizedCache, .restoresPrefixes, .generates, isOlder ? [] : .tentativeSteps,
+                ])
             self.layers = layers
             core = PipelineCore(keys: keys, record: record, puzzleBitCount: 0, firstNumber: 1)
             engine = StageEngine(
@@ -62,6 +64,10 @@ final class EngineChain {
     private(set) var generation: Generation
     private let stageCount: Int
     var cacheKey: Digest?
+    /// Whether the entry has an only stage generate the tokens, and whether stages can do that.
+    var placesOrders = false
+    var storesHead = true
+    private var hasOrder = false
     private var tags: TagSequence?
     /// The length of each prefix that the stages have restored.
     private(set) var restoredCounts: [Int] = []
@@ -269,6 +275,11 @@ final class EngineChain {
             generation.skip(count)
             sendRows()
         case .stepDone(let step): receive(step)
+        case .generated(_, let progress):
+            hasOrder = !progress.isLast
+            if progress.tokens.isEmpty { generation.skip(progress.position) }
+            for id in progress.tokens { generation.adopt(id) { _ in true } }
+            goOn()
         case .broken(_, let losses):
             self.losses += losses
             fill()
@@ -284,7 +295,7 @@ final class EngineChain {
             }
         case .migrated: migrationCount += 1
         case .rewound(let id):
-            (inFlight, waiting) = ([], nil)
+            (inFlight, waiting, hasOrder) = ([], nil, false)
             generation.rewind()
             begin(id)
         default: break
@@ -338,6 +349,9 @@ final class EngineChain {
             finish(.cacheImported(id, position: position), by: number)
         case .closeCache(let id): wantedNames += engine.close(id)
         case .tagRows(let tags): engine.tag(tags)
+        case .generate(let offer, let order):
+            if engine.begin(order) { engine.install(storesHead ? ends : nil, for: offer.model) }
+        case .halt(let id): engine.halt(id)
         }
     }
 
@@ -355,7 +369,20 @@ final class EngineChain {
     }
 
     private func sendRows() {
-        guard let id else { return }
+        guard let id, generation.finishReason == nil else { return }
+        if placesOrders, waiting == nil, members[0].core.client.acceptsOrder(id) {
+            let (ids, settings) = (generation.ids, generation.settings)
+            let order = GenerationOrder(
+                id, position: generation.acceptedCount, ids: ids,
+                promptCount: generation.promptCount,
+                tokenLimit: generation.positionCountMaximum - ids.count, stopIDs: settings.stopIDs,
+                sampling: settings.sampling.encoded)
+            hasOrder = true
+            speak(0) { [shape] in
+                $0.client.place(order, vocabularySize: shape.vocabularySize, at: $1, into: &$2)
+            }
+        }
+        guard !hasOrder else { return }
         generation.draftConditions.isRemote = true
         generation.draftConditions.isPipelined = members[0].core.client.acceptsTentativeSteps(id)
         generation.draftConditions.repeatsDrafts = shape.hasRecurrentState
@@ -413,6 +440,10 @@ final class EngineChain {
                 ) { _ in true }
             }
         }
+        goOn()
+    }
+
+    private func goOn() {
         sendRows()
         while let next = plan.first, generation.answerIDs.count >= next.tokenCount {
             plan.removeFirst()

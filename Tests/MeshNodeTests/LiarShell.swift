@@ -115,7 +115,7 @@ final class ShelledNode {
         case .tagRows(let tags): .prefixRestored(tags.request, count: 0)
         case .importCache(let id, let from, _):
             .cacheImported(id, position: fails ? nil : from + 2)
-        case .closeCache: preconditionFailure("it has no answer")
+        case .closeCache, .generate, .halt: preconditionFailure("it has no answer here")
         }
     }
 

@@ -143,7 +143,12 @@ private struct Victim: ~Copyable {
         case .importCache(let id, let from, _):
             let position = below(10) == 0 ? nil : from + 1 + below(3)
             core.finish(.cacheImported(id, position: position), at: now, into: &outgoing)
-        case .closeCache: break
+        case .generate(_, let order):
+            var progress = GenerationProgress(position: order.ids.count, isLast: below(2) == 0)
+            progress.tokens = [1]
+            core.finish(
+                .generated(order.request, seat: order.seat, progress), at: now, into: &outgoing)
+        case .closeCache, .halt: break
         }
     }
 }

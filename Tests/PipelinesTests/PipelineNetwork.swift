@@ -245,7 +245,9 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
                     _ = core.finish(result, at: now, into: &outgoing)
                 }
             }
-        case .restored, .stage(.tagRows): break
+        case .restored, .generated, .stage(.tagRows), .stage(.generate),
+            .stage(.halt):
+            break
         case .stage(.importCache(let id, let from, let bytes)):
             let position = member.caches[id]?.append(bytes, at: from)
             inheritedPositions += (position ?? from) - from
@@ -264,7 +266,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
             losses += lost
             fill(&outgoing)
         case .repaired: repairCount += 1
-        case .hopReport, .stepDelivered, .stepComputed, .ended: break
+        case .hopReport, .delivered, .computed, .ended: break
         case .rewound:
             rewindCount += 1
             sentStepCount = 0

@@ -133,7 +133,7 @@ open class PeerNetwork<Computer: Peer>: VirtualNetwork<PeerAddress, Computer>, N
         case .importCache(let id, _, let bytes):
             let position = Int(String(decoding: bytes, as: UTF8.self))
             finish(.cacheImported(id, position: position), on: peer)
-        case .tagRows: break
+        case .tagRows, .generate, .halt: break
         case .closeCache(let id): peer.caches.remove(id)
         }
     }

@@ -97,6 +97,15 @@ struct PeerPermissionsTests {
         ])
     }
 
+    @Test func `only a peer that is never checked for cheating gets orders`() {
+        check([
+            Row("default", .takeOrders, [.nearby, .trusted]),
+            Row("home fleet", .takeOrders, [.nearby, .trusted, .circle]) { $0.isHome = true },
+            Row("--check none", .takeOrders, Self.anyone) { $0.check = .none },
+            Row("--check spot", .takeOrders, [.trusted]) { ($0.check, $0.isHome) = (.spot, true) },
+        ])
+    }
+
     @Test func `a client runs no tasks for others, and a metered node forwards no inputs`() {
         check([
             Row("client", .runTask(.accepted), []) { $0.isClient = true },

@@ -29,6 +29,8 @@ public struct Capabilities: OptionSet, Hashable, Sendable {
     public static let stageTerms = Capabilities(rawValue: 1 << 9)
     /// The node reads inventories that say how to wake their computer.
     public static let wakeOnLAN = Capabilities(rawValue: 1 << 10)
+    /// The node's stages take orders to generate tokens by themselves.
+    public static let generates = Capabilities(rawValue: 1 << 11)
 
     /// The tag of the capability field among the tagged fields that end a record's extension.
     static let tag: UInt8 = 1

@@ -65,6 +65,9 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case prefixRestored = 0x5D
     case askActivity = 0x5E
     case activity = 0x5F
+    case generate = 0xE0
+    case generated = 0xE1
+    case halt = 0xE2
 
     // Reachability
     case openChannel = 0x60
@@ -158,7 +161,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .stageReceipt, .cancel, .relinkStage, .stageRelinked, .askStage, .stageStatus, .replay,
             .replayTaken, .hashedStep, .stageLeaving, .beginMigration, .cachePart, .cacheTaken,
             .endMigration, .layersWanted, .rowsWanted, .askTestimony, .testimony, .packedStep,
-            .hopReport, .rowsCached, .tagRows, .prefixRestored, .askActivity, .activity:
+            .hopReport, .rowsCached, .tagRows, .prefixRestored, .askActivity, .activity, .generate,
+            .generated, .halt:
             .pipelines
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
             .certificates, .memberList:

@@ -123,7 +123,8 @@ extension AnswerLoop {
             answer.batchNumber = answer.sharesCores ? batchCount : nil
         }
         let rows = returned.map(\.rows)
-        buffers.ends.computeLogits(of: rows, pool: session.loop.engine.pool) { index, logits in
+        let pool = session.loop.engine.pool
+        buffers.ends.computeLogits(of: rows.map(\.bytes), pool: pool) { index, logits in
             answers[index]?.generation.accept(rows[index], logits: logits)
         }
         for place in returned.map(\.place) {
@@ -171,6 +172,15 @@ extension AnswerLoop {
                 for: obstacle, model: model.traits.name, names: session.loop.node.names)
             request.reportWaiting(for: missing, because: reason)
         case .prefixRestored, .requestRewound: request.readingForecast?.restart()
+        case .generated:
+            // One by one, so that a quota ends the response at its last token.
+            while request.answers[place.answer].generation.adoptToken() {
+                request.chargeTokens(of: place.answer, on: session.loop.node)
+                request.holdIfDue(place.answer)
+            }
+            if place.answer == 0 { request.reportReading(with: model.text.shape) }
+            request.reportText(of: place.answer)
+            sendNext(place)
         case .stepDone(let step):
             if place.answer == 0, step.resultCount == 0, answer(of: step.request) != nil {
                 request.reportReading(with: model.text.shape)
@@ -244,7 +254,8 @@ extension NodeEvent {
     fileprivate var request: RequestID? {
         switch self {
         case .requestOpened(let id, _), .requestRepaired(let id, _), .requestRewound(let id),
-            .requestFailed(let id, _), .requestWaiting(let id, _), .prefixRestored(let id, _):
+            .requestFailed(let id, _), .requestWaiting(let id, _), .prefixRestored(let id, _),
+            .generated(let id, _):
             id
         case .stepDone(let step): step.request
         default: nil

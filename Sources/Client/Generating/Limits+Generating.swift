@@ -3,8 +3,8 @@ public import Primitives
 
 /// Limits on the requests and responses that one client process handles at once.
 extension Limits {
-    /// The maximum number of requests that a client handles at once. Further clients are told
-    /// to retry.
+    /// The maximum number of requests that a client handles at once, apart from those of batches.
+    /// Further clients are told to retry.
     public static let openRequestCount = 256
     /// The maximum number of queued completions across all open API requests. A client whose
     /// request would exceed this is told to retry.
@@ -16,8 +16,8 @@ extension Limits {
     /// The capacity of the queue of response events for the thread that delivers them to API
     /// clients. Each open request has at most one per token, so the queue cannot overflow.
     public static let answerEventCount = openRequestCount * longCachePositionCount
-    /// The maximum number of large requests that wait to be tokenized, and their total size.
-    /// Further clients are told to retry.
+    /// The maximum number of large or background requests that wait to be tokenized, and their
+    /// total size. Further clients are told to retry.
     static let longRequestCount = 512
     static let longRequestsByteCount = 128 * 1_024 * 1_024
     /// The memory for the image files and embeddings of a client's open requests. Beyond it, a
@@ -40,9 +40,6 @@ extension Limits {
     /// The maximum number of grammars per model whose matcher states are cached for later
     /// constrained responses. The least recently used is evicted.
     public static let keptGrammarCount = 16
-    /// The maximum number of tokens per batch in a model's output head. With a vocabulary of
-    /// 150,000, their logits take 19 MB.
-    public static let endsBatchRowCount = 32
     /// With more responses queued or running, new ones draft tokens by prompt lookup only.
     public static let draftModelAnswerCount = 4
 }

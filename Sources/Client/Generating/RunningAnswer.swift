@@ -55,13 +55,17 @@ final class RunningAnswer: @unchecked Sendable {
             model.text, promptIDs: prompt.ids, settings: prompt.settings,
             localLayers: model.localLayers, timeout: timeout, pace: request.trace?.pace ?? .zero,
             onText: collector.add)
-        if let stops = model.text.stops(for: request.asked, model.traits, promptIDs: prompt.ids) {
-            generation.stops = stops
-        }
+        let stops = model.text.stops(for: request.asked, model.traits, promptIDs: prompt.ids)
+        if let stops { generation.stops = stops }
         let end = model.text.end(ofPrompt: prompt.ids)
         generation.forcing = ReasoningBudget(request.asked, model.traits, promptEnd: end) {
             model.text.tokenizer.encode($0, addSpecial: false, parseSpecial: true)
         }
+        // A budget takes effect by choosing tokens.
+        guard generation.forcing == nil || request.asked.reasoningTokenCount == nil else { return }
+        generation.orderPolicy = model.orderPolicy
+        generation.orderPolicy?.heldTokenCount = heldTokenCount
+        generation.orderPolicy?.hasTextStops = stops != nil || !prompt.settings.stopStrings.isEmpty
     }
 
     var reasoningTokenCount: Int { (generation.forcing as? ReasoningBudget)?.tokenCount ?? 0 }

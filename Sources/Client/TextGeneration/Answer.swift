@@ -95,6 +95,13 @@ public struct AnswerStats: Hashable, Sendable {
         return Double(decodedTokenCount) * 1e6 / Double(decodeMicroseconds)
     }
 
+    /// Counts the drafts of a stage that generates by itself.
+    mutating func addDrafts(_ count: Int, acceptedCount: Int) {
+        draftedCount += count
+        acceptedDraftCount += min(count, acceptedCount)
+        wastedTokenCount += count - min(count, acceptedCount)
+    }
+
     /// Nil if no draft was verified.
     public var drafts: DraftReport? {
         guard draftedCount > 0 else { return nil }
@@ -121,10 +128,10 @@ extension Answer {
         likelihoods = generation.likelihoods
         sampling = generation.settings.sampling
         precision = generation.settings.precision
-        stats.draftedCount = generation.draftedCount
-        stats.acceptedDraftCount = generation.heldDraftCount
-        stats.wastedTokenCount = generation.wastedCount
-        stats.plainStepTime = generation.plainStepTime
+        stats.draftedCount += generation.draftedCount
+        stats.acceptedDraftCount += generation.heldDraftCount
+        stats.wastedTokenCount += generation.wastedCount
+        if stats.plainStepTime == .zero { stats.plainStepTime = generation.plainStepTime }
         finish = generation.finishReason == .stop || writer.isStopped ? .stop : .length
     }
 }

@@ -1,4 +1,4 @@
-import Engine
+public import Engine
 public import Grammars
 import Mailboxes
 public import MeshNode
@@ -11,18 +11,17 @@ public import Transformers
 import Wire
 
 /// Generates a response on a chain of stages. The stages run the layers; this process runs the
-/// embedding, the output head and sampling.
+/// embedding, the output head and sampling, unless its `OrderPolicy` leaves them to an only stage.
 ///
 /// It is driven by the node's events, so one loop can serve many responses. `begin` opens
 /// the chain, `take` handles each event, the hidden states that it returns go to `accept` with
-/// their logits, and `sendNext` sends the next tokens.
+/// their logits, `adoptToken` takes the tokens that a stage has sampled, and `sendNext` goes on.
 public final class DistributedGeneration {
     /// Hidden states returned by the chain, from whose logits the next tokens are sampled.
     public struct ReturnedRows: Sendable {
         let rows: Generation.Rows
-        let bytes: [UInt8]
+        public let bytes: [UInt8]
         let stageMicroseconds: [UInt32]
-        var count: Int { rows.yieldingRowCount }
         var numbers: [Float] {
             var buffer = FloatBuffer(count: bytes.count / 4)
             buffer.write(littleEndian: bytes)
@@ -34,6 +33,12 @@ public final class DistributedGeneration {
     private var generation: Generation
     /// The source of draft tokens, or nil for none.
     public var drafts: DraftChannel?
+    /// Nil if every token has to be sampled in this process. Set before `begin`.
+    public var orderPolicy: OrderPolicy?
+    /// The open order's totals so far and when they arrived, or nil while there is no order.
+    private var order: (figures: GenerationProgress.Figures, at: Instant)?
+    /// The tokens that a stage has sampled and the response has not taken yet.
+    private var reportedIDs: ArraySlice<Int> = []
     /// The most rejected drafts per generated token.
     public var wasteLimit = Double.infinity
     /// Whether the chain includes another computer.
@@ -112,11 +117,7 @@ public final class DistributedGeneration {
     ) throws(AnswerError) {
         var settings = settings
         imageValueCount = settings.images.isEmpty ? 0 : model.shape.imageValueCount
-        let rowLimit = Step.rowCountMaximum(hiddenSize: model.shape.rowSize + imageValueCount)
-        settings.prefillRowCount = min(
-            settings.prefillRowCount, Limits.promptStepRowCount, rowLimit)
-        settings.lastStepRowCount = Limits.promptLastStepRowCount
-        settings.draftCountMaximum = min(settings.draftCountMaximum, rowLimit - 1)
+        settings.fitSteps(toHiddenSize: model.shape.rowSize + imageValueCount)
         var limit = Limits.longCachePositionCount
         if case .all = localLayers { limit = Limits.positionCount }
         do {
@@ -160,7 +161,7 @@ public final class DistributedGeneration {
     /// long enough.
     public var draftDeadline: Instant {
         guard let drafts, !isHeld, !isResting, !isFinished, generation.failure == nil,
-            request != nil, waiting == nil, !isPreparing
+            request != nil, waiting == nil, !isPreparing, order == nil
         else { return .never }
         return drafts.hasResult ? .origin : generation.nextDeadline
     }
@@ -221,11 +222,16 @@ public final class DistributedGeneration {
 
     /// Frees a response's chain and KV caches but keeps its tokens, so that `begin` can resume it.
     public func suspend(on loop: inout NodeLoop) {
-        (inFlight, waiting) = ([], nil)
-        generation.rewind()
+        rewind()
         privateSequence.take()?.end(on: loop)
         guard let old = request.take() else { return }
         loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
+    }
+
+    /// Forgets what a chain was working on. The next one starts from the response's tokens.
+    private func rewind() {
+        (inFlight, waiting, order) = ([], nil, nil)
+        generation.rewind()
     }
 
     private func restartPrivateSequence(on loop: borrowing NodeLoop) {
@@ -280,10 +286,7 @@ public final class DistributedGeneration {
             answer.stats.repairCount += 1
             sendTags(upTo: 0, on: &loop)
         case .requestRewound(request):
-            // The steps in flight are lost, so the new chain recomputes the sequence so far.
-            inFlight = []
-            waiting = nil
-            generation.rewind()
+            rewind()
             restartPrivateSequence(on: loop)
             restorePrefix(on: &loop)
             sendNext(on: &loop, &buffers)
@@ -302,6 +305,8 @@ public final class DistributedGeneration {
             }
             if let returned = receive(step) { return returned }
             sendNext(on: &loop, &buffers)
+        case .generated(request, let progress):
+            take(progress, on: &loop)
         case .requestFailed(request, let end):
             if let failure = generation.failure { throw .generation(failure) }
             if end.isComputeFailure(at: loop.node.id) { throw .generation(.notFinite(nodes: [])) }
@@ -390,14 +395,16 @@ public final class DistributedGeneration {
         generation.accept(
             returned.rows, logits: logits,
             stageMicroseconds: returned.stageMicroseconds, at: SystemClock.now(),
-            forced: writer.nextForcedToken
-        ) { id in
-            let tokenAt = SystemClock.now()
-            firstAt = firstAt ?? tokenAt
-            nextAt = tokenAt + pace
-            answer.stats.tokenMicroseconds.append(tokenAt.since(startedAt).microseconds)
-            return writer.append(id)
-        }
+            forced: writer.nextForcedToken, tell: write)
+    }
+
+    /// Streams a new token, and returns whether the response goes on.
+    private func write(_ id: Int) -> Bool {
+        let tokenAt = SystemClock.now()
+        firstAt = firstAt ?? tokenAt
+        nextAt = tokenAt + pace
+        answer.stats.tokenMicroseconds.append(tokenAt.since(startedAt).microseconds)
+        return writer.append(id)
     }
 
     /// Sends as many of a response's steps as its chain accepts, so that a long prompt keeps all
@@ -414,7 +421,7 @@ public final class DistributedGeneration {
             return move(to: chain, on: &loop)
         }
         isResting = now < nextAt
-        if isResting { return }
+        if isResting || placeOrder(request, on: &loop) { return }
         if generation.hasPromptRows {
             generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: now)
             generation.largeStepRowCount = largeStepRowCount(loop.node.conditions(of: request))
@@ -544,6 +551,50 @@ public final class DistributedGeneration {
     }
 }
 
+/// Has a chain's only stage generate the tokens.
+extension DistributedGeneration {
+    /// Gives the stage an order if that is possible, and returns whether it has one.
+    private func placeOrder(_ request: RequestID, on loop: inout NodeLoop) -> Bool {
+        guard order == nil else { return true }
+        guard inFlight.isEmpty, waiting == nil, pace == .zero, privateLayers == nil,
+            let stage = answer.chain.first?.node, stage != loop.node.id, stage != localNode,
+            let next = orderPolicy?.order(
+                for: generation, as: request, on: stage, isBackground: isBackground, loop.node)
+        else { return false }
+        order = (GenerationProgress.Figures(), SystemClock.now())
+        let vocabularySize = model.shape.vocabularySize
+        loop.with { $0.place(next, vocabularySize: vocabularySize, at: $1, into: &$2) }
+        return true
+    }
+
+    private func take(_ progress: GenerationProgress, on loop: inout NodeLoop) {
+        guard let request, let (before, beforeAt) = order else { return }
+        let (now, figures) = (SystemClock.now(), progress.figures)
+        order = progress.isLast ? nil : (figures, now)
+        reportedIDs = progress.tokens[...]
+        if reportedIDs.isEmpty { generation.skip(min(progress.position, generation.ids.count - 1)) }
+        if firstAt != nil {
+            answer.stats.chainMicroseconds += now.since(beforeAt).microseconds
+            answer.stats.computeMicroseconds +=
+                figures.microseconds - min(figures.microseconds, before.microseconds)
+        }
+        answer.stats.plainStepTime = .microseconds(figures.plainMicroseconds)
+        answer.stats.addDrafts(
+            max(0, figures.draftedCount - before.draftedCount),
+            acceptedCount: max(0, figures.acceptedCount - before.acceptedCount))
+        if loop.node.isUnverified(request, chain: answer.chain) { answer.stats.isUnverified = true }
+        if isHeld { loop.with { $0.halt(request, at: $1, into: &$2) } }
+    }
+
+    /// Adds the next token that the stage has reported to the response. Returns false if there is
+    /// none, or the response has ended. The caller takes them all before anything else.
+    public func adoptToken() -> Bool {
+        guard !isFinished, let id = reportedIDs.popFirst() else { return false }
+        generation.adopt(id, tell: write)
+        return true
+    }
+}
+
 /// Starts a response after its cached prefix, and moves it between chains.
 extension DistributedGeneration {
     /// Whether the prompt's first `count` tokens are on their way into a cache that others can use.
@@ -598,8 +649,8 @@ extension DistributedGeneration {
 
     private func move(to chain: [StageAssignment], on loop: inout NodeLoop) {
         sendTags(upTo: generation.acceptedCount, on: &loop)
-        (inFlight, waiting, preferredChain) = ([], nil, chain)
-        generation.rewind()
+        preferredChain = chain
+        rewind()
         begin(on: &loop)
     }
 }

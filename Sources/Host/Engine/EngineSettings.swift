@@ -6,6 +6,8 @@ enum EngineSettings {
     static let unsavedKeepTime = Interval.minutes(24 * 60)
     /// How many tokens of a prompt a CPU computes in the time of one generated token, roughly.
     static let promptSpeedup = 4
+    /// The most memory that a sampler takes for each token of the vocabulary.
+    static let samplerByteCount = 24
     /// How long a request reads its disk cache before a batch gets its turn.
     static let restoreSliceTime = Interval.milliseconds(200)
 }

@@ -65,7 +65,8 @@ extension StageEngine.State {
     /// Sets the memory for KV caches, and returns the earlier limit. The kernel can't reclaim a
     /// cache, so the newest requests are evicted while the rest exceed the limit by a quarter.
     mutating func limitCaches(to byteCount: Int) -> Int {
-        let before = exchange(&pool.byteLimit, with: byteCount)
+        let before = exchange(&byteLimit, with: byteCount)
+        divideMemory()
         let newestFirst = zip(caches.keys, caches.values.map(\.number)).sorted { $0.1 > $1.1 }
         for (id, _) in newestFirst where pool.figures.promisedByteCount / 5 > byteCount / 4 {
             displaced.append(id)

@@ -79,6 +79,8 @@ public final class StageEngine: Sendable {
         /// The bytes of each loaded layer's piece, which can be compared with the model's hashes.
         var pieces: [WeightBytes]
         var time = LayerTimeEstimate(microseconds: 1)
+        /// Nil until an order needs it.
+        var head: LoadedHead?
     }
 
     /// One request's KV cache and what is needed to run its steps.
@@ -96,6 +98,8 @@ public final class StageEngine: Sendable {
         /// Nil unless the request has cache tags and the engine has a disk cache.
         var blocks: CacheBlocks?
         var restoration: Restoration?
+        /// Set while the engine generates the request's tokens itself.
+        var response: OrderedResponse?
         /// The input activations of the latest tokens that a prefix cache hit skipped and that the
         /// recurrent layers have not processed yet.
         var lateRows: [UInt8] = []
@@ -174,6 +178,8 @@ public final class StageEngine: Sendable {
         /// How many requests the inference engine has opened since it started, used to number them.
         var openedCount: UInt64 = 0
         var workspaces = OrderedTable<Digest, Workspace>()
+        /// The memory for KV caches and orders together.
+        var byteLimit: Int
         let pool: KeyValuePool
         var queue = StepQueue()
         /// Steps that cannot be queued for a batch until an earlier step of the same request has
@@ -185,6 +191,8 @@ public final class StageEngine: Sendable {
         /// Requests whose KV caches were evicted to make room for new requests, and whose eviction
         /// is yet to be reported.
         var displaced: [RequestID] = []
+        /// The ends of orders that ran no step, which are yet to be reported.
+        var untold: [StageResult] = []
         /// Models that were unloaded because their memory-mapped weight files became unreadable.
         var lostModels: [Digest] = []
         /// Models whose time per layer has changed, and whose new time is yet to be reported.
@@ -196,7 +204,9 @@ public final class StageEngine: Sendable {
         var heldUntil: Instant?
         var counters = EngineCounters()
 
-        init(cacheByteLimit: Int) { pool = KeyValuePool(byteLimit: cacheByteLimit) }
+        init(cacheByteLimit: Int) {
+            (byteLimit, pool) = (cacheByteLimit, KeyValuePool(byteLimit: cacheByteLimit))
+        }
     }
 
     public let kernels: Kernels
@@ -444,6 +454,7 @@ extension StageEngine {
                 if !cache.prefix.isTagged { state.keep(cache.prefix.origin, until: until) }
             }
             state.caches[id] = nil
+            state.divideMemory()
             state.shareBatches()
         }
         kernels.device?.sweep()
@@ -506,6 +517,11 @@ extension StageEngine {
                 case .run(let limit): answers += runBatch(&state, shortLimit: limit)
                 }
             }
+            let waitingCount = state.following.count
+            answers = exchange(&state.untold, with: []) + continueOrders(answers, &state)
+            state.divideMemory()
+            // The steps that orders have just added may be the ones to wait for.
+            if state.following.count > waitingCount { held = nil }
             if held != nil, state.heldUntil == nil { state.counters.batchesHeld += 1 }
             state.heldUntil = held
             state.counters.rowsShared = state.pool.figures.sharedRowCount

@@ -181,6 +181,10 @@ public struct NodeLoop: ~Copyable {
     private static func runRound(of engine: StageEngine, answers: Mailbox<LoopAnswer>)
         -> ComputeRound
     {
+        // Orders go on without the event loop, and must not outrun it: their tokens can't be lost.
+        guard answers.count < Limits.loopAnswerCount / 2 else {
+            return .wait(until: SystemClock.now() + .milliseconds(5))
+        }
         let round = engine.runRound { unchecked in
             let (result, failedModel) = engine.screen(unchecked)
             if let failedModel { answers.post(.notFinite(model: failedModel)) }
@@ -512,6 +516,11 @@ extension NodeLoop {
         case .compute(_, let step):
             followOwner()
             run(step)
+        case .generate(let offer, let order):
+            followOwner()
+            begin(order, on: offer.model)
+        // If the queue is full, the order only runs for longer.
+        case .halt(let id): compute.submit { [engine] in engine.halt(id) }
         case .exportCache(let id, let from, let end): export(id, from, end)
         case .importCache(let id, let from, let bytes):
             submit(compute, otherwise: .stage(.cacheImported(id, position: nil))) {
@@ -581,7 +590,7 @@ extension NodeLoop {
 
     /// Submits a job to the disk or compute thread. If that thread's queue is full, the node
     /// immediately gets `answer` as the job's failure result.
-    private mutating func submit(
+    mutating func submit(
         _ thread: WorkerThread, otherwise answer: LoopAnswer,
         _ job: @escaping @Sendable (Mailbox<LoopAnswer>) -> Void
     ) {

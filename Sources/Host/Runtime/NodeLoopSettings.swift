@@ -120,6 +120,7 @@ public struct NodeLoopSettings: Sendable {
         settings.taskSlotCount = hasStore && !isVolunteer ? threadCount : 0
         settings.ownerRules = ownerRules
         settings.restoresPrefixes = true
+        settings.generates = hasStore && presence != nil
         settings.hasSlowPrompts = kernels.level == .sse4
         settings.cacheByteCount = cacheByteLimit
         settings.hasGPU = kernels.device != nil

@@ -91,9 +91,9 @@ extension Node {
         }
     }
 
-    mutating func account(forComputed step: Step, at now: Instant) {
-        let goesOn = accounting.add(step, groups: groups, at: now, into: &outgoing)
-        if !goesOn { pipelines.server.abort(step.request, reason: .busy, into: &outgoing) }
+    mutating func account(forComputed steps: [CountedStep], of id: RequestID, at now: Instant) {
+        let goesOn = accounting.add(steps, of: id, groups: groups, at: now, into: &outgoing)
+        if !goesOn { pipelines.server.abort(id, reason: .busy, into: &outgoing) }
     }
 
     // MARK: as a client
@@ -116,16 +116,12 @@ extension Node {
         return stages
     }
 
-    mutating func account(
-        forDelivered positions: Range<Int>, stepIndex: Int, of id: RequestID, at now: Instant
-    ) {
-        let proven = noteChain(of: id).filter(\.isProven).map(\.seat)
-        accounting.client.delivered(
-            positions, stepIndex: stepIndex, of: id.number, provenSeats: proven,
-            cachingSeat: pipelines.client.cachingSeat(of: id, upTo: positions.upperBound),
-            &accounting.journal, at: now, into: &outgoing)
+    mutating func account(forDelivered steps: [CountedStep], of id: RequestID, at now: Instant) {
+        let stages = noteChain(of: id)
+        let first = pipelines.client.seatedStages(of: id).first?.seat
+        accounting.add(delivered: steps, of: id, by: stages, first: first, at: now, into: &outgoing)
         if let isCanceled = accounting.isCanceled(draining: id),
-            pipelines.client.lastStepIndex(of: id) == stepIndex
+            !pipelines.client.hasStepsInFlight(id)
         {
             endChain(of: id, isCanceled: isCanceled, at: now)
         }
@@ -149,6 +145,7 @@ extension Node {
         guard hasPeers, pipelines.client.hasStepsInFlight(id),
             accounting.beginDraining(id, isCanceled: isCanceled, at: now)
         else { return endChain(of: id, isCanceled: isCanceled, at: now) }
+        pipelines.client.halt(id, into: &outgoing)
     }
 
     private mutating func endChain(of id: RequestID, isCanceled: Bool, at now: Instant) {

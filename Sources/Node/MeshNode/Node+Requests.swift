@@ -179,6 +179,11 @@ extension Node {
         if isHere, case .blocksMissing(let id, let missing) = result {
             fetch(missing, for: id, at: now)
         }
+        if case .generated(let id, _, _) = result, let model = pipelines.server.model(of: id) {
+            leadLayers(of: hosting.aliases.resolve(model), at: now)
+            let heardAt = sessions.path(to: id.entry)?.heardAt ?? now
+            pipelines.server.haltIfAbandoned(id, heardAt: heardAt, at: now)
+        }
         // A KV cache that the driver refused to open is never closed.
         if !isHere, case .cacheOpened(let id, _, _, _) = result {
             account(for: .closeCache(id), at: now)
@@ -199,6 +204,7 @@ extension Node {
         _ kind: MessageKind, _ bytes: [UInt8], from party: Party, at now: Instant
     ) {
         if kind == .askActivity { return answerActivityQuery(of: party.peer, at: now) }
+        guard kind != .generate || settings.generates else { return }
         if kind == .activity { return receiveActivity(bytes, from: party.peer, at: now) }
         let refusal = kind == .openStage ? stageRefusal(of: party.peer) : nil
         pipelines.receive(
@@ -232,11 +238,14 @@ extension Node {
             router.stepDone(in: step.request)
             leadAsClient(for: step.request, at: now)
             report(.stepDone(step), of: step.request)
-        case .stepDelivered(let id, let index, let positions):
-            account(forDelivered: positions, stepIndex: index, of: id, at: now)
+        case .generated(let id, let progress):
+            guard router.contains(id) else { return }
+            if !progress.tokens.isEmpty { router.stepDone(in: id) }
+            emit(event: .generated(id, progress))
+        case .delivered(let id, let steps): account(forDelivered: steps, of: id, at: now)
         case .ended(let id):
             accounting.client.close(id.number, &accounting.journal, at: now, into: &outgoing)
-        case .stepComputed(let step): account(forComputed: step, at: now)
+        case .computed(let id, let steps): account(forComputed: steps, of: id, at: now)
         case .receipt(let receipt):
             for (stage, status) in accounting.client.groups(of: receipt.request.number) {
                 emit(event: .groupReported(receipt.request, stage: stage, status))
@@ -275,12 +284,15 @@ extension Node {
             leadLayers(of: offer.model, at: now)
             respectPrivacy()
         case .compute(let offer, _): leadLayers(of: offer.model, at: now)
+        case .generate(let offer, _):
+            leadLayers(of: offer.model, at: now)
+            host(at: now) { $0.seekEnds(of: offer.model, given: $1) }
         case .closeCache(let request):
             blockFetcher.stageClosed(request, isLast: stageCount == 0, at: now)
             respectPrivacy()
             host(at: now) { $0.stageClosed(given: $1) }
             note(ofPeer: .stageClosed, at: now)
-        case .exportCache, .importCache, .tagRows: break
+        case .exportCache, .importCache, .tagRows, .halt: break
         }
     }
 

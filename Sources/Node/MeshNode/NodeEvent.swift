@@ -36,6 +36,8 @@ public enum NodeEvent: Sendable {
     /// A request's stages have so many of its positions, after which its first step starts.
     case prefixRestored(RequestID, count: Int)
     case stepDone(Step)
+    /// A request's stage has come further with the order that it was given by `Node.place`.
+    case generated(RequestID, GenerationProgress)
     case requestFailed(RequestID, RequestEnd)
     case receiptArrived(StageReceipt)
     /// A stage's measurements of the network link on which it sent a request's activations. They

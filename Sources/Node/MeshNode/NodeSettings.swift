@@ -66,6 +66,8 @@ public struct NodeSettings: Sendable {
     public var allowsPrefixCache: Bool
     /// Whether the driver's stages take cache tags.
     public var restoresPrefixes = false
+    /// Whether the driver's stages take orders to generate.
+    public var generates = false
     /// Whether the CPU lacks FMA instructions, which attention and batched matmuls need most.
     public var hasSlowPrompts = false
     /// The minimum time that a request waits for a silent stage with no replacement, as in a tunnel
@@ -126,7 +128,7 @@ public struct NodeSettings: Sendable {
             circle.takesLayers && circle.takesModels ? .takesLayers : [],
             restoresPrefixes ? .restoresPrefixes : [], hasSlowPrompts ? .slowPrompts : [],
             sessions.door?.members == nil ? [] : .keepsMemberList,
-            circle.key == .fleet ? .wakeOnLAN : [],
+            circle.key == .fleet ? .wakeOnLAN : [], generates ? .generates : [],
         ]
     }
 

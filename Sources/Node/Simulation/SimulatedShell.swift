@@ -56,8 +56,7 @@ extension World: NodeDriver {
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed, .pieceHandedOff, .inventoriesChanged, .modelUnloaded, .receiptArrived,
             .hopMeasured, .groupReported, .statesArrived, .prefixRestored, .cachesErased,
-            .vouchersArrived,
-            .keepSeeds, .note:
+            .vouchersArrived, .generated, .keepSeeds, .note:
             break
         }
     }
@@ -79,7 +78,7 @@ extension World: NodeDriver {
             simulated.caches.update(id) { position = $0.take(bytes) }
             simulated.machine?.node.finish(
                 .cacheImported(id, position: position), at: now, into: &outbox)
-        case .tagRows: break
+        case .tagRows, .generate, .halt: break
         case .closeCache(let id): simulated.caches[id] = nil
         }
     }
@@ -112,7 +111,7 @@ extension World: NodeDriver {
             case .rowsNotKnown(let step):
                 simulated.caches.update(step.request) { _ = $0.next(after: step) }
             case .cacheOpened, .cacheDropped, .cacheExported, .cacheImported, .prefixRestored,
-                .blocksMissing:
+                .blocksMissing, .generated:
                 break
             }
             if let next { compute(next, index: index) }

@@ -31,6 +31,11 @@ public struct Transcript: Hashable, Sendable {
         outputChain = Digest.of(outputChain.bytes + output, for: .token)
     }
 
+    /// Adds the tokens that a stage has generated to its output chain.
+    mutating func add(tokens: [Int]) {
+        for token in tokens { outputChain = Digest.of(outputChain, token, for: .token) }
+    }
+
     /// Whether two hashed records of a stage's work have the same inputs but different outputs,
     /// which means that one of them is wrong.
     public func contradicts(_ other: Transcript) -> Bool {

@@ -56,7 +56,7 @@ public struct ChainClient: ~Copyable {
     public func acceptsStep(_ id: RequestID) -> Bool {
         guard let request = requests[id.number], request.hasOpened, !request.isRewinding
         else { return false }
-        return request.inFlight.count < Limits.stepsInFlight
+        return request.order == nil && request.inFlight.count < Limits.stepsInFlight
     }
 
     /// Whether every stage of a request's chain is running and supports tentative steps.
@@ -114,13 +114,10 @@ public struct ChainClient: ~Copyable {
         senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
     }
 
-    /// The seat of a request's first stage, if that was sent only hashes for the tokens before
-    /// `end`. Once their result is back, it must have had them in its prefix cache.
-    public func cachingSeat(of id: RequestID, upTo end: Int) -> Int? {
-        guard senders[id.number]?.hasMoved == false, end <= prefixCacheUse(of: id).rowCount else {
-            return nil
-        }
-        return requests[id.number]?.stages.first?.seat
+    /// Whether a request's first stage was sent only hashes for the tokens before `end`. Once their
+    /// result is back, it must have had them in its prefix cache.
+    private func wasHashed(_ id: RequestID, upTo end: Int) -> Bool {
+        senders[id.number]?.hasMoved == false && end <= prefixCacheUse(of: id).rowCount
     }
 
     /// The number of a request's leading tokens that every stage took from its prefix cache.
@@ -195,6 +192,8 @@ public struct ChainClient: ~Copyable {
             let answer = try StageAnswer(from: &reader, isRefusal: kind == .stageRefused)
             receiveAnswer(answer, bytes, from: peer, at: now, into: &outgoing)
         case .stepDone: receiveDone(try Step(from: &reader, kind), from: peer, at: now)
+        case .generated:
+            receiveReport(try GenerationReport(from: &reader), from: peer, at: now, into: &outgoing)
         case .stepFailed:
             let failure = try StepFailure(from: &reader)
             receiveFailure(failure, from: peer, at: now, into: &outgoing)
@@ -278,7 +277,9 @@ public struct ChainClient: ~Copyable {
             counters.wrongSender += 1
             return
         }
-        guard let sent = request.inFlight.first(where: { $0.index == step.index }) else {
+        guard request.order == nil,
+            let sent = request.inFlight.first(where: { $0.index == step.index })
+        else {
             counters.oldRows += 1
             return
         }
@@ -288,6 +289,7 @@ public struct ChainClient: ~Copyable {
         }
         // Messages can be reordered, but results are delivered in step order.
         request.arrived[step.index] = step
+        var delivered: [CountedStep] = []
         while let oldest = request.inFlight.first,
             let done = request.arrived.remove(oldest.index)
         {
@@ -298,8 +300,11 @@ public struct ChainClient: ~Copyable {
             }
             let positions = oldest.position..<oldest.position + oldest.rowCount
             emit(.stepDone(done))
-            emit(.stepDelivered(step.request, index: oldest.index, positions))
+            let isCached = wasHashed(step.request, upTo: positions.upperBound)
+            delivered.append(
+                CountedStep(index: oldest.index, positions: positions, isCached: isCached))
         }
+        if !delivered.isEmpty { emit(.delivered(step.request, delivered)) }
         request.proveAlive(by: step.index, at: now)
         requests[step.request.number] = request
     }
@@ -455,6 +460,8 @@ struct AssignedStage: Sendable {
     var hasCachedRows = false
     /// The number of the request's leading tokens that a stage says it took from its prefix cache.
     var cachedRowCount = 0
+    /// Whether a stage has ended an order without any progress, so that it gets steps from then on.
+    var hasDeclined = false
     /// The number of positions whose cache tags a stage has been sent.
     var taggedCount = 0
     /// The bytes that a first stage has granted for caching token embeddings, so that the entry
@@ -551,6 +558,9 @@ struct ClientRequest: Sendable {
     /// Set while the stages restore a cached prefix.
     var search: PrefixSearch?
     var promptTagCount = 0
+    /// Set while the request's only stage generates tokens by itself.
+    var order: PlacedOrder?
+    var orderCount = 0
     var nextStepIndex = 0
     var nextPosition = 0
     /// The steps (forward passes) of a request that were sent and have no result yet, oldest first.
@@ -621,10 +631,14 @@ struct ClientRequest: Sendable {
     }
     var isBackground: Bool { stages.contains(where: \.assignment.terms.isBackground) }
     var isUnhurried: Bool { sharesStages && isBackground }
+    /// Whether a running order lets its stage collect tokens, so that silence says little.
+    private var awaitsRareReports: Bool { phase == .running && order?.order.reportCount ?? 1 > 1 }
 
     /// How long a step may take before the entry queries the stages.
     var stepWait: Interval {
-        guard sharesStages else { return timeout.forStep }
+        guard sharesStages else {
+            return awaitsRareReports ? PipelineSettings.askIntervalHighest : timeout.forStep
+        }
         return isBackground ? PipelineSettings.keepAliveInterval : timeout.forQueuedStep
     }
 
@@ -632,7 +646,7 @@ struct ClientRequest: Sendable {
     func askInterval(at now: Instant) -> Interval {
         let hasStages = stages.contains { !$0.isLost || $0.standing == .lost(.silent) }
         guard isWaiting, hasStages else { return PipelineSettings.keepAliveInterval }
-        guard !isUnhurried else { return stepWait }
+        guard !isUnhurried, !awaitsRareReports else { return stepWait }
         guard phase == .running, let oldest = inFlight.first else {
             return PipelineSettings.askInterval
         }

@@ -180,10 +180,11 @@ extension ChainClient {
         }
         let resumeIndex = request.resumePoint(before: 0).index
         guard request.search == nil,
+            request.order.map({ $0.order.seat == request.stages[0].seat }) ?? true,
             request.supportsTentativeSteps || request.history.lastTentativeIndex < resumeIndex
         else {
-            // An older stage can't resend a step that a later one has overwritten, and a search for
-            // a prefix may have lost a question or an answer.
+            // An older stage can't resend a step that a later one has overwritten, a search for a
+            // prefix may have lost a question or an answer, and an order leaves nothing to replay.
             requests[number] = request
             return rewind(number, at: now)
         }
@@ -256,6 +257,10 @@ extension ChainClient {
         }
         guard request.toldFirst != first.seat else { return true }
         request.toldFirst = first.seat
+        guard request.order == nil else {
+            request.sendOrder(into: &outgoing)
+            return true
+        }
         let hop = request.hop(behind: -1)
         var isServed = false
         senders.update(request.id.number) { isServed = $0.aim(at: hop, into: &outgoing) }

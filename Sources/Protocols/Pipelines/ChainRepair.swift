@@ -194,7 +194,7 @@ extension ChainClient {
         guard var request = requests[number] else { return }
         counters.requestsRewound += 1
         request.isRewinding = true
-        request.search = nil
+        (request.search, request.order) = (nil, nil)
         request.inFlight = []
         request.arrived = OrderedTable()
         request.nextPosition = 0
@@ -217,6 +217,20 @@ extension ChainClient {
     /// The stages of a request's chain that are serving it or have been asked to.
     public func liveStages(of id: RequestID) -> [StageAssignment] {
         requests[id.number]?.stages.filter { !$0.isLost }.map(\.assignment) ?? []
+    }
+
+    /// Passes the node of each such stage of all other requests to a closure. It copies no request,
+    /// because every choice of a chain calls it.
+    public func forEachLiveStage(
+        beside id: RequestID, _ body: (NodeID, _ isBackground: Bool) -> Void
+    ) {
+        let all = requests.values
+        for index in all.indices where all[index].id.number != id.number {
+            let stages = all[index].stages
+            for place in stages.indices where !stages[place].isLost {
+                body(stages[place].node, stages[place].assignment.terms.isBackground)
+            }
+        }
     }
 
     /// The stages that went silent during a request, and since when. Each still has its KV cache if

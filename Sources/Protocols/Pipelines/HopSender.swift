@@ -51,6 +51,13 @@ struct HopSender: Sendable {
     /// before this position and step.
     mutating func begin(position: Int, index: Int) { kept.begin(position: position, index: index) }
 
+    /// Goes on after an order, for whose positions and steps there are no activations.
+    mutating func skip(to position: Int, index: Int) {
+        hashes = nil
+        kept.cut(at: 0)
+        kept.begin(position: position, index: index)
+    }
+
     /// Keeps a step's activations, which have already been sent on, for replay after a failover.
     mutating func keep(_ step: Step, _ budget: inout RowBudget) { kept.keep(step, &budget) }
 

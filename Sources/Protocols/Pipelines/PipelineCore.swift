@@ -121,7 +121,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
             guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
             switch kind {
             case .stageOpened, .stageRefused, .stageRelinked, .stageStatus, .stageLeaving,
-                .stageReceipt, .stepDone, .stepFailed, .hopReport, .rowsCached, .prefixRestored:
+                .stageReceipt, .stepDone, .stepFailed, .hopReport, .rowsCached, .prefixRestored,
+                .generated:
                 try client.receive(kind, &reader, bytes, from: peer, at: now, into: &outgoing)
             case .replayTaken, .rowsWanted:
                 // These go to the sender of the activations, which is the client if the seat is 0.
@@ -216,6 +217,9 @@ public struct PipelineCounters: NamedCounters, Hashable {
     public var stepsRun: UInt64 = 0
     public var stepsRefused: UInt64 = 0
     public var stagesExpired: UInt64 = 0
+    /// Counts the orders to generate that this node's stages have accepted, and their tokens.
+    public var ordersAccepted: UInt64 = 0
+    public var tokensGenerated: UInt64 = 0
     /// Counts pipeline messages with activations (steps and failover replays) that were duplicates.
     public var oldRows: UInt64 = 0
     /// Counts tokens sent as prefix cache hashes instead of activations, and prefix cache misses
@@ -245,6 +249,8 @@ public struct PipelineCounters: NamedCounters, Hashable {
             "stepsRun": stepsRun,
             "stepsRefused": stepsRefused,
             "stagesExpired": stagesExpired,
+            "ordersAccepted": ordersAccepted,
+            "tokensGenerated": tokensGenerated,
             "oldRows": oldRows,
             "rowsNamed": rowsHashed,
             "namesUnknown": hashesUnknown,
@@ -271,6 +277,8 @@ extension PipelineCounters {
         sum.stepsRun += other.stepsRun
         sum.stepsRefused += other.stepsRefused
         sum.stagesExpired += other.stagesExpired
+        sum.ordersAccepted += other.ordersAccepted
+        sum.tokensGenerated += other.tokensGenerated
         sum.oldRows += other.oldRows
         sum.rowsHashed += other.rowsHashed
         sum.hashesUnknown += other.hashesUnknown

@@ -31,8 +31,10 @@ public enum PipelineEvent: Sendable {
     case migrated(RequestID, from: NodeID, to: NodeID)
     /// The last stage of a chain returned a step's output activations to the entry.
     case stepDone(Step)
-    /// A step has passed through a request's whole chain. These are the positions of its tokens.
-    case stepDelivered(RequestID, index: Int, Range<Int>)
+    /// A request's stage has come further with its order.
+    case generated(RequestID, GenerationProgress)
+    /// Steps have passed through a request's whole chain. Cached ones were so at its first stage.
+    case delivered(RequestID, [CountedStep])
     /// The entry has closed or canceled a request's chain, for whatever reason.
     case ended(RequestID)
     /// An inference request ended without completing, for the given reason.
@@ -52,8 +54,8 @@ public enum PipelineEvent: Sendable {
     /// Work that a stage asks the driver to do, such as running layers or allocating a KV cache.
     /// The driver reports the result with `finish`.
     case stage(StageWork)
-    /// A stage has finished a step or a replay, by computing it or from its prefix cache.
-    case stepComputed(Step)
+    /// A stage has finished steps or a replay, by computing them or from its prefix cache.
+    case computed(RequestID, [CountedStep])
     /// A stage is about to send activations or its KV cache to this peer, so the node should
     /// connect ahead of time.
     case meet(NodeRecord)

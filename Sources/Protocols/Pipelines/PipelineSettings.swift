@@ -15,6 +15,9 @@ public enum PipelineSettings {
     /// A node that is alive but leaves the entry's offer to run a stage unanswered for this long
     /// counts as lost.
     static let openTimeout = Interval.seconds(10)
+    /// How long a stage generates without any packet from the entry, which by then would have
+    /// acknowledged a report or asked for the stage's status.
+    static let orderSilenceTimes = (live: Interval.seconds(7), background: Interval.seconds(15))
     /// A request fails once stages have failed this often to compute the same tokens, because the
     /// cause is then the model or the prompt rather than a node.
     static let computeFailureCount = 3

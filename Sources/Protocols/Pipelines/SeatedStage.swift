@@ -28,9 +28,4 @@ extension ChainClient {
     public func hasStepsInFlight(_ id: RequestID) -> Bool {
         requests[id.number]?.inFlight.isEmpty == false
     }
-
-    /// The index of the latest step that the entry has sent into a request's chain.
-    public func lastStepIndex(of id: RequestID) -> Int? {
-        requests[id.number].map { $0.nextStepIndex - 1 }
-    }
 }

@@ -377,7 +377,7 @@ extension StageRelink {
 struct SeatMessage: Hashable, Sendable {
     var request: RequestID
     /// The number of the stage that a pipeline control message concerns: the recipient
-    /// (`closeStage`, `cancel`, `askStage`, `replayTaken`, `rowsWanted`) or the sender
+    /// (`closeStage`, `cancel`, `halt`, `askStage`, `replayTaken`, `rowsWanted`) or the sender
     /// (`stageRelinked`, `rowsCached`, `prefixRestored`).
     var seat: Int
     /// The value in a pipeline control message: the new previous stage's number for
@@ -502,6 +502,12 @@ public struct StageReceipt: Hashable, Sendable {
         stepCount += 1
         positionCount += step.rowCount
         computeMicroseconds += UInt64(microseconds)
+        outputChain = transcript.outputChain
+    }
+
+    mutating func add(_ steps: [CountedStep], _ transcript: Transcript) {
+        stepCount += steps.count
+        positionCount += steps.reduce(0) { $0 + $1.positions.count }
         outputChain = transcript.outputChain
     }
 

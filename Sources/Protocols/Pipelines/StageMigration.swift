@@ -35,6 +35,7 @@ extension StageServer {
             requests.update(id) {
                 $0.migrationOut = MigrationOut(computeUntil: computeUntil, until: until)
             }
+            halt(id)
             let message = StageLeaving(
                 request: id, seat: request.seat,
                 milliseconds: min(
@@ -85,7 +86,7 @@ extension StageServer {
         // Keep serving until the parts in flight are confirmed; there are only a few.
         guard migration.partsUnderWay.isEmpty || migration.isFrozen else { return }
         requests.update(id) { $0.migrationOut?.isFrozen = true }
-        if case .computing = request.phase { return }
+        guard request.phase == .ready else { return }
         // No further step can overwrite the last step's positions, so send them too.
         guard migration.sentPosition == request.position else {
             return export(id, from: migration.sentPosition, upTo: request.position)

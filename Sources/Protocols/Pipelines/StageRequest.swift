@@ -11,6 +11,8 @@ struct StageRequest: Sendable {
         /// The driver is running this stage's layers on a step that starts at the given token
         /// position.
         case computing(position: Int)
+        /// The driver is generating tokens for the request's order.
+        case generating
     }
 
     var offer: StageOffer
@@ -61,6 +63,8 @@ struct StageRequest: Sendable {
     var taggedCount = 0
     /// Whether the driver is filling the KV cache with a cached prefix.
     var isRestoring = false
+    /// The latest order that the stage has accepted, running or not.
+    var order: RunningOrder?
     var receipt: StageReceipt
     var transcript = Transcript()
     var unpacker: RowUnpacker
@@ -165,7 +169,7 @@ struct StageRequest: Sendable {
         let status: StageStatus.Phase =
             switch phase {
             case .opening: .opening
-            case .computing: .computing
+            case .computing, .generating: .computing
             case .ready: isRebuilding || migrationIn != nil ? .rebuilding : .waiting
             }
         return StageStatus(

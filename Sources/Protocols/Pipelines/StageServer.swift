@@ -67,6 +67,8 @@ public struct StageServer: ~Copyable {
         requests.values.map { ($0.offer.request, $0.offer.model, $0.offer.layers) }
     }
 
+    public func model(of id: RequestID) -> Digest? { requests[id]?.offer.model }
+
     public func hasEntry(with capability: Capabilities) -> Bool {
         requests.values.contains { $0.offer.entryRecord.capabilities.contains(capability) }
     }
@@ -105,6 +107,8 @@ public struct StageServer: ~Copyable {
             }
         case .computed(let step, let output, let microseconds):
             computed(step, output: output, microseconds: microseconds, at: now, into: &outgoing)
+        case .generated(let id, let seat, let progress):
+            generated(progress, for: id, seat: seat, at: now, into: &outgoing)
         case .rowsNotKnown(let step): rowsNotKnown(step, into: &outgoing)
         case .cacheExported(let id, let position, let end, let bytes):
             cacheExported(id, from: position, upTo: end, bytes: bytes, into: &outgoing)
@@ -131,6 +135,8 @@ public struct StageServer: ~Copyable {
         switch kind {
         case .step, .replay, .hashedStep:
             receiveRows(try Step(from: &reader, kind), from: peer, at: now, into: &outgoing)
+        case .generate:
+            receiveOrder(try GenerationOrder(from: &reader), from: peer, at: now, into: &outgoing)
         case .relinkStage:
             receiveRelink(try StageRelink(from: &reader), from: peer, at: now, into: &outgoing)
         case .tagRows: receiveTags(try RowTags(from: &reader), from: peer)
@@ -156,6 +162,7 @@ public struct StageServer: ~Copyable {
         switch kind {
         case .askTestimony: testify(message, to: peer, into: &outgoing)
         case .cancel: receiveCancel(message, from: peer)
+        case .halt: if request(of: message, from: peer) != nil { halt(message.request) }
         case .askStage: receiveQuestion(message, from: peer, at: now, into: &outgoing)
         case .replayTaken: receiveReplayTaken(message, from: peer, into: &outgoing)
         case .cacheTaken: receiveCacheTaken(message, from: peer, into: &outgoing)
@@ -426,9 +433,10 @@ public struct StageServer: ~Copyable {
         into outgoing: inout MessageQueue
     ) {
         let id = step.request
-        guard let request = requests[id], request.seat == step.seat,
-            request.phase == .computing(position: step.position)
-        else { return }
+        guard let request = requests[id], request.seat == step.seat else { return }
+        // An order's step comes back only if the driver has lost the KV cache.
+        if request.phase == .generating { return abort(id, reason: .memory, into: &outgoing) }
+        guard request.phase == .computing(position: step.position) else { return }
         guard let output else {
             // During a migration, the step was abandoned for the owner. The successor runs it.
             guard request.migrationOut != nil else {
@@ -447,7 +455,10 @@ public struct StageServer: ~Copyable {
         }
         precondition(output.count == step.outputCount * request.offer.hiddenSize * 4)
         counters.stepsRun += 1
-        emit(.stepComputed(step))
+        let counted = CountedStep(
+            index: step.index, positions: step.position..<step.end, isCached: step.isHashed,
+            isReplay: step.isReplay)
+        emit(.computed(id, [counted]))
         requests.update(id) { request in
             request.transcript.add(step, output: output)
             request.receipt.add(step, request.transcript, microseconds: microseconds)
@@ -661,8 +672,8 @@ public struct StageServer: ~Copyable {
     }
 
     /// Ends a request on this stage, and sends the entry a signed statement of the activations
-    /// received and produced. A stage that got its KV cache by migration or by tags cannot vouch
-    /// for it and sends none.
+    /// received and produced. A stage whose KV cache comes from migration, tags or an order has no
+    /// such record, and sends none.
     private mutating func testify(
         _ message: SeatMessage, to peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -671,7 +682,7 @@ public struct StageServer: ~Copyable {
         if !disputedModels.contains(offer.model), disputedModels.count < Limits.modelsPerNode {
             disputedModels.append(offer.model)
         }
-        if offer.source == nil, request.taggedCount == 0 {
+        if offer.source == nil, request.taggedCount == 0, request.order == nil {
             let testimony = Attestation(
                 request: offer.request, model: offer.model, layers: offer.layers,
                 positionLimit: offer.positionLimit, precision: offer.precision,

@@ -1,12 +1,16 @@
 internal import Primitives
 
 /// Work that a stage hands to its driver, which owns the layers and KV caches. The driver answers
-/// every case except `closeCache` with a `StageResult`.
+/// every case except `halt` and `closeCache` with a `StageResult`.
 public enum StageWork: Sendable {
     /// Asks the driver to allocate the KV cache for a request that is new to this stage.
     case openCache(StageOffer)
     /// Asks the driver to run a stage's layers on a step's activations.
     case compute(StageOffer, Step)
+    /// Asks the driver to generate tokens. It answers after each step, up to a last answer.
+    case generate(StageOffer, GenerationOrder)
+    /// Asks the driver to end a request's order after its current step.
+    case halt(RequestID)
     /// Asks the driver to read a range of positions from a request's KV cache for migration: as
     /// many as fit in `Limits.cachePartByteCount`, and at least one. Positions at or above the
     /// request's position limit denote parts of the recurrent states.
@@ -32,6 +36,8 @@ public enum StageResult: Sendable {
     /// The driver has run a stage's layers on a step. `output` has the resulting activations, or is
     /// nil if the step could not be run.
     case computed(Step, output: [UInt8]?, microseconds: UInt32)
+    /// The driver has come further with the order of a request's seat, or has given it up.
+    case generated(RequestID, seat: Int, GenerationProgress)
     /// A step that carried only prefix hashes missed the stage's prefix cache, so its activations
     /// are needed.
     case rowsNotKnown(Step)
@@ -46,11 +52,17 @@ public enum StageResult: Sendable {
     /// Restoring a prefix waits for the node to fetch what it can of these blocks.
     case blocksMissing(RequestID, MissingBlocks)
 
+    /// The result of an order that the driver does not start.
+    public static func declining(_ order: GenerationOrder) -> StageResult {
+        let nothing = GenerationProgress(position: order.position, isLast: true)
+        return .generated(order.request, seat: order.seat, nothing)
+    }
+
     public var request: RequestID {
         switch self {
         case .cacheOpened(let id, _, _, _), .cacheExported(let id, _, _, _),
             .cacheImported(let id, _), .cacheDropped(let id), .prefixRestored(let id, _),
-            .blocksMissing(let id, _):
+            .blocksMissing(let id, _), .generated(let id, _, _):
             id
         case .computed(let step, _, _), .rowsNotKnown(let step): step.request
         }

@@ -71,6 +71,10 @@ public struct PeerPermissions: Sendable {
         case .skipChecks:
             let checksNearbyPeers = check == .spot || check == .twice
             return peer.isTrusted || peer.isNearby && !checksNearbyPeers ? nil : .forbidden
+        case .takeOrders:
+            // A household's checks look for faulty computers, which don't choose when to be wrong.
+            let isFamily = check == .strangers && isHome && peer.isInCircle
+            return check == .none || isFamily ? nil : refusal(of: .skipChecks, by: peer)
         }
     }
 }
@@ -95,6 +99,9 @@ public enum PeerAction: Hashable, Sendable {
     case runProgram(isFromListedPublisher: Bool)
     /// Accept the peer's results without spot checks, and keep no reputation for it.
     case skipChecks
+    /// Accept tokens that the peer has sampled. Checks compare activations, so a peer that could
+    /// cheat must get steps whether or not it is being checked, or it would know when it is not.
+    case takeOrders
 }
 
 /// How a peer is related to this node. A stranger has none of these relations.

@@ -91,7 +91,9 @@ extension MessageKind {
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
             .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
             .askBlob, .blobPart, .sharesBlobs, .blobProgress, .rowsCached, .helpGranted,
-            .helpDeclined, .tagRows, .prefixRestored, .blocksHeld, .blockPart:
+            .helpDeclined, .tagRows, .prefixRestored, .blocksHeld, .blockPart, .generate,
+            .generated,
+            .halt:
             nil
         }
     }

@@ -115,6 +115,21 @@ extension OpenedModel {
         }
     }
 
+    /// What the source of drafts allows a stage that could generate by itself. It has only prompt
+    /// lookup, so a model that the user has named keeps the sampling here.
+    var orderPolicy: OrderPolicy? {
+        var policy = OrderPolicy()
+        switch draft {
+        case .model: return nil
+        case .none: policy.allowsDrafts = false
+        case .text: break
+        case .automatic:
+            policy.prefersNearbyChain =
+                text.mtpLayer != nil || storedDrafter?.shape(at: SystemClock.now()) != nil
+        }
+        return policy
+    }
+
     /// Tells the user why the draft head that they named is of no use to a response, if so.
     func draftNotice(for response: DistributedGeneration) -> String? {
         guard case .model(let small) = draft,

@@ -1,5 +1,6 @@
 import Chats
 import Circle
+import Engine
 import Identity
 import Mailboxes
 import MeshNode
@@ -33,7 +34,7 @@ struct ModelCache {
 
         init(_ model: OpenedModel, _ kernels: Kernels) {
             ends = HeadBuffers(
-                model.text, kernels: kernels, rowCountMaximum: Limits.endsBatchRowCount)
+                model.text.ends, kernels: kernels, rowCountMaximum: Limits.endsBatchRowCount)
         }
     }
 

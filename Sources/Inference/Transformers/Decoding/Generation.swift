@@ -290,17 +290,10 @@ public struct Generation: Sendable {
                 ?? sampler.draw(
                     rowLogits, position: ids.count, ids: ids, promptCount: promptCount,
                     allowed: allowed)
-            guard !settings.stopIDs.contains(id), matcher?.ends(with: id) != true else {
-                finishReason = .stop
-                break
-            }
-            ids.append(id)
-            matcher?.accept(id)
+            guard append(id, tell: tell) else { break }
             if let count = settings.likelihoodCount {
                 likelihoods.append(LogProbabilities(rowLogits, of: id, bestCount: count))
             }
-            if ids.count == positionCountMaximum { finishReason = .length }
-            if !tell(id) || matcher?.isComplete == true { finishReason = .stop }
             isAccepted = speculation.confirm(id)
             guard finishReason == nil, isAccepted else { break }
         }
@@ -314,6 +307,35 @@ public struct Generation: Sendable {
         speculation.noteStep(
             rowCount: rows.rowCount, tokenCount: ids.count - earlierCount, sentAt: issuedAt,
             stages: stageMicroseconds, at: now)
+    }
+
+    /// Adds a sampled token to the response, or returns false if it is a stop token.
+    private mutating func append(_ id: Int, tell: (Int) -> Bool) -> Bool {
+        guard !settings.stopIDs.contains(id), matcher?.ends(with: id) != true else {
+            finishReason = .stop
+            return false
+        }
+        ids.append(id)
+        matcher?.accept(id)
+        if ids.count == positionCountMaximum { finishReason = .length }
+        if !tell(id) || matcher?.isComplete == true { finishReason = .stop }
+        return true
+    }
+
+    /// Takes the next token from elsewhere, where all positions before it have been computed. No
+    /// step may be in flight.
+    public mutating func adopt(_ id: Int, tell: (Int) -> Bool) {
+        precondition(!hasEnded && (0..<vocabularySize).contains(id))
+        _ = append(id, tell: tell)
+        skip(ids.count - 1)
+    }
+
+    /// Goes on after so many positions, which are in the KV caches already. No step may be in
+    /// flight.
+    public mutating func skip(_ count: Int) {
+        precondition(issueTimes.isEmpty && count < ids.count)
+        (issuedCount, acceptedCount) = (count, count)
+        speculation.discard()
     }
 
     /// Returns whether logits can be sampled from, and fails the response if not. Negative infinity
@@ -341,12 +363,6 @@ public struct Generation: Sendable {
 
     /// Ends the response early because no KV cache memory is available for more tokens.
     public mutating func cut() { finishReason = .length }
-
-    /// Starts the forward passes after a prefix that is in the KV caches already.
-    public mutating func skip(_ count: Int) {
-        precondition(issuedCount == 0 && count < ids.count)
-        (issuedCount, acceptedCount) = (count, count)
-    }
 
     /// Restarts a response's forward passes from position 0 but keeps its tokens, so that new KV
     /// caches are filled and the response continues unchanged.

@@ -58,7 +58,7 @@ public final class EmbeddingAndHead: Sendable {
             in: tokenizer.offset..<tokenizer.offset + tokenizer.byteCount)
     }
 
-    var headByteCount: Int {
+    package var headByteCount: Int {
         PanelMatrix.byteCount(
             outputCount: head.outputCount, inputCount: head.inputCount, format: head.format)
     }

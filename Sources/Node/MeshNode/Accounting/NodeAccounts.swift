@@ -68,18 +68,37 @@ struct NodeAccounts: Sendable {
         }
     }
 
-    /// Counts a step that this node has computed, and returns whether its request may go on. Only
+    /// Counts steps that this node has computed, and returns whether their request may go on. Only
     /// short steps are shared with a group's helpers.
     mutating func add(
-        _ step: Step, groups: GroupCore, at now: Instant, into outgoing: inout MessageQueue
+        _ steps: [CountedStep], of id: RequestID, groups: GroupCore, at now: Instant,
+        into outgoing: inout MessageQueue
     ) -> Bool {
-        let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isHashed ? .cacheHit : .step
-        let model = stage.groupModel(of: .init(step.request))
-        let isShared = pass == .step && step.rowCount <= Limits.shortStepRowCount
-        return stage.add(
-            step.position..<step.position + step.rowCount, as: pass, stepIndex: step.index,
-            group: isShared ? model.flatMap(groups.status(for:)) : nil,
-            of: .init(step.request), &journal, at: now, into: &outgoing)
+        let group = stage.groupModel(of: .init(id)).flatMap(groups.status(for:))
+        var goesOn = true
+        for step in steps {
+            let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isCached ? .cacheHit : .step
+            let isShared = pass == .step && step.positions.count <= Limits.shortStepRowCount
+            goesOn = stage.add(
+                step.positions, as: pass, stepIndex: step.index, group: isShared ? group : nil,
+                of: .init(id), &journal, at: now, into: &outgoing)
+        }
+        return goesOn
+    }
+
+    /// Counts steps that have come back from a request's stages.
+    ///
+    /// - Parameter first: The seat of the chain's first stage, paid or not.
+    mutating func add(
+        delivered steps: [CountedStep], of id: RequestID, by stages: [SeatedStage], first: Int?,
+        at now: Instant, into outgoing: inout MessageQueue
+    ) {
+        let proven = stages.filter(\.isProven).map(\.seat)
+        for step in steps {
+            client.delivered(
+                step.positions, stepIndex: step.index, of: id.number, provenSeats: proven,
+                cachingSeat: step.isCached ? first : nil, &journal, at: now, into: &outgoing)
+        }
     }
 
     /// Tells the client's accounts which stages run a request, and who is paid for each.

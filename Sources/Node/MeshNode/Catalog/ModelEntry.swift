@@ -48,7 +48,7 @@ struct ModelEntry: Sendable {
     /// The indices of the model pieces that the driver requested for its own use, such as the
     /// embedding and output head.
     var requestedPieces: [Int] = []
-    /// Whether the node has tried to get the embedding and output head because of a pin.
+    /// Whether the node has tried to get the embedding and output head, for a pin or an order.
     var hasSoughtEnds = false
 
     var name: String { manifest.manifest.name }

@@ -56,9 +56,15 @@ struct ModelAliases: Hashable, Sendable {
 
     /// A stage's work as the engine sees it, which knows each model by one digest.
     func resolve(_ work: StageWork) -> StageWork {
-        guard case .openCache(var offer) = work else { return work }
-        offer.model = resolve(offer.model)
-        return .openCache(offer)
+        switch work {
+        case .openCache(var offer):
+            offer.model = resolve(offer.model)
+            return .openCache(offer)
+        case .generate(var offer, let order):
+            offer.model = resolve(offer.model)
+            return .generate(offer, order)
+        case .compute, .halt, .exportCache, .importCache, .tagRows, .closeCache: return work
+        }
     }
 
     /// A served model's digest, followed by its aliases.

@@ -35,9 +35,14 @@ extension Hosting {
         for pin in facts.circle.pins where pin.isPinned {
             let model = aliases.resolve(pin.model)
             placement.claimMemory(forPinned: model, at: facts.now)
-            guard isLending else { continue }
-            apply(catalog.seekEnds(of: model, holderCount: facts.sources.count), given: facts)
+            seekEnds(of: model, given: facts)
         }
+    }
+
+    /// Downloads the embedding and output head of a model whose layers this node serves.
+    mutating func seekEnds(of model: Digest, given facts: HostingFacts) {
+        guard isLending else { return }
+        apply(catalog.seekEnds(of: model, holderCount: facts.sources.count), given: facts)
     }
 
     // MARK: disks

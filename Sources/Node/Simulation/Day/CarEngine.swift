@@ -50,7 +50,7 @@ final class CarEngine {
             // A real KV cache takes far longer to upload than a car stays.
             finish(.cacheExported(id, from: from, upTo: end, bytes: nil))
         case .importCache(let id, _, _): finish(.cacheImported(id, position: nil))
-        case .tagRows: break
+        case .tagRows, .generate, .halt: break
         }
     }
 

@@ -1,7 +1,7 @@
-import Pipelines
+package import Pipelines
 public import Primitives
 public import Tensors
-import Transformers
+public import Transformers
 
 /// Runs a model's embedding and output head for all responses on one thread. Buffers are allocated
 /// once, and logits are batched across responses, because reading the output matrix dominates the
@@ -19,10 +19,10 @@ public struct HeadBuffers: ~Copyable {
     /// - Parameter rowCountMaximum: the most tokens per batch of logits; at least
     ///   `Limits.shortStepRowCount`.
     public init(
-        _ model: TextModel, kernels: Kernels, rowCountMaximum: Int = Limits.shortStepRowCount
+        _ ends: EmbeddingAndHead, kernels: Kernels, rowCountMaximum: Int = Limits.shortStepRowCount
     ) {
         precondition(rowCountMaximum >= Limits.shortStepRowCount)
-        ends = model.ends
+        self.ends = ends
         self.kernels = kernels
         hidden = FloatBuffer(
             count: max(Limits.promptStepRowCount, rowCountMaximum) * ends.shape.rowSize)
@@ -31,7 +31,7 @@ public struct HeadBuffers: ~Copyable {
 
     /// Embeds the tokens that follow the tokens `earlier`, and returns the first layer's input in
     /// wire format.
-    mutating func embed(_ ids: [Int], after earlier: ArraySlice<Int>, images: ImageTokens?)
+    package mutating func embed(_ ids: [Int], after earlier: ArraySlice<Int>, images: ImageTokens?)
         -> [UInt8]
     {
         let (start, count) = (earlier.count, ids.count * ends.shape.rowSize)
@@ -44,7 +44,8 @@ public struct HeadBuffers: ~Copyable {
 
     /// Returns tokens' embeddings in the model's storage format, for sending to the first stage;
     /// empty if that format is unavailable.
-    func packedEmbeddings(of ids: [Int], images: ImageTokens?, in step: Step) -> [PackedRow] {
+    package func packedEmbeddings(of ids: [Int], images: ImageTokens?, in step: Step) -> [PackedRow]
+    {
         let (rows, shape) = (step.rows, ends.shape)
         let width = rows.count / ids.count
         var packed: [PackedRow] = []
@@ -65,19 +66,20 @@ public struct HeadBuffers: ~Copyable {
         return packed
     }
 
-    /// Runs the output head on the hidden states of several steps, and passes each step's index and
-    /// logits to a callback, in parallel if the pool has several threads.
+    /// Runs the output head on the hidden states of several steps, given in wire format, and passes
+    /// each step's index and logits to a callback, in parallel if the pool has several threads.
     public mutating func computeLogits(
-        of returned: [DistributedGeneration.ReturnedRows], pool: some ParallelFor,
+        of returned: [[UInt8]], pool: some ParallelFor,
         body: @Sendable (Int, Span<Float>) -> Void
     ) {
+        let counts = returned.map { $0.count / (4 * ends.shape.rowSize) }
         var first = 0
         while first < returned.count {
             var (end, rowCount) = (first, 0)
-            while end < returned.count, rowCount + returned[end].count <= scratch.rowCountMaximum {
+            while end < returned.count, rowCount + counts[end] <= scratch.rowCountMaximum {
                 hidden.write(
-                    littleEndian: returned[end].bytes[...], at: rowCount * ends.shape.rowSize)
-                rowCount += returned[end].count
+                    littleEndian: returned[end][...], at: rowCount * ends.shape.rowSize)
+                rowCount += counts[end]
                 end += 1
             }
             precondition(end > first, "one step's rows fit")
@@ -85,7 +87,7 @@ public struct HeadBuffers: ~Copyable {
             let width = ends.shape.vocabularySize
             var firstRows = [0]
             for place in first..<end {
-                firstRows.append(firstRows[place - first] + returned[place].count)
+                firstRows.append(firstRows[place - first] + counts[place])
             }
             scratch.logits.withSpan { [first, firstRows] logits in
                 pool.run(partCount: firstRows.count - 1, work: rowCount * width, isLocal: false) {
@@ -107,4 +109,10 @@ public struct HeadBuffers: ~Copyable {
                 kernels: kernels, pool: pool)
         }
     }
+}
+
+extension Limits {
+    /// The maximum number of tokens per batch in a model's output head. With a vocabulary of
+    /// 150,000, their logits take 19 MB.
+    public static let endsBatchRowCount = 32
 }

@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""Decodes and verifies the vectors of "Whole requests", by Protocol.md alone. Exits with 1 if one
+does not fit."""
+
+import struct
+
+from boredwire import Reader, WireError, check, digest
+from conformance import checklist, public_key, repeated, signature, since
+
+POSITIONS = 1 << 20
+
+
+def number(reader: Reader) -> float:
+    return float(struct.unpack("<f", reader.take(4))[0])
+
+
+def tokens(reader: Reader, limit: int) -> list[int]:
+    return reader.list(limit, lambda item: item.varint(POSITIONS - 1))
+
+
+def sampling(reader: Reader) -> object:
+    seed, top_k = reader.u64(), reader.varint(1 << 20)
+    numbers = [number(reader) for _ in range(6)]
+    return seed, top_k, numbers, reader.list(1024, lambda item: (item.varint(), number(item)))
+
+
+def message(reader: Reader) -> object:
+    kind, _, seat = reader.u8(), reader.take(40), reader.varint(1 << 20)
+    match kind:
+        case 0xE0:
+            order, index, position, prompt, limit = (reader.varint(1 << 32) for _ in range(5))
+            count, flags, settings = reader.varint(1024), reader.u8(), reader.blob(8192)
+            stops, ids = tokens(reader, 128), tokens(reader, POSITIONS)
+            check(min(order, prompt, limit, count) > 0, "a field is 0")
+            check(position < len(ids) and prompt <= len(ids), "too few tokens")
+            return seat, order, index, position, prompt, limit, count, flags, settings, stops, ids
+        case 0xE1:
+            order, position, flags = reader.varint(1 << 32), reader.varint(POSITIONS), reader.u8()
+            figures = [reader.varint() for _ in range(5)]
+            return seat, order, position, flags, figures, reader.varint(), tokens(reader, POSITIONS)
+        case 0xE2:
+            return seat
+    raise WireError(f"kind {kind}")
+
+
+def receipt(reader: Reader) -> object:
+    start = reader.at
+    reader.take(1 + 40 + 32)
+    fields = [reader.varint() for _ in range(6)], reader.take(32)
+    signature(reader, public_key(repeated(2)), since(reader, start))
+    return fields
+
+
+def main() -> None:
+    with checklist("orders.json") as vectors:
+        settings = 7, 200, [0.5, 0.75, 0.125, 1.25, 0.25, -1], [(300, -100)]
+        vectors.verifies("sampling", sampling, settings)
+        rest = 2, 1, vectors["sampling"], [2, 1000], list(range(120, 154))
+        expected = {
+            "generateTooMuch": (1, 1, 0, 0, 33, 8, *rest),
+            "declined": (1, 1, 0, 1, [0, 0, 0, 0, 0], 0, []),
+            "generate": (1, 2, 0, 0, 33, 7, *rest),
+            "generated": (1, 2, 35, 0, [32, 600, 3, 1, 250], 0, [7, 300]),
+            "halt": 1,
+            "halted": (1, 2, 36, 1, [32, 900, 3, 1, 250], 2, [9]),
+            "repeated": (1, 2, 36, 1, [32, 900, 3, 1, 250], 0, [7, 300, 9]),
+        }
+        for name, fields in expected.items():
+            vectors.decodes(name, message, fields)
+        chain = bytes(32)
+        for token in (7, 300, 9):
+            chain = digest("bored token", chain + token.to_bytes(8, "little"))
+        vectors.verifies("receipt", receipt, ([1, 3, 1, 4, 36, 900], chain))
+
+
+if __name__ == "__main__":
+    main()

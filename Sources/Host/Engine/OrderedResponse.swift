@@ -1,0 +1,102 @@
+import Pipelines
+import Primitives
+package import Transformers
+
+/// The part of a response that a stage generates for one order. It has one step in the engine at a
+/// time. Only the compute thread touches it, except during sampling, when one thread of the pool
+/// does.
+final class OrderedResponse: @unchecked Sendable {
+    private let request: RequestID
+    private let seat: Int
+    private let stopIDs: [Int]
+    private let drafter: PromptLookup?
+    private var generation: Generation
+    /// The number of tokens that the entry has sent or has been told of.
+    private var knownCount: Int
+    private var figures = GenerationProgress.Figures()
+    /// The rows of the step that is in the engine.
+    private var rows: Generation.Rows?
+    /// Nil while the model's embedding and output head are being read from the store.
+    var head: LoadedHead?
+    var isHalted = false
+
+    /// Throws if an order does not suit the model.
+    init(_ order: GenerationOrder, shape: ModelShape) throws {
+        let end = order.ids.count + order.tokenLimit
+        // The stop tokens are left out, because the entry has to be sent the one that ends it.
+        var settings = GenerationSettings(
+            sampling: try SamplingSettings(decoding: order.sampling),
+            maximumTokenCount: end - order.promptCount)
+        settings.fitSteps(toHiddenSize: shape.rowSize)
+        generation = try Generation(
+            promptIDs: Array(order.ids[..<order.promptCount]), settings: settings,
+            vocabularySize: shape.vocabularySize, contextLength: end)
+        for id in order.ids[order.promptCount...] {
+            guard id < shape.vocabularySize else { throw GenerationError.unknownToken(id) }
+            generation.adopt(id) { _ in true }
+        }
+        generation.skip(order.position)
+        (request, seat, stopIDs) = (order.request, order.seat, order.stopIDs)
+        (knownCount, drafter) = (order.ids.count, order.allowsDrafts ? PromptLookup() : nil)
+    }
+
+    var tokenCount: Int { generation.ids.count }
+    /// The number of positions whose keys and values are final.
+    var position: Int { generation.acceptedCount }
+    var isFinished: Bool { generation.finishReason != nil }
+
+    /// Embeds the tokens of the next step. Returns nil if the response can't go on here.
+    ///
+    /// - Parameters:
+    ///   - requestCount: the number of requests that share the engine.
+    ///   - isLarge: whether a prompt should take few large steps.
+    func nextStep(requestCount: Int, isLarge: Bool, clock: @escaping () -> Instant) -> Step? {
+        guard let head, !isHalted else { return nil }
+        generation.largeStepRowCount = isLarge ? Limits.rowsPerStep : nil
+        generation.draftConditions.requestCount = Double(requestCount)
+        if let drafter { generation.draft(with: Drafting(drafter, now: clock)) }
+        guard let next = generation.nextRows(at: clock()) else { return nil }
+        rows = next
+        var step = Step(
+            request: request, seat: seat, index: 0, position: next.start, rowCount: next.rowCount,
+            resultCount: next.yieldingRowCount,
+            rows: head.buffers.embed(
+                generation.ids(of: next), after: generation.ids(before: next), images: nil))
+        step.isLast = true
+        return step
+    }
+
+    /// Notes that the engine has run the step. One without results is then complete.
+    func note(_ step: Step, microseconds: UInt32) {
+        figures.cachedCount = step.cachedRowCount
+        figures.microseconds += UInt64(microseconds)
+        if step.resultCount == 0, let rows = rows.take() { generation.accept(rows) }
+    }
+
+    /// Samples the tokens that the step yields.
+    func accept(logits: Span<Float>, at now: Instant) {
+        guard let rows = rows.take() else { return }
+        generation.accept(rows, logits: logits, at: now) { [stopIDs] in !stopIDs.contains($0) }
+    }
+
+    func takeProgress(isLast: Bool, addedTime: Interval = .zero) -> StageResult {
+        var progress = GenerationProgress(position: position, isLast: isLast)
+        progress.tokens = Array(generation.ids[exchange(&knownCount, with: tokenCount)...])
+        figures.microseconds += addedTime.microseconds
+        figures.draftedCount = generation.draftedCount
+        figures.acceptedCount = generation.heldDraftCount
+        figures.plainMicroseconds = Int(generation.plainStepTime.microseconds)
+        progress.figures = figures
+        return .generated(request, seat: seat, progress)
+    }
+}
+
+extension GenerationSettings {
+    /// Sizes a response's steps for stages whose tokens have so many floats each.
+    package mutating func fitSteps(toHiddenSize hiddenSize: Int) {
+        let rowLimit = Step.rowCountMaximum(hiddenSize: hiddenSize)
+        prefillRowCount = min(prefillRowCount, Limits.promptStepRowCount, rowLimit)
+        lastStepRowCount = Limits.promptLastStepRowCount
+        draftCountMaximum = min(draftCountMaximum, rowLimit - 1)
+    }
+}

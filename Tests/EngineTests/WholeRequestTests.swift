@@ -1,0 +1,100 @@
+import Engine
+import Pipelines
+import Primitives
+import Tensors
+import TestModels
+import TestVectors
+import Testing
+import Transformers
+
+/// Gives orders to a stage that holds all layers of a model.
+@Suite(.reference) struct `a model on one stage` {
+    /// It repeats itself, so that prompt lookup has something to draft.
+    private static let prompt = (0..<70).map { 3 + $0 * $0 % 211 % 9 }
+
+    private static func settings(tokenCount: Int = 60) throws -> GenerationSettings {
+        let sampling = try SamplingSettings(
+            temperature: 1, topK: 40, topP: 0.95, repetitionPenalty: 1.1, frequencyPenalty: 0.05,
+            biases: (3..<12).map { .init(id: $0, value: 6) }, seed: 5)
+        return GenerationSettings(sampling: sampling, maximumTokenCount: tokenCount)
+    }
+
+    private static func answerAlone(_ model: LocalModel, _ settings: GenerationSettings) throws
+        -> [Int]
+    {
+        var generation = try Generation(
+            promptIDs: prompt, settings: settings, vocabularySize: model.shape.vocabularySize,
+            contextLength: model.shape.contextLength)
+        var run = LocalRun(
+            model, kernels: Kernels(level: .detected),
+            positionCount: generation.cachePositionCount, rowCountMaximum: 64)
+        run.run(&generation)
+        return Array(generation.answerIDs)
+    }
+
+    private static func chain(
+        _ name: String, holderCount: Int = 3, cacheByteLimit: Int = 1 << 28,
+        keepTime: Interval = .zero
+    ) throws -> (EngineChain, LocalModel) {
+        let (model, pieces) = try ReferenceModels.random(name)
+        let chain = try EngineChain(
+            model, pieces: pieces, holderCount: holderCount, cacheByteLimit: cacheByteLimit,
+            keepTime: keepTime, bounds: [0, model.shape.layerCount])
+        chain.placesOrders = true
+        return (chain, model)
+    }
+
+    @Test(arguments: `a model split over three stages`.names, [false, true])
+    func `writes what one machine writes, though one holder dies and another's owner returns`(
+        name: String, isAtOnce: Bool
+    ) throws {
+        let (chain, model) = try Self.chain(name)
+        chain.plan = [
+            (10, { $0.kill(stage: 0) }), (30, { $0.reclaim(stage: 0, isAtOnce: isAtOnce) }),
+        ]
+        let answer = try chain.answer(to: Self.prompt, settings: try Self.settings())
+        #expect(answer == (try Self.answerAlone(model, try Self.settings())))
+        #expect(chain.losses.first?.cause == .unreachable && chain.migrationCount == 1)
+        #expect(chain.members[1...].map { $0.core.counters.ordersAccepted } == [1, 1, 1])
+    }
+
+    @Test(arguments: ["granite", "qwen35"])
+    func `stops by itself, sends only tokens, and reuses its prefix cache`(name: String) throws {
+        let (chain, model) = try Self.chain(name, holderCount: 1, keepTime: .seconds(600))
+        var settings = try Self.settings()
+        let whole = try Self.answerAlone(model, settings)
+        settings.stopIDs = [try #require(whole.last { whole.firstIndex(of: $0) ?? 0 > 5 })]
+        let expected = try Self.answerAlone(model, settings)
+        for _ in 0..<2 {
+            #expect(try chain.answer(to: Self.prompt, settings: settings) == expected)
+        }
+        #expect(chain.members[1].core.counters.tokensGenerated == 2 * UInt64(expected.count + 1))
+        #expect(chain.sharedRowCount >= 64)
+        #expect(chain.sentByteCounts[0]?.reduce(0, +) ?? 0 < 2_000)
+    }
+
+    @Test(arguments: [false, true])
+    func `gets steps if it lacks the output head, or the memory for it`(hasHead: Bool) throws {
+        let shape = try ReferenceModels.random("granite").0.shape
+        let needed = RequestKVCache.byteCount(
+            shape: shape, layers: shape.layers, positionCount: 130, format: .f16)
+        let (chain, model) = try Self.chain(
+            "granite", holderCount: 1, cacheByteLimit: hasHead ? needed : 1 << 28)
+        chain.storesHead = hasHead
+        let answer = try chain.answer(to: Self.prompt, settings: try Self.settings())
+        #expect(answer == (try Self.answerAlone(model, try Self.settings())))
+        let counters = chain.members[1].core.counters
+        #expect(counters.ordersAccepted == 1 && counters.tokensGenerated == 0)
+        #expect(chain.losses.isEmpty)
+    }
+
+    @Test func `reads the sampling settings of another implementation`() throws {
+        let bytes = try ByteVectors("orders.json")["sampling"]
+        let settings = try SamplingSettings(
+            temperature: 0.5, topK: 200, topP: 0.75, minP: 0.125, repetitionPenalty: 1.25,
+            frequencyPenalty: 0.25, presencePenalty: -1, biases: [.init(id: 300, value: -100)],
+            seed: 7)
+        #expect(try SamplingSettings(decoding: bytes) == settings && settings.encoded == bytes)
+        #expect(throws: (any Error).self) { try SamplingSettings(decoding: bytes + [0]) }
+    }
+}
