@@ -169,6 +169,26 @@ import Wire
         #expect(half.failed == [requests[Limits.entryRequestCount]: .tooMany])
     }
 
+    @Test func `batches have places of their own, and all fail in order when their nodes die`() {
+        let network = NodeNetwork()
+        let (entry, holders) = village(network, holders: 1...8, layers: 1)
+        var load = RequestLoad()
+        load.isBackground = true
+        let batch = (0...Limits.backgroundRequestCount).map { _ in
+            network.with(entry) {
+                $0.openRequest(
+                    model: network.digest, positionLimit: 16, load: load, patience: .seconds(5),
+                    at: network.now, into: &$1)
+            }
+        }
+        let live = network.open(entry)
+        network.run(for: .seconds(3))
+        #expect(entry.failed == [batch[Limits.backgroundRequestCount]: .tooMany])
+        #expect(entry.opened[live] != nil && entry.opened.count > 4 * Limits.entryRequestCount)
+        for holder in holders { network.stop(holder) }
+        #expect(network.run(for: .minutes(6)) { entry.failed.count == batch.count + 1 })
+    }
+
     @Test func `a stage that leaves in order is taken from no chain any more`() {
         let network = NodeNetwork()
         let (entry, holders) = village(network, holders: 1...4)

@@ -13,7 +13,7 @@ public enum Limits {
     public static let outboxDatagramCount = 256
     /// The maximum number of messages that the protocol cores can queue in response to one packet,
     /// timer or call. Overflow is a bug and traps.
-    public static let messageQueueCount = 1_024
+    public static let messageQueueCount = 8_192
 
     // MARK: identity
 
@@ -329,10 +329,10 @@ public enum Limits {
     public static let stepsQueued = 4 * stepsInFlight
     /// The maximum number of closed requests for which an entry awaits the stages' receipts, the
     /// signed summaries of their work. Receipts for further ones are not awaited.
-    public static let closingRequestCount = 64
+    public static let closingRequestCount = 512
     /// The maximum number of events that a pipeline core can emit in response to one message, timer
     /// or call. Overflow is a bug and traps.
-    public static let pipelineEventCount = 1_024
+    public static let pipelineEventCount = 8_192
     /// The maximum number of stages over a request's lifetime, including replacements. A request
     /// that needs more fails.
     public static let seatNumber = 1 << 20
@@ -383,9 +383,11 @@ public enum Limits {
     /// The number of stages that a request may lose without completing a step in between, after
     /// which it fails.
     public static let repairCount = 64
-    /// The maximum number of concurrent requests for which a node is the entry. Further ones fail
-    /// immediately.
+    /// The maximum number of concurrent requests for which a node is the entry, apart from those of
+    /// batches. Further ones fail immediately.
     public static let entryRequestCount = 64
+    /// The same for the requests of all batches together.
+    public static let backgroundRequestCount = 512
     /// The maximum number of bootstrap peers per node. The command line rejects more.
     public static let firstContactCount = 4_096
     /// The number of external NAT addresses that a node lists in its record: the newest and one

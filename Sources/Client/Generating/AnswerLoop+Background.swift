@@ -15,7 +15,7 @@ extension AnswerLoop {
         for (id, place) in scheduler.running {
             guard let request = requests[place.request] else { continue }
             let answer = request.answers[place.answer]
-            if request.asked.isBackground {
+            if request.isBackground {
                 background.append((id, place, answer))
             } else if !answer.generation.isHeld {
                 taken.formUnion(answer.nodes)

@@ -221,7 +221,7 @@ extension AnswerLoop {
         let id = request.answers[place.answer].generation.request
         scheduler.end(place, releasing: id)
         let answer = request.answers[place.answer].generation.close(on: &session.loop)
-        if !request.asked.isBackground {
+        if !request.isBackground {
             recentChains.add(
                 answer.chain, of: answer.model.digest, prompt: answer.promptIDs,
                 at: SystemClock.now())

@@ -90,7 +90,7 @@ extension AnswerLoop {
             }
         }
         let isTaken =
-            request.isLong
+            request.isLong || request.isBackground
             ? longReader.submit(id, of: asked.client, byteCount: asked.byteCount, job)
             : session.reader.submit(job)
         guard !isTaken else { return }
@@ -143,9 +143,9 @@ extension AnswerLoop {
                 added.generation.allowedPeers = residence?.allowedPeers
                 added.generation.localNode = residence?.localNode
                 added.generation.customer = request.customer
-                added.generation.isBackground = request.asked.isBackground
+                added.generation.isBackground = request.isBackground
                 // A batch would push the user's conversations out of the caches.
-                if !request.asked.isBackground {
+                if !request.isBackground {
                     added.generation.preferredChain = recentChains.take(
                         of: model.digest, prompt: prompt.ids, at: SystemClock.now())
                     added.generation.cacheKey = residence?.cacheKey
@@ -155,7 +155,7 @@ extension AnswerLoop {
                 return fail(id, error)
             }
             scheduler.add(
-                AnswerPlace(request: id, answer: number), isBackground: request.asked.isBackground)
+                AnswerPlace(request: id, answer: number), isBackground: request.isBackground)
         }
     }
 }

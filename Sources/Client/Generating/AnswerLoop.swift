@@ -24,8 +24,8 @@ struct AnswerLoop: ~Copyable {
     var encoders: EncoderCache
     /// The queue and cache of images. Its threads start with the first request that has one.
     var images: ImageQueue?
-    /// A worker thread that tokenizes long prompts, taking turns between API clients, so that short
-    /// prompts are not delayed.
+    /// A worker thread that tokenizes long prompts and those of batches, taking turns between API
+    /// clients, so that short prompts are not delayed.
     let longReader: FairWorker
     /// The thread that runs draft models. It starts with the first response that has one.
     var draftThread: WorkerThread?
@@ -128,7 +128,11 @@ struct AnswerLoop: ~Copyable {
 
     mutating func begin(_ request: RunningRequest) {
         requests[request.id] = request
-        guard requests.count <= Limits.openRequestCount, hasRoomForImages(of: request) else {
+        let isBackground = request.isBackground
+        let limit = isBackground ? Limits.backgroundRequestCount : Limits.openRequestCount
+        guard requests.values.count(where: { $0.isBackground == isBackground }) <= limit,
+            hasRoomForImages(of: request)
+        else {
             return fail(request.id, .overloaded(.requests))
         }
         if request.account != nil, session.loop.node.isUnpaid {

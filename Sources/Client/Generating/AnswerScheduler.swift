@@ -35,7 +35,7 @@ struct AnswerScheduler {
     private static let leastCommonCount = 256
 
     /// The most background responses that may run. It drops as they give way to interactive ones.
-    private var backgroundSlotCount = Int.max
+    private var backgroundSlotCount = Limits.backgroundRequestCount
     /// The background responses that run or wait.
     private var background: Set<AnswerPlace> = []
     /// When more background responses may start.
@@ -45,15 +45,16 @@ struct AnswerScheduler {
     var count: Int { running.count + waiting.count { !background.contains($0) } }
     var hasBackground: Bool { !background.isEmpty || readmissionTime != .never }
 
-    /// Whether a request's responses fit in the queue. A customer gets places only while it holds
-    /// fewer than remain free.
+    /// Whether a request's responses fit in the queue, in which batches have places of their own. A
+    /// customer gets places only while it holds fewer than remain free.
     func hasRoom(
         for count: Int, of request: RunningRequest,
         among requests: [ClientRequestID: RunningRequest]
     ) -> Bool {
-        let free = Limits.waitingAnswerCount / (request.asked.isBackground ? 2 : 1) - waiting.count
+        let same = waiting.filter { background.contains($0) == request.isBackground }
+        let free = Limits.waitingAnswerCount - same.count
         guard count <= free, request.account != nil else { return count <= free }
-        return waiting.count { requests[$0.request]?.client == request.client } < free
+        return same.count { requests[$0.request]?.client == request.client } < free
     }
 
     mutating func add(_ place: AnswerPlace, isBackground: Bool) {
@@ -89,18 +90,18 @@ struct AnswerScheduler {
             guard let request = requests[place.request], followers[place] == nil else { continue }
             let answer = request.answers[place.answer]
             let count = underWay[request.client, default: 0]
-            let free = Limits.entryRequestCount - running.count
-            guard free > AnswerSettings.reservedSlotCount || count < free,
-                !answer.generation.hasPrivateLayers || polled.count < privateSlotCount
+            let free = Limits.entryRequestCount - (running.count - backgroundCount)
+            guard !answer.generation.hasPrivateLayers || polled.count < privateSlotCount,
+                request.isBackground
+                    ? backgroundCount < backgroundSlotCount
+                    : free > AnswerSettings.reservedSlotCount || count < free
             else { continue }
-            if request.asked.isBackground {
-                guard free > AnswerSettings.reservedSlotCount, backgroundCount < backgroundSlotCount
-                else { continue }
+            if request.isBackground {
                 // It sends no step until its chain is known to be free.
                 (answer.generation.isHeld, backgroundCount) = (true, backgroundCount + 1)
             }
             // Nobody waits twice, or the timeouts of leaders that fail would add up.
-            if released[place] == nil, !request.asked.isBackground,
+            if released[place] == nil, !request.isBackground,
                 loop.node.settings.allowsPrefixCache
             {
                 followers[place] = leader(of: answer, among: requests)
@@ -155,8 +156,8 @@ struct AnswerScheduler {
     /// Lets more background responses look for free nodes, or all once no interactive one runs.
     mutating func readmitBackground(isAlone: Bool, at now: Instant) {
         guard readmissionTime <= now else { return }
-        backgroundSlotCount =
-            isAlone ? .max : min(2 * backgroundSlotCount + 1, Limits.entryRequestCount)
+        backgroundSlotCount = min(
+            isAlone ? .max : 2 * backgroundSlotCount + 1, Limits.backgroundRequestCount)
         readmissionTime = isAlone ? .never : now + AnswerSettings.readmissionInterval
         isDue = true
     }

@@ -18,7 +18,7 @@ extension Limits {
     public static let answerEventCount = openRequestCount * longCachePositionCount
     /// The maximum number of large or background requests that wait to be tokenized, and their
     /// total size. Further clients are told to retry.
-    static let longRequestCount = 512
+    static let longRequestCount = 3 * backgroundRequestCount
     static let longRequestsByteCount = 128 * 1_024 * 1_024
     /// The memory for the image files and embeddings of a client's open requests. Beyond it, a
     /// request with images is told to retry, unless it is the only one.

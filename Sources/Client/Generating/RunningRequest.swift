@@ -27,6 +27,8 @@ final class RunningRequest: @unchecked Sendable {
 
     let id: ClientRequestID
     let task: Task
+    /// Whether the request belongs to a batch.
+    private(set) var isBackground = false
     /// The account of the customer that a request is for; nil for the owner's requests.
     let account: (any RequestAccount)?
     let trace: AnswerTrace?
@@ -58,6 +60,7 @@ final class RunningRequest: @unchecked Sendable {
         self.account = account
         self.id = id
         self.task = task
+        isBackground = asked.isBackground
         guard case .chat(let chat) = asked.prompts.first else { return }
         imageByteCount = chat.images.reduce(0) { $0 + $1.file.bytes.count }
     }

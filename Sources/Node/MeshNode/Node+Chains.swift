@@ -19,10 +19,12 @@ extension Node {
     /// Retries the search for stages of every request that lacks some, or has a stage that is
     /// leaving.
     mutating func advanceRequests(at now: Instant) {
-        for id in router.ids {
+        for id in pipelines.client.requestsWithLeavingStages {
             for stage in pipelines.client.leavingStages(of: id, at: now) {
                 chooseSuccessor(of: stage.node, stage.layers, in: id, at: now)
             }
+        }
+        for id in router.idsToAdvance(at: now) {
             guard let request = router[id] else { continue }
             greetLocalNode(for: request, at: now)
             guard request.needsStages, !request.awaitsRoom || request.nextDeadline <= now else {

@@ -31,7 +31,7 @@ extension Node {
     ) -> RequestID {
         if !isLocal { endStandingIn(at: now) }
         let id = pipelines.client.newRequest()
-        if router.isFull {
+        if router.isFull(isBackground: load.isBackground) {
             emit(event: .requestFailed(id, .tooMany))
         } else if let manifest = pieceCore.manifest(model)?.manifest {
             var request = RoutedRequest(

@@ -65,10 +65,7 @@ extension Node {
 
     func openStages(beside request: RequestID) -> OpenStages {
         var open = OpenStages()
-        for other in router.ids where other != request {
-            let stages = pipelines.client.liveStages(of: other)
-            open.add(stages, isBackground: stages.first?.terms.isBackground == true)
-        }
+        pipelines.client.forEachLiveStage(beside: request) { open.add($0, isBackground: $1) }
         return open
     }
 

@@ -87,6 +87,7 @@ extension LimitsPage {
         "toolCount": "Tools in a request",
         "textsPerEmbeddingRequest": "Texts to embed, or documents to rerank, in one request",
         "rerankQueryByteCount": "The query and instruction of a reranking request",
+        "backgroundRequestCount": "Requests that all batches together run at once",
         "entryRequestCount": "Responses that are generated at once; the others wait",
         "largeSequenceCallCount": "Large embedding and reranking requests at once; the others wait",
         "waitingSequenceCallCount": "Such requests that wait; more get status 429",

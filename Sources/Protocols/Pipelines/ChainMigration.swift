@@ -21,6 +21,11 @@ extension ChainClient {
         emit(.leaving(request.id, peer, request.stages[place].layers))
     }
 
+    public var requestsWithLeavingStages: [RequestID] {
+        let all = requests.values
+        return all.indices.filter { !all[$0].leaving.isEmpty }.map { all[$0].id }
+    }
+
     /// The stages that are about to leave a request and have no node to migrate their KV cache to
     /// yet.
     public func leavingStages(of id: RequestID, at now: Instant) -> [StageAssignment] {

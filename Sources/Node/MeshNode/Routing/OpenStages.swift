@@ -10,10 +10,12 @@ package struct OpenStages: Sendable {
     package init() {}
 
     package mutating func add(_ chain: [StageAssignment], isBackground: Bool) {
-        for stage in chain {
-            counts[stage.node, default: (0, 0)].all += 1
-            if isBackground { counts[stage.node]?.background += 1 }
-        }
+        for stage in chain { add(stage.node, isBackground: isBackground) }
+    }
+
+    mutating func add(_ node: NodeID, isBackground: Bool) {
+        counts[node, default: (0, 0)].all += 1
+        if isBackground { counts[node]?.background += 1 }
     }
 
     func count(on node: NodeID) -> Int { counts[node]?.all ?? 0 }

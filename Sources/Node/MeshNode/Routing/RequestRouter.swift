@@ -51,11 +51,23 @@ package struct RequestRouter: Sendable {
     var ids: [RequestID] { requests.keys }
     var isEmpty: Bool { requests.isEmpty }
     func requestCount(of model: Digest) -> Int { requests.values.count { $0.model == model } }
-    /// Whether the driver has as many open requests as allowed. Extra requests that only verify
-    /// results don't count.
-    var isFull: Bool { requests.values.count { !$0.isAuxiliary } >= Limits.entryRequestCount }
+    /// Whether the driver has as many open requests of a kind as allowed. Extra requests that only
+    /// verify results don't count.
+    func isFull(isBackground: Bool) -> Bool {
+        requests.values.count { !$0.isAuxiliary && $0.load.isBackground == isBackground }
+            >= (isBackground ? Limits.backgroundRequestCount : Limits.entryRequestCount)
+    }
     /// Whether any request is waiting for this node's own connection to come back.
     var isOffline: Bool { requests.values.contains(where: \.outage.isOffline) }
+
+    /// The requests that should look for stages after some change. If batches have many, each of
+    /// those waits for its own timer, or every timer would retry them all.
+    func idsToAdvance(at now: Instant) -> [RequestID] {
+        let all = requests.values
+        guard all.count > Limits.entryRequestCount else { return ids }
+        return all.indices.filter { !all[$0].load.isBackground || all[$0].nextDeadline <= now }
+            .map { all[$0].id }
+    }
 
     package var nextDeadline: Instant {
         let all = requests.values
