@@ -37,6 +37,7 @@ struct MetricsReferenceTests {
     private func exportedNames() -> Set<String> {
         var text = MetricsText()
         ServiceMetrics().write(to: &text)
+        BatchMetrics().write(to: &text, at: .origin)
         text.add(customers: [])
         text.add(images: ImageCounters())
         text.add(HealthReport())

@@ -11,6 +11,7 @@ import Platform
 import Policies
 import Primitives
 import Sensors
+import TaskRunning
 import Testing
 
 /// Tests the Prometheus metrics.
@@ -109,9 +110,35 @@ struct MetricsTests {
         return (value.array ?? value.object?.values ?? []).flatMap { strings(in: $0) }
     }
 
+    @Test func `batches report their backlog and its time, without an earlier run's results`() {
+        let (metrics, start) = (BatchMetrics(), Instant.origin + .seconds(1))
+        var progress = RunProgress(taskCount: 100, resumedCount: 40, at: start)
+        func lines(after seconds: Int) -> [Substring] {
+            var text = MetricsText()
+            metrics.write(to: &text, at: start + .seconds(seconds))
+            return text.text.split(separator: "\n").filter { !$0.hasPrefix("#") }
+        }
+        metrics.update(progress, of: "batch")
+        #expect(!lines(after: 0).contains { $0.hasPrefix("bored_batch_remaining_seconds") })
+        for second in 1...20 {
+            progress.add(succeeded: second > 2, at: start + .seconds(second))
+            metrics.update(progress, of: "batch")
+        }
+        #expect(
+            lines(after: 20) == [
+                #"bored_batches{state="running"} 1"#, #"bored_batches{state="queued"} 0"#,
+                #"bored_batch_requests_total{result="completed"} 18"#,
+                #"bored_batch_requests_total{result="failed"} 2"#,
+                "bored_batch_backlog_requests 40", "bored_batch_remaining_seconds 40",
+            ])
+        metrics.remove("batch")
+        #expect(lines(after: 21).contains("bored_batch_backlog_requests 0"))
+    }
+
     @Test func `the dashboard shows only metrics that exist`() throws {
         var text = MetricsText()
         ServiceMetrics().write(to: &text)
+        BatchMetrics().write(to: &text, at: .origin)
         text.add(HealthReport())
         text.add(MemberStatus())
         let node = Node(

@@ -2,7 +2,7 @@ public import Primitives
 
 /// Counts the finished and failed tasks, requests or steps of a run, and estimates its rate and the
 /// time left.
-public struct RunProgress {
+public struct RunProgress: Sendable {
     public let taskCount: Int
     /// The number of a run's tasks that earlier runs finished.
     public let resumedCount: Int

@@ -42,7 +42,7 @@ public struct GatewayServer: ~Copyable {
     /// The meters of ended requests. They are charged once the response has been handed to the
     /// kernel, so that a crash never bills a request that its client has to repeat.
     private var ended: [(meter: UsageMeter, outcome: UsageMeter.Outcome)] = []
-    private var metrics = ServiceMetrics()
+    private let metrics: SharedMetrics
     private var notices = AnswerSettings.noticeRate
     /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
     /// until such a signal arrives.
@@ -82,7 +82,9 @@ public struct GatewayServer: ~Copyable {
         let service = try AnswerService(inner)
         var adjusted = settings
         adjusted.service = inner
-        batches = try BatchAPI(adjusted, service)
+        let metrics = SharedMetrics()
+        batches = try BatchAPI(adjusted, service, metrics)
+        self.metrics = metrics
         self.service = service
         service.preload()
         actions = ModelActions(
@@ -265,10 +267,12 @@ public struct GatewayServer: ~Copyable {
             // The built-in model is available without a mesh even before it is in the store.
             let builtIn = settings.service.session.isAlone ? [EmbeddedModel.name] : []
             let tallies = settings.customers.tallies
-            service.look { [metrics, complete = completion(for: id)] view in
+            let (metrics, batches) = (metrics.current, batches.metrics)
+            service.look { [complete = completion(for: id)] view in
                 let names = view.models.filter(\.generatesText).map(\.name) + builtIn
                 var text = MetricsText()
                 metrics.listing(names).write(to: &text)
+                batches.write(to: &text, at: SystemClock.now())
                 text.add(images: view.images)
                 text.add(customers: tallies)
                 text.add(view.health)
@@ -420,7 +424,7 @@ public struct GatewayServer: ~Copyable {
             let meter = try meter(for: id, model: request.model)
             let count = request.prompts.count * request.answerCount
             exchanges[id]?.expect(writer, to: request)
-            metrics.asked(id, answerCount: count, at: SystemClock.now())
+            metrics.update { $0.asked(id, answerCount: count, at: $1) }
             service.ask(request, id: id, account: principal.account(meter)) { [messages] update in
                 let event = update.mapFailure { GatewayError($0) }
                 messages.require { $0.pass(event, to: id) }
@@ -507,7 +511,7 @@ public struct GatewayServer: ~Copyable {
             exchanges[id]?.note(progress.text, id, on: &http)
             return
         }
-        metrics.note(event, of: id, at: now)
+        metrics.update { $0.note(event, of: id, at: $1) }
         if case .failed(let error) = event, !exchange.hasBegun,
             exchange.writer?.streams(error) != true
         {
@@ -568,7 +572,7 @@ public struct GatewayServer: ~Copyable {
         _ id: ClientRequestID, _ exchange: Exchange, _ outcome: UsageMeter.Outcome
     ) {
         if let meter = exchange.meter { ended.append((meter, outcome)) }
-        metrics.closed(id, at: SystemClock.now())
+        metrics.update { $0.closed(id, at: $1) }
     }
 
     /// Gives the operator the cause of a failure that a customer is not told.
@@ -581,7 +585,9 @@ public struct GatewayServer: ~Copyable {
 
     private mutating func fail(_ id: ClientRequestID, _ error: GatewayError) {
         guard let exchange = exchanges[id], exchange.download == nil else { return }
-        if case .busy = error.kind, !error.isOverQuota { metrics.refused() }
+        if case .busy = error.kind, !error.isOverQuota {
+            metrics.update { metrics, _ in metrics.refused() }
+        }
         if exchange.hasBegun {
             service.cancel(id)
             return pass(.failed(error), to: id)

@@ -1,6 +1,8 @@
 public import Chats
 public import Gateway
+import Platform
 public import Primitives
+import Synchronization
 
 /// Collects the API server's request metrics for Prometheus.
 ///
@@ -18,7 +20,8 @@ public struct ServiceMetrics: Sendable {
 
     /// An active API request that is being timed for metrics, and the states of its responses.
     private struct Request {
-        var askedAt: Instant
+        /// Nil for a batch's request, whose latencies would drown out those that people notice.
+        var askedAt: Instant?
         var model = ""
         var answers: [Answer]
     }
@@ -54,10 +57,12 @@ public struct ServiceMetrics: Sendable {
 
     /// Starts timing a new API request for Prometheus metrics. The caller must eventually report
     /// its end with `closed`.
-    public mutating func asked(_ id: ClientRequestID, answerCount: Int = 1, at now: Instant) {
+    public mutating func asked(
+        _ id: ClientRequestID, answerCount: Int = 1, isTimed: Bool = true, at now: Instant
+    ) {
         guard requests.count < Limits.metricsRequestCount else { return }
         let answers = Array(repeating: Answer.waiting, count: max(1, answerCount))
-        requests[id] = Request(askedAt: now, answers: answers)
+        requests[id] = Request(askedAt: isTimed ? now : nil, answers: answers)
     }
 
     /// Counts an API request that was rejected because a queue was full.
@@ -125,6 +130,7 @@ public struct ServiceMetrics: Sendable {
         models.update(request.model) {
             // A chunk has at least one token. `ended` adds the remainder.
             $0.tokenCount += 1
+            guard let askedAt else { return }
             if let last {
                 $0.betweenTokens.note(now.since(last).seconds)
             } else {
@@ -140,12 +146,12 @@ public struct ServiceMetrics: Sendable {
             case .running(let pieceCount, _) = request.answers[answer]
         else { return }
         request.answers[answer] = .ended
-        let time = now.since(request.askedAt).seconds
+        let time = request.askedAt.map { now.since($0).seconds }
         models.update(request.model) {
             $0.runningCount -= 1
             $0.tokenCount += UInt64(max(0, tokenCount - pieceCount))
             $0.endCounts[reason] += 1
-            $0.whole.note(time)
+            if let time { $0.whole.note(time) }
         }
     }
 
@@ -241,4 +247,15 @@ public struct ServiceMetrics: Sendable {
         0.3, 0.5, 0.8, 1, 1.5, 2, 2.5, 5, 10, 15, 20, 30, 40, 50, 60, 120, 240, 480, 960, 1_920,
         7_680,
     ]
+}
+
+/// A server's request metrics, to which its own thread and those of its batches add.
+final class SharedMetrics: Sendable {
+    private let metrics = Mutex(ServiceMetrics())
+
+    var current: ServiceMetrics { metrics.withLock { $0 } }
+
+    func update(_ change: (inout ServiceMetrics, Instant) -> Void) {
+        metrics.withLock { change(&$0, SystemClock.now()) }
+    }
 }

@@ -26,13 +26,15 @@ final class BatchAPI: Sendable {
     private let worker: FairWorker
 
     /// Starts the threads, which resume any open batches.
-    init(_ settings: GatewaySettings, _ service: AnswerService) throws {
-        let queue = BatchQueue(settings, service)
+    init(_ settings: GatewaySettings, _ service: AnswerService, _ metrics: SharedMetrics) throws {
+        let queue = BatchQueue(settings, service, metrics)
         self.queue = queue
         worker = try FairWorker(
             jobLimit: Limits.httpConnectionCount, byteLimit: Limits.httpUploadsByteCount)
         queueThread = try WorkerThread(name: "bored-batches") { queue.round() }
     }
+
+    var metrics: BatchMetrics { queue.metrics }
 
     /// Stops the running batches, so that the server's last responses have the mesh to themselves.
     func stop() { queue.stop() }

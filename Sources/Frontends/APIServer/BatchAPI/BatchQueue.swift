@@ -17,6 +17,8 @@ final class BatchQueue: @unchecked Sendable {
     let settings: GatewaySettings
     let service: AnswerService
     let folder: String
+    let requestMetrics: SharedMetrics
+    let metrics = BatchMetrics()
     private let stopping = Atomic(false)
     private let runningCount = Atomic(0)
     /// The batches whose threads have returned, each with the error that has stopped it.
@@ -27,15 +29,16 @@ final class BatchQueue: @unchecked Sendable {
     private var nextSweep = Instant.origin
     private var storeError: String?
 
-    init(_ settings: GatewaySettings, _ service: AnswerService) {
+    init(_ settings: GatewaySettings, _ service: AnswerService, _ metrics: SharedMetrics) {
+        requestMetrics = metrics
         (self.settings, self.service, folder) = (settings, service, settings.data.file("batches"))
     }
 
     var isStopping: Bool { stopping.load(ordering: .relaxed) }
 
-    /// How many requests each batch may have open. Half of the server's are left to other clients.
+    /// How many requests each batch may have open.
     var requestShare: Int {
-        Limits.openRequestCount / 2 / max(1, runningCount.load(ordering: .relaxed))
+        Limits.backgroundRequestCount / max(1, runningCount.load(ordering: .relaxed))
     }
 
     func stop() { stopping.store(true, ordering: .relaxed) }
@@ -75,6 +78,7 @@ final class BatchQueue: @unchecked Sendable {
             try store.sweep()
         }
         let open = try store.openBatches()
+        defer { metrics.setQueuedCount(open.count { running[$0.id] == nil }) }
         failures = failures.filter { id, _ in open.contains { $0.id == id } }
         // A key gets a second place only while half of them are free.
         for place in 1...Limits.runningBatchCountPerKey {

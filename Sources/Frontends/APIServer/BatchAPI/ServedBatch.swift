@@ -86,8 +86,10 @@ final class ServedBatch {
         }
         let runner = try BatchRunner(
             plan, isDone: plan.items.indices.map(journal.numbers.contains), models: models, client)
+        runner.metrics = queue.requestMetrics
         defer {
             runner.close()
+            queue.metrics.remove(batch.id)
             for outcome in unsaved { outcome.item.meter?.release() }
             listing?.update(runner.progress, isLast: true)
         }
@@ -96,6 +98,7 @@ final class ServedBatch {
             try check()
             runner.share = queue.requestShare
             unsaved += try runner.turn()
+            queue.metrics.update(runner.progress, of: batch.id)
             // A revocation cuts responses short, which must not be saved as a lack of quota.
             try checkKey()
             listing?.update(runner.progress, stall: runner.stall?.clause)

@@ -22,6 +22,8 @@ public final class BatchRunner {
     public var recordsDisputes = false
     /// The batch's share of the requests that a server can have open.
     var share = Limits.batchAtOnceCount
+    /// Where a server counts the batch's responses.
+    var metrics: SharedMetrics?
     public private(set) var progress: RunProgress
     public private(set) var failures = BatchPlan.Problems()
 
@@ -39,7 +41,8 @@ public final class BatchRunner {
     private var outcomes: [Outcome] = []
     private var backoff = BatchBackoff(at: SystemClock.now())
     /// The computers of the latest responses.
-    private var chains: [[String]] = []
+    private var chains: [[String]] = [] { didSet { chainCount = Set(chains).count } }
+    private var chainCount = 0
     /// How many requests fit the KV caches and the quota. It halves when a response is cut short,
     /// and grows back slowly.
     private var room = Double(Limits.batchAtOnceCount)
@@ -78,7 +81,10 @@ public final class BatchRunner {
 
     /// Cancels the requests that are under way. They are not charged.
     public func close() {
-        for id in running.keys { client.service.cancel(id) }
+        for id in running.keys {
+            client.service.cancel(id)
+            metrics?.update { $0.closed(id, at: $1) }
+        }
         for item in running.values.map(\.item) + sequences.close() + outcomes.map(\.item) {
             item.meter?.release()
         }
@@ -87,7 +93,7 @@ public final class BatchRunner {
     // MARK: requests
 
     private var window: Int {
-        min(atOnce ?? Limits.batchRequestsPerChain * max(1, Set(chains).count), share, Int(room))
+        min(atOnce ?? Limits.batchRequestsPerChain * max(1, chainCount), share, Int(room))
     }
 
     private func nextItem() throws -> BatchItem? {
@@ -120,6 +126,8 @@ public final class BatchRunner {
                 asked.client = "batches of \(client.principal.id)"
                 let id = BatchClient.newID()
                 running[id] = BatchAnswer(item, asked, writer, isAlone: window == 1)
+                let count = asked.prompts.count * asked.answerCount
+                metrics?.update { $0.asked(id, answerCount: count, isTimed: false, at: $1) }
                 client.service.ask(asked, id: id, account: client.principal.account(item.meter)) {
                     [events] update in
                     events.require((id, update.mapFailure { GatewayError($0) }))
@@ -138,6 +146,8 @@ public final class BatchRunner {
     // MARK: results
 
     private func take(_ event: AnswerEvent, of id: ClientRequestID) {
+        metrics?.update { $0.note(event, of: id, at: $1) }
+        defer { if running[id] == nil { metrics?.update { $0.closed(id, at: $1) } } }
         switch event {
         case .notice(let text): return client.noteOccasionally(text)
         case .failed(let error):
