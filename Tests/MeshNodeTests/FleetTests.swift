@@ -1,3 +1,4 @@
+import Circle
 import Foundation
 import Identity
 import MeshNode
@@ -57,6 +58,18 @@ struct FleetTests {
             changed[index] ^= 1
             #expect(door.admits(changed, of: NodeID(seeds[2])) == nil, "byte \(index)")
         }
+    }
+
+    @Test func `a gateway that hears from nobody blames its own connection`() {
+        let car = network.add(1, layers: 4) { $0.sessions.door = door(1) }
+        let gateway = network.add(2, meeting: [car.address]) {
+            ($0.sessions.door, $0.circle.key) = (door(2), .fleet)
+        }
+        #expect(network.run(for: .seconds(20)) { gateway.node.manifest(network.digest) != nil })
+        network.stop(car)
+        let request = network.open(gateway, patience: .seconds(15))
+        #expect(network.run(for: .minutes(2)) { gateway.failed[request] != nil })
+        #expect(gateway.failed[request] == .noPeerResponds)
     }
 
     @Test func `members meet each other and nobody else, whoever calls`() {

@@ -65,6 +65,8 @@ extension AnswerLoop {
             let obstacle = session.loop.node.obstacle(to: routed, at: now)
             guard obstacle != nil || answer.lacksChain && !answer.hasBegun else { continue }
             switch obstacle {
+            // The computers only seem to be offline.
+            case .noPeerResponds: break
             case .loadingHere, .layersLoading:
                 stalls[place.request] = Stall(model: model, isLoading: true)
             default: stalls[place.request] = Stall(model: model)

@@ -69,6 +69,8 @@ public enum FailureText {
                 ? "Start one with \(Installation.command(setting: "--model " + model))"
                 : "See bored status"
             return "No reachable node holds layers \(layers) of \(model). \(remedy), or \(waiting)."
+        case .noPeerResponds:
+            return "No peer responds at all. Check this computer's network connection."
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
         case .memoryInUse:
             return "\(model) doesn't fit beside the other models on its nodes, which give way only "
@@ -225,6 +227,7 @@ public enum WaitText {
             return "waiting for a node that holds layers \(layers)"
         case .modelTooLarge(let shortage):
             return "\(FailureText.tooLarge(shortage, model: model)): waiting for more memory"
+        case .noPeerResponds: return "no peer responds at all: waiting for the network"
         case .memoryInUse: return "waiting for other models to make room for \(model)"
         case .noMemoryHere(let missing):
             return "waiting, because \(model) needs \(FailureText.size(missing)) more memory"

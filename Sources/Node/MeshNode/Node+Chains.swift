@@ -260,6 +260,7 @@ extension Node {
         let (model, planner) = (request.model, planner(for: request, at: now))
         let options = localOptions(for: request, at: now)
         let isLoading = options.entry?.isLoading == true || options.isNodeLoading
+        if isCutOff(at: now), !request.isLocal, !isLoading { return .noPeerResponds }
         if let obstacle = planner.obstacle(to: missing, isLoadingHere: isLoading) {
             // Provider records outlive a household's computer, whose absence is the real cause.
             guard case .failed(.stageLost(let loss)) = obstacle, authority.hasFixedMembers,
@@ -279,6 +280,13 @@ extension Node {
             holders.isCrowdedOut(manifest)
         else { return absence }
         return .memoryInUse
+    }
+
+    /// Whether all of an operator's nodes have fallen silent. A household's few computers may well
+    /// be off, and are named instead.
+    private func isCutOff(at now: Instant) -> Bool {
+        isInFleet && !settings.circle.isHome && sessions.lastHeardAt != .origin
+            && now.since(sessions.lastHeardAt) >= NodeSettings.cutOffTime
     }
 
     private mutating func searchHolders(of model: Digest, missing: [LayerRange], at now: Instant) {

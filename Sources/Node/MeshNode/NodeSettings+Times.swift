@@ -108,6 +108,8 @@ extension NodeSettings {
     /// How long a request excludes a node that was lost, or that refused it.
     static let lostNodeRest = Interval.seconds(5)
     static let refusedNodeRest = Interval.milliseconds(500)
+    /// How long a waiting request hears from no peer before it blames its own connection.
+    static let cutOffTime = Interval.seconds(5)
     /// After a node's own connection was down for at least `offlineTime`, the stages of its
     /// requests get `reconnectTime` to respond again before they are replaced.
     static let offlineTime = Interval.seconds(1)

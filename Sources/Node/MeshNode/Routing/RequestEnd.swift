@@ -6,6 +6,8 @@ public import Wire
 public enum RequestEnd: Hashable, Sendable {
     /// No reachable node holds some of the layers that a request needs.
     case layersMissing([LayerRange])
+    /// No node of an operator's fleet responds, so this computer is probably cut off.
+    case noPeerResponds
     /// The nodes that serve the model lack the memory to hold all of it.
     case modelTooLarge(ModelShortage)
     /// The nodes that serve a request's model have enough memory, but other models occupy it.
