@@ -16,6 +16,8 @@ final class EngineChain {
         let record: NodeRecord
         let layers: LayerRange
         let engine: StageEngine
+        /// How many tokens an engine drafts depends on how long its steps take.
+        let clock = TestClock()
         var core: PipelineCore
         var isUp = true
 
@@ -37,7 +39,7 @@ final class EngineChain {
             core = PipelineCore(keys: keys, record: record, puzzleBitCount: 0, firstNumber: 1)
             engine = StageEngine(
                 kernels: Kernels(level: .detected), pool: try ThreadPool(threadCount: 1),
-                cacheByteLimit: cacheByteLimit, keepTime: keepTime, disk: disk)
+                cacheByteLimit: cacheByteLimit, keepTime: keepTime, disk: disk, clock: clock.now)
         }
 
         var assignment: StageAssignment { StageAssignment(record: record, layers: layers) }
@@ -233,7 +235,8 @@ final class EngineChain {
             var results: [StageResult] = []
             switch members[number].engine.runRound({ results.append($0) }) {
             case .again: isBusy = true
-            case .wait(let until): isBusy = isBusy || until < SystemClock.now() + .seconds(1)
+            case .wait(let until):
+                isBusy = isBusy || until < members[number].clock.now() + .seconds(1)
             case .rest: break
             }
             for result in results { finish(result, by: number) }
